@@ -15,6 +15,7 @@ mod lives;
 mod long;
 mod merge;
 mod modes;
+mod ready;
 mod repair;
 mod returns;
 mod shared;

@@ -20,7 +20,7 @@ const FOUNDER_WAIT_PERMILLE: u64 = 1_500;
 /// Datagrams from unknown nodes extend a founder's wait for an existing cluster, at most by this factor. The limit is
 /// needed because they may come from an unrelated cluster, whose member had this address.
 const FOUNDER_WAITS_MAX: u32 = 3;
-/// A node stops waiting for the state if no new entry has arrived for this many `revive_interval`s, or for one interval
+/// A node stops waiting for the state if no missing entry has arrived for this many `revive_interval`s, or for one interval
 /// if its store has refused an entry.
 const STALLED_AFTER: u32 = 5;
 /// A node stops waiting for the state after this many times `revive_interval`, even if entries still arrive.
@@ -46,9 +46,8 @@ enum Stage {
     /// The node founded a cluster, or joined a new one, at `at`. It waits for former members until `until`. `is_sought`
     /// is set if an unknown node has tried to reach a member at this address.
     Founded { at: Instant, until: Instant, is_sought: bool },
-    /// The node has compared its state with that of members from the time `since` on. `entries` is the number of
-    /// entries that it has received, and `progress_at` the time at which that number last grew.
-    CatchingUp { since: Instant, entries: u64, progress_at: Instant },
+    /// The node has compared its state with that of members from the time `since` on.
+    CatchingUp { since: Instant },
     /// The node has stopped waiting for the replicated state of its cluster.
     Ready,
 }
@@ -125,7 +124,7 @@ impl Node {
     }
 
     fn catch_up_from(&mut self, since: Instant) {
-        self.readiness.stage = Stage::CatchingUp { since, entries: self.cx.counters.state_new, progress_at: since };
+        self.readiness.stage = Stage::CatchingUp { since };
         self.cx.arm_earlier(Timer::StateCheck, since);
     }
 
@@ -169,7 +168,7 @@ impl Node {
             return;
         }
         match self.readiness.stage {
-            Stage::Founded { until: due, .. } | Stage::CatchingUp { since: due, .. } if now < due => {
+            Stage::Founded { until: due, .. } | Stage::CatchingUp { since: due } if now < due => {
                 self.cx.arm(Timer::StateCheck, due);
             }
             Stage::Founded { is_sought, .. }
@@ -178,18 +177,14 @@ impl Node {
                 self.become_ready();
             }
             Stage::Founded { .. } => self.catch_up_from(now),
-            Stage::CatchingUp { since, entries, progress_at } => {
-                let received = self.cx.counters.state_new;
-                let progress_at = if received > entries { now } else { progress_at };
-                self.readiness.stage = Stage::CatchingUp { since, entries: received, progress_at };
-                self.catch_up(now.since(since), now.since(progress_at));
-            }
+            Stage::CatchingUp { since } => self.catch_up(now.since(since), now.since(since.max(self.states.repaired_at()))),
             Stage::Outside | Stage::Ready => {}
         }
     }
 
     /// Becomes ready if a member has had the same fingerprint, or on timeout. Otherwise asks a member for its
-    /// fingerprint. `waited` is the total wait so far, and `stalled` the time since the last new entry.
+    /// fingerprint. `waited` is the total wait so far, and `stalled` the time since the last missing entry
+    /// arrived. New writes are no progress.
     fn catch_up(&mut self, waited: Span, stalled: Span) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
         let patience = if self.cx.counters.state_refused > 0 { interval } else { interval * STALLED_AFTER };
@@ -204,9 +199,10 @@ impl Node {
             self.become_ready();
             return;
         }
-        let silence = self.cx.params.ack_ceiling * 2;
-        // Once the member that should hold the whole state has been silent, others are asked for as long as they
-        // answer.
+        // Once the member that should hold the whole state has been silent, or has differed without having anything
+        // for this node, others are asked.
+        let is_fruitless = self.states.is_peer_fruitless(now, interval);
+        let silence = if is_fruitless { Span::ZERO } else { self.cx.params.ack_ceiling * 2 };
         let is_asked = |slot: &MemberSlot| self.states.checked_peer().is_none_or(|checked| checked == *slot);
         let witness = self.witness_slot().filter(|slot| is_asked(slot) && !self.states.is_peer_silent(now, silence));
         if let Some(slot) = witness.or_else(|| self.states.peer_to_check(&mut self.cx, &self.members, silence)) {

@@ -4,6 +4,9 @@
 //! The question is a survey, which members of all protocol versions answer. The answer has the member's full
 //! fingerprint, which covers the [settled](crate::state) entries, and its watermark of one log, which also covers
 //! unsettled ones.
+//!
+//! While many keys are written, two fingerprints are hardly ever equal. So a node is also ready if the member's listings
+//! differ only in logs that are being written, and that this node follows without a gap.
 
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Message, Sender, Timer};
@@ -34,6 +37,8 @@ pub(in crate::state) struct PeerCheck {
     began_at: Instant,
     /// The time of the member's last sign of life: an answer, or an open request for pages during a handover.
     answered_at: Option<Instant>,
+    /// The member's latest listings cover all owners below this id, and show nothing that this node lacks.
+    listed_below: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +58,15 @@ impl States {
         let peer = members.peer_at(slot);
         if self.peer_check.is_none_or(|check| check.peer != peer) {
             let step = if scope == Scope::AlsoYoung { self.step_from(cx, LogSlot::FIRST) } else { Step::Root };
-            self.peer_check =
-                Some(PeerCheck { peer, nonce: cx.rng.next_u32(), scope, step, began_at: cx.now(), answered_at: None });
+            self.peer_check = Some(PeerCheck {
+                peer,
+                nonce: cx.rng.next_u32(),
+                scope,
+                step,
+                began_at: cx.now(),
+                answered_at: None,
+                listed_below: 0,
+            });
         }
         let is_fetching = self.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some());
         let Some(check) = &mut self.peer_check else { return };
@@ -100,6 +112,36 @@ impl States {
     /// Whether a check is in progress whose member has not answered for `patience`.
     pub(crate) fn is_peer_silent(&self, now: Instant, patience: Span) -> bool {
         self.peer_check.is_some_and(|check| now.since(check.answered_at.unwrap_or(check.began_at)) >= patience)
+    }
+
+    /// Returns the time at which this node last got an old entry that it had lacked.
+    pub(crate) const fn repaired_at(&self) -> Instant {
+        self.sync.repaired_at
+    }
+
+    /// Whether a check is in progress whose member has had nothing for this node for `patience`.
+    pub(crate) fn is_peer_fruitless(&self, now: Instant, patience: Span) -> bool {
+        let is_old = |check: PeerCheck| now.since(check.began_at.max(self.repaired_at())) >= patience;
+        self.peer_check.is_some_and(is_old) && !self.fetching.is_under_way()
+    }
+
+    /// Handles a listing of the member that is being checked, which covers the owners from `first` to `last`.
+    pub(in crate::state) fn on_listing_of_checked_peer(
+        &mut self,
+        cx: &mut Context,
+        (first, last): (NodeId, NodeId),
+        lacks_nothing: bool,
+    ) {
+        let Some(check) = self.peer_check.as_mut().filter(|check| check.scope == Scope::Settled) else { return };
+        let adjoins = first.as_u64() == 0 || first.as_u64() == check.listed_below;
+        match last.as_u64().checked_add(1) {
+            _ if !(adjoins && lacks_nothing) => check.listed_below = 0,
+            Some(next) => check.listed_below = next,
+            None => {
+                check.step = Step::Agreed;
+                cx.arm(Timer::StateCheck, cx.now());
+            }
+        }
     }
 
     /// Returns the time of the last answer in the check that is in progress.

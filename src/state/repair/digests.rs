@@ -15,6 +15,7 @@ use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::spread::pull::Directions;
+use crate::state::store::EntryStage;
 use crate::types::{NodeId, Phase};
 use crate::wire::{
     Kind, LogDigest, RawStateListing, StateListing, StateWant, UNLISTED, Writer, state_bucket_of, state_bucket_range,
@@ -24,6 +25,8 @@ use crate::wire::{
 /// sends.
 const RESPONSE_LOGS_MAX: usize = 128;
 
+/// A log counts as being written for this many settle times after its last write.
+const FOLLOWED_SETTLE_TIMES: u32 = 2;
 /// The maximum number of logs in a listing.
 const LISTED_MAX: usize = u8::MAX as usize - 1;
 /// The slots of the logs in a [listing](crate::state).
@@ -140,6 +143,8 @@ impl States {
         let mut head = RawStateListing::new(first, first, salt, mode, back);
         let mut logs = Listed::new();
         let rest = self.add_buckets(&mut head, &mut logs, room);
+        // The ranges of successive listings adjoin, so the receiver can tell whether it has all of them.
+        head.end_at(NodeId::from_u64(rest.map_or(u64::MAX, |rest| rest.as_u64() - 1)));
         let digests: Digests = logs.iter().map(|log| self.log_digest(*log, salt)).collect();
         let written = head.write(&digests, writer);
         debug_assert!(written, "room was counted");
@@ -167,7 +172,6 @@ impl States {
             buckets += 1;
             if of_bucket.next().is_none() && RawStateListing::len_of(buckets, logs.len(), with) <= room {
                 head.add(bucket);
-                head.end_at(end);
                 highest = with;
                 continue;
             }
@@ -184,7 +188,6 @@ impl States {
                 most = (least + (most - least) / 2) | UNLISTED;
             }
             head.add(bucket);
-            head.end_at(NodeId::from_u64(most));
             // If even the owners whose ids begin with the same bits do not fit, leave some out. This only happens if
             // one owner has hundreds of generations.
             logs.extend(all(most).take(room));
@@ -228,6 +231,12 @@ impl States {
         let differing =
             theirs.iter().filter(|theirs| !self.match_equal_log(&mut response, listing.head.salt(), theirs));
         let differing: Digests = differing.copied().collect();
+        if !listing.head.is_back() && self.checked_peer() == sender.slot {
+            let is_followed =
+                |theirs| self.logs_matching(theirs).any(|log| self.is_following(cx, members, log, theirs));
+            let lacks_nothing = differing.iter().all(is_followed);
+            self.on_listing_of_checked_peer(cx, (listing.head.first(), listing.head.last()), lacks_nothing);
+        }
         for theirs in &differing {
             self.compare_log(cx, members, &mut response, sender.slot, theirs);
         }
@@ -271,7 +280,7 @@ impl States {
     /// The peer might never begin such a comparison itself. If only this node differs from the others, most datagrams
     /// that the peer receives show no difference.
     fn send_listing_back(&mut self, cx: &mut Context, sender: Sender, theirs: &RawStateListing) {
-        self.sync.differing_buckets = *theirs.buckets();
+        self.select_buckets(cx, *theirs.buckets());
         let message = Message::StateListing { first: theirs.first(), back: true };
         self.push_listing(cx, sender.addr, sender.receiver(), message);
     }
@@ -336,9 +345,25 @@ impl States {
                 let all = StateWant { owner, life: generation, after: 0 };
                 response.send(all);
                 response.add_whole_log(all, complete);
+                // The peer gets only the end of a long log, so it has to request the log too. A log that is being
+                // written usually differs only in what has settled.
+                response.needs_listing_back |= !self.is_following(cx, members, log, theirs);
             }
             Ordering::Equal => {}
         }
+    }
+
+    /// Whether a log is being written, and this node has it without a gap up to a write that was made since its join.
+    /// The digests of such a log differ among healthy members, since they are computed at different moments.
+    fn is_following(&self, cx: &Context, members: &Members, log: LogSlot, theirs: &LogDigest) -> bool {
+        let record = self.store.log(log);
+        let Some(last) = self.store.last_up_to(log, record.complete).map(|slot| self.store.get(slot)) else {
+            return false;
+        };
+        let recent = cx.now().since(self.joined_at).min(members.settle_time() * FOLLOWED_SETTLE_TIMES);
+        // An old entry arrives without its age, and then looks as if it had just settled.
+        let is_current = last.stage() == EntryStage::Settling || theirs.complete <= record.complete;
+        last.born.age(cx.now()) < recent && is_current && !self.fetching.gaps.has((record.owner, record.generation))
     }
 
     /// Returns the slots of the logs that match the shortened owner id and generation of a digest.

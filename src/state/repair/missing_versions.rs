@@ -101,6 +101,11 @@ impl Gaps {
         &mut self.logs[index]
     }
 
+    /// Whether a log has gaps.
+    pub fn has(&self, (owner, generation): (NodeId, u32)) -> bool {
+        self.logs.iter().any(|log| (log.owner, log.generation) == (owner, generation))
+    }
+
     /// Returns the index of a log that has gaps. If the log was known only from a listing, records its full identity.
     pub fn find(&mut self, owner: NodeId, generation: u32) -> Option<usize> {
         let index = self.logs.iter().position(|log| (log.owner, log.generation) == (owner, generation));

@@ -11,7 +11,7 @@ use crate::members::Members;
 use crate::members::zones::repair_lottery::RepairKind;
 use crate::state::States;
 use crate::types::{Instant, NodeId, Phase};
-use crate::wire::{Header, RawStateSums, STATE_BUCKETS, StateBuckets, salted, state_bucket_range};
+use crate::wire::{Header, RawStateSums, STATE_BUCKETS, StateBuckets, salted};
 
 /// [`Event::Diverged`] is emitted each time that this many comparisons in succession have brought nothing new.
 const REPORT_AFTER: u32 = 5;
@@ -33,6 +33,8 @@ pub(in crate::state) struct SyncStatus {
     far_differs_since: Option<Instant>,
     /// The time at which a peer last had the same fingerprint as this node.
     pub(in crate::state) agreed_at: Instant,
+    /// The time at which the last entry arrived that was already [settled](crate::state).
+    pub(in crate::state) repaired_at: Instant,
     /// The number of comparisons in succession that have brought no new entry.
     fruitless: u32,
     /// A peer whose listing may have writes of another process with this node's name. This node has requested these
@@ -54,6 +56,7 @@ impl SyncStatus {
             predecessor_differs_since: None,
             far_differs_since: None,
             agreed_at: now,
+            repaired_at: now,
             next_comparison_at: now,
             fruitless: 0,
             namesake_witness: None,
@@ -197,11 +200,21 @@ impl States {
         let differs = |bucket: &usize| raw.marks[*bucket].get() != salted(self.store.bucket_sum(*bucket), salt);
         let mut differing = StateBuckets::default();
         (0..STATE_BUCKETS).filter(differs).for_each(|bucket| differing.add(bucket));
-        self.sync.differing_buckets = differing;
-        if let Some(first) = differing.from(0).next() {
-            let message = Message::StateListing { first: state_bucket_range(first).0, back: false };
+        if differing.count() > 0 {
+            self.select_buckets(cx, differing);
+            let message = Message::StateListing { first: NodeId::from_u64(0), back: false };
             self.push_listing(cx, sender.addr, sender.receiver(), message);
         }
+    }
+
+    /// Selects the buckets for the next listing. Those of a listing that is still queued stay selected, because its
+    /// receiver takes all other buckets for equal.
+    pub(super) fn select_buckets(&mut self, cx: &Context, mut buckets: StateBuckets) {
+        let mut queued = (0..cx.outbox.len()).filter_map(|nth| cx.outbox.nth(nth));
+        if queued.any(|outgoing| matches!(outgoing.message, Message::StateListing { .. })) {
+            self.sync.differing_buckets.from(0).for_each(|bucket| buckets.add(bucket));
+        }
+        self.sync.differing_buckets = buckets;
     }
 
     /// Postpones this node's next comparison, because it is comparing its state with that of a peer now.

@@ -443,6 +443,9 @@ impl States {
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
         self.writers.finish(id);
         cx.counters.state_new += 1;
+        if age >= settle {
+            self.sync.repaired_at = now;
+        }
         if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;
         }
