@@ -125,6 +125,8 @@ pub(crate) enum Timer {
     FastWatch,
     /// Check whether the rumors of this node have reached another member, because it is about to stop.
     RumorHandover,
+    /// Ask members for the ages of the entries whose age rests on a wall clock.
+    AgeCheck,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -154,7 +156,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover
+    RumorHandover AgeCheck
 }
 
 impl Context {

@@ -39,6 +39,7 @@ impl Node {
                     self.states.on_owner_up(&self.members, slot);
                     self.states.on_member_change(&mut self.cx, &self.members, Some(slot));
                     if !was_up {
+                        self.states.ask_newcomer_for_ages(&mut self.cx);
                         self.averaging.neighbour_up(&mut self.cx, &self.members, slot);
                     }
                 }

@@ -59,6 +59,10 @@ impl Node {
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             Timer::StateAges => self.states.on_state_ages_timer(&mut self.cx, &self.members),
+            Timer::AgeCheck => {
+                let is_stranded = self.is_stranded();
+                self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);
+            }
             Timer::StateWalk => {
                 self.states.on_state_walk_timer(&mut self.cx);
                 self.serve_state_requests();

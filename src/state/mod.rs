@@ -56,6 +56,7 @@ use crate::members::zones::repair_lottery::RepairLottery;
 use crate::types::{Class, Instant, NodeId};
 use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage, StateWant};
 use checkpoints::Folds;
+use disk::estimates::Estimates;
 use disk::kept::Kept;
 use join::bootstrap::Walk;
 use join::bootstrap_gaps::MissingRanges;
@@ -112,6 +113,8 @@ pub(crate) struct States {
     pub is_restored: bool,
     /// `None` if this node keeps no snapshots.
     kept: Option<Box<Kept>>,
+    /// The entries whose age rests on a wall clock.
+    estimates: Estimates,
     /// The check whether a member holds the same state, if one is in progress.
     peer_check: Option<PeerCheck>,
     /// The time at which this node's fingerprint last changed.
@@ -196,6 +199,7 @@ impl States {
             is_copy_complete: false,
             is_restored: false,
             kept: None,
+            estimates: Estimates::new(Store::entry_slots(limits), now),
             peer_check: None,
             assembly: Assembly::new(limits, now),
             missing_ranges: MissingRanges::default(),
@@ -221,6 +225,7 @@ impl States {
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(Store::log_slots(limits), LOGS_IN_A_DATAGRAM)
             + Marks::memory_bytes(Store::log_slots(limits))
             + Marks::memory_bytes(Store::entry_slots(limits))
+            + Estimates::memory_bytes(Store::entry_slots(limits))
             + Folds::memory_bytes(limits)
             + Store::entry_len_max(limits)
             + Histogram::memory_bytes()

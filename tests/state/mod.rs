@@ -23,3 +23,4 @@ mod split_ring;
 mod spread;
 pub mod support;
 mod survey;
+mod wrong_clocks;

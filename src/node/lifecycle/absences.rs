@@ -24,8 +24,8 @@ impl Node {
         Ok(())
     }
 
-    /// Writes a page of the member list. If a joiner must be told about pending compactions of shared keys or absent
-    /// writers ([`FoldNotes`]), the first page has that instead of members.
+    /// Writes a page of the member list. If a joiner must be told about pending compactions of shared keys, absent
+    /// writers or estimated ages ([`FoldNotes`]), the first page has that instead of members.
     pub(in crate::node) fn write_page_with_notes(
         &mut self,
         outgoing: &Outgoing,
@@ -34,8 +34,8 @@ impl Node {
     ) {
         let has_absent =
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
-        let has_notes =
-            page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && (self.states.ended_era() > 0 || has_absent());
+        let is_needed = || self.states.ended_era() > 0 || self.states.has_estimates() || has_absent();
+        let has_notes = page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && is_needed();
         self.members.write_page(&mut self.cx, outgoing, page, has_notes, writer);
         if has_notes {
             self.states.write_fold_notes(&self.cx, &self.members, writer);
@@ -63,6 +63,9 @@ impl Node {
             if absence.0 != sender.id || stands_for_more {
                 self.members.inherit_absence(&self.cx, absence, stands_for_more);
             }
+        }
+        if notes.has_estimates(sender.id) {
+            self.states.inherit_doubt();
         }
     }
 }

@@ -72,6 +72,7 @@ impl Node {
         let now = self.cx.now();
         self.states.end_peer_check();
         self.states.folds.has_caught_up = false;
+        self.states.begin_checking_ages(&mut self.cx, self.readiness.witness.is_some());
         let until = match self.readiness.witness {
             // A node that was restored from disk knows that its cluster had no other member, unless a node has answered
             // since.
@@ -88,6 +89,10 @@ impl Node {
             // The fingerprint omits recent writes, so comparing it proves nothing until they have had time to spread.
             self.catch_up_from(now + self.members.settle_time());
         }
+    }
+
+    pub(in crate::node) fn is_stranded(&self) -> bool {
+        self.members.missed_while_alone(&self.cx) > 0
     }
 
     /// Whether this node holds an entry that is older than its seed's process. Only such an entry proves that the seed
@@ -177,7 +182,9 @@ impl Node {
                 self.become_ready();
             }
             Stage::Founded { .. } => self.catch_up_from(now),
-            Stage::CatchingUp { since } => self.catch_up(now.since(since), now.since(since.max(self.states.repaired_at()))),
+            Stage::CatchingUp { since } => {
+                self.catch_up(now.since(since), now.since(since.max(self.states.repaired_at())))
+            }
             Stage::Outside | Stage::Ready => {}
         }
     }

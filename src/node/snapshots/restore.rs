@@ -67,7 +67,8 @@ fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
 impl Node {
     /// Restores this node from a snapshot of an earlier node with the same name, and
     /// [keeps snapshots](Node::keep_snapshots) from now on. Call this before [`Node::join`]. `wall_ms` is the wall
-    /// clock in milliseconds since 1970: entries also age while a node is down.
+    /// clock in milliseconds since 1970: entries also age while a node is down. If that clock is wrong, this node shows
+    /// wrong times to live until it has met a member. No other member loses a key.
     ///
     /// The node then looks for its cluster at the stored addresses as well as at its seeds, and founds a cluster if no
     /// member answers. It fetches only the keys that have changed. Changes of the tags that were made while running are
@@ -91,7 +92,7 @@ impl Node {
         self.members.set_phase(&mut self.cx, Phase::Joining);
         self.states.begin_restore(&mut self.cx, frame.pledges, frame.own.was_handed_over != 0);
         let restored = self.restore_records(&frame, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
-        self.remove_expired();
+        self.hide_expired();
         self.states.end_restore(&mut self.cx);
         self.members.set_phase(&mut self.cx, Phase::Idle);
         self.cx.counters = counters;
@@ -99,7 +100,7 @@ impl Node {
         if let Some(snapshots) = &mut self.snapshots {
             let status = &mut snapshots.status;
             (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
-            status.restored_keys = self.states.store.len();
+            status.restored_keys = self.states.live_len();
         }
         restored
     }
@@ -161,6 +162,9 @@ impl Node {
                     let known = member_of(&record)?;
                     if known.id != self.cx.me.id {
                         self.members.recall(known);
+                        if known.presence == Presence::Up {
+                            self.states.add_witness_of_ages(known.id, known.boot);
+                        }
                         if known.presence.is_awaited() {
                             self.members.note_absence(&self.cx, known.id, self.cx.now(), None);
                         }
@@ -216,8 +220,8 @@ impl Node {
         Some(RestoreError::TooLarge { setting, ours, needed })
     }
 
-    /// Removes the restored entries that have expired.
-    fn remove_expired(&mut self) {
+    /// Hides the restored entries that have expired by the wall clock.
+    fn hide_expired(&mut self) {
         // Deadlines are rounded up to whole milliseconds.
         let now = self.cx.now();
         self.set_now(Instant::from_nanos(now.as_nanos().next_multiple_of(Span::millis(1).as_nanos()).max(1_000_000)));

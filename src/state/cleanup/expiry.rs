@@ -5,7 +5,7 @@ use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::store::{Entry, EntryStage, LogKind};
-use crate::types::Instant;
+use crate::types::{Instant, Span};
 use crate::wire::STATE_BUCKETS;
 
 impl States {
@@ -39,12 +39,36 @@ impl States {
         self.arm_deadlines(cx);
     }
 
-    /// Returns the time at which an entry is removed: the end of its time to live, or for a tombstone the end of its
-    /// retention time.
+    /// Returns the age at which an entry ends: its time to live, or for a tombstone its retention time.
+    fn lifetime(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Span> {
+        self.store.ttl(slot).into_iter().chain(entry.is_tombstone().then_some(cx.params.tombstone_retention)).min()
+    }
+
+    /// Returns the time at which an entry lapses or is removed, but no time in the past.
     pub(in crate::state) fn ends_at(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
-        let ttl = self.store.ttl(slot).map(|ttl| entry.born.at_age(ttl));
-        let removal = entry.is_tombstone().then(|| entry.born.at_age(cx.params.tombstone_retention));
-        ttl.into_iter().chain(removal).min()
+        let lifetime = self.lifetime(cx, slot, entry)?;
+        let end = match self.estimates.certain_end(slot, lifetime) {
+            Some(certain) if self.estimates.has_lapsed(slot) => certain,
+            Some(_) | None => entry.born.at_age(lifetime),
+        };
+        Some(end.max(cx.now()))
+    }
+
+    /// Whether the true age of an entry may be below its lifetime, whatever its
+    /// [estimate](crate::state::disk::estimates).
+    fn may_have_time_left(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> bool {
+        let end = self.lifetime(cx, slot, entry).and_then(|lifetime| self.estimates.certain_end(slot, lifetime));
+        end.is_some_and(|end| cx.now() < end)
+    }
+
+    /// Hides an entry whose estimated age has reached its end.
+    fn lapse(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+        if !self.store.get(slot).is_tombstone() {
+            self.emit_changed(cx, slot, true);
+        }
+        self.estimates.set_lapsed(slot, true);
+        self.store.mark_changed(slot);
+        self.settle_or_schedule(cx, members, slot);
     }
 
     /// Sets the timer to the earliest deadline of any entry, such as its expiry.
@@ -70,7 +94,12 @@ impl States {
                     if entry.is_shared() && !entry.is_tombstone() {
                         self.remove_replaced_by_expired(cx, members, slot);
                     }
-                    if self.still_holds(slot, &entry) {
+                    if !self.still_holds(slot, &entry) {
+                        continue;
+                    }
+                    if self.may_have_time_left(cx, slot, &entry) {
+                        self.lapse(cx, members, slot);
+                    } else {
                         self.end_entry(cx, slot, &entry);
                     }
                 }

@@ -1,5 +1,7 @@
 //! Copies the state into snapshots and back, and tracks which part of it is on disk.
 
+mod age_checks;
+pub(super) mod estimates;
 pub(crate) mod kept;
 pub(crate) mod snapshot_pages;
 mod stored_surveys;

@@ -187,6 +187,7 @@ impl States {
         if let Some(kept) = &mut self.kept {
             kept.is_restoring = true;
         }
+        self.estimates.note_source();
         // No member can be asked for the versions in a gap.
         self.fetching.no_room_until = cx.now() + Span::nanos(1);
         (self.folds.is_restored, self.folds.has_handed_over) = (true, was_handed_over);

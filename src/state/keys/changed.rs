@@ -47,7 +47,8 @@ impl States {
         if entry.is_shared() {
             return SlotContent::Contribution(key);
         }
-        if log.id().kind() != LogKind::Named || key.starts_with(&[0]) && key != MARKER_KEY && key != COMMIT_KEY {
+        let is_reserved = key.starts_with(&[0]) && key != MARKER_KEY && key != COMMIT_KEY;
+        if log.id().kind() != LogKind::Named || is_reserved || self.estimates.has_lapsed(slot) {
             return SlotContent::Vacant;
         }
         let properties = AttributeEntry {

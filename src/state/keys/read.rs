@@ -44,12 +44,13 @@ impl States {
         held.unwrap_or_else(|| self.folded_version(LogId { owner, generation }))
     }
 
-    /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints and entries that are
-    /// [held back](States::is_held_back) are not.
+    /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are
+    /// [held back](States::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(&self, slot: EntrySlot) -> bool {
         !self.store.key(slot).starts_with(&[0])
             && !self.is_pending(self.stamp_of(slot).log())
             && !self.is_held_back(slot)
+            && !self.estimates.has_lapsed(slot)
     }
 
     /// Returns the public view of the entry in a slot. Returns `None` for a tombstone, a hidden entry, or an

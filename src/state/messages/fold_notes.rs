@@ -7,6 +7,8 @@
 //!                          16 number of the proposal u32   20 milliseconds since the cutoff u32, or all ones
 //! 76  absent members, each: 0 node id u64   8 milliseconds since it went u32   12 1 if it stands for further ones u8
 //! ```
+//!
+//! The sender lists itself too, with 1 millisecond if it has estimated ages, and otherwise with 0.
 
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes, KnownLayout, Unaligned};
@@ -130,8 +132,9 @@ impl States {
         let has_more = absent().nth(NAMED_MAX).is_some() || members.has_unlisted_absences(cx);
         let latest = absent().max_by_key(|(_, since)| *since).filter(|_| has_more);
         // A section needs at least one record, so list this node. The joiner never regards it as absent.
-        let named = core::iter::once((cx.me.id, now)).chain(absent().take(NAMED_MAX));
-        let records = latest.map(|latest| raw(latest, true)).into_iter().chain(named.map(|named| raw(named, false)));
+        let own = RawAbsence { age_ms: u32::from(self.has_estimates()).into(), ..raw((cx.me.id, now), false) };
+        let named = core::iter::once(own).chain(absent().take(NAMED_MAX).map(|named| raw(named, false)));
+        let records = latest.map(|latest| raw(latest, true)).into_iter().chain(named);
         let _written = writer.push_extension(CODE, &RawFoldNotes::of(self, now), records);
     }
 }
@@ -139,6 +142,12 @@ impl States {
 impl FoldNotes<'_> {
     pub(crate) const fn head(&self) -> &RawFoldNotes {
         self.head
+    }
+
+    /// Whether the member `sender` says that the ages of its entries may be [estimates](crate::state::disk::estimates).
+    pub(crate) fn has_estimates(&self, sender: NodeId) -> bool {
+        let is_own = |raw: &&RawAbsence| raw.id.get() == sender.as_u64() && raw.stands_for_more == 0;
+        self.absent.iter().find(is_own).is_some_and(|own| own.age_ms.get() > 0)
     }
 
     /// Returns each absent member with the start of its absence, and whether it also represents unlisted ones.

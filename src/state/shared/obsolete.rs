@@ -205,7 +205,9 @@ impl States {
     fn replaced_by_expired(&self, expired: EntrySlot) -> Option<EntrySlot> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
-        let wins_by_time = by.head.rule == MergeRule::Latest && !self.is_superseded(&by);
+        // The same goes for a write that was made after the entry had lapsed.
+        let wins_by_time =
+            by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
         let is_replaced = |held: &Held<'_>| {
             let is_earlier =
                 held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);

@@ -76,8 +76,10 @@ impl States {
         if log.kind() == LogKind::Totals {
             result.has_all &= has_former;
         } else {
+            // The program has not seen a lapsed value, so the write is concurrent with it.
+            let is_seen = |held: &Held<'_>| !held.head.absent && !self.estimates.has_lapsed(held.slot);
             for held in
-                self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && !held.head.absent)
+                self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && is_seen(held))
             {
                 name(&held, writer);
             }

@@ -146,11 +146,12 @@ impl States {
         self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
     }
 
-    /// Returns all contributions to a key, and for each whether it [is superseded](States::is_superseded).
+    /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
+    /// [is superseded](States::is_superseded).
     fn judged<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
         let has_stamps = self.contributions_to(key).any(|held| held.has_stamps());
         let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
-        self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
+        let all = self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
             if !has_stamps {
                 return (held, false);
             }
@@ -164,7 +165,8 @@ impl States {
                 held.unset_upto = targets.max_by_key(|target| target.stamp);
             }
             (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
-        })
+        });
+        all.filter(|(held, _)| !self.estimates.has_lapsed(held.slot))
     }
 
     /// Returns two bits for each entry of a shared key, in the batch that begins at `first`: whether the entry is

@@ -108,6 +108,9 @@ impl States {
         }
         self.on_page_from(cx, members, sender.slot);
         if let Some(log) = held.or_else(|| self.log_for_page(cx, members, (head.owner, head.life))) {
+            if self.estimates.is_in_doubt() && !self.is_restoring() {
+                self.compare_ages(cx, members, (sender, self.source_of(members, sender, page).transit), page);
+            }
             self.apply_to_log(cx, members, sender, log, page);
             self.install_if_complete(cx, members, log);
         }
@@ -398,7 +401,9 @@ impl States {
         let draft = &entry.draft;
         let settle = members.settle_time();
         let age = entry.age_ms.map_or(settle, |ms| Span::millis(u64::from(ms)) + source.transit);
-        if self.is_expired(cx, draft, age) {
+        let (is_timed, is_expired) = (draft.ttl_ms > 0 || draft.nature.removed, self.is_expired(cx, draft, age));
+        let is_estimate = is_timed && draft.nature.durable && self.may_be_estimate(cx, source.sender.boot, age);
+        if is_expired && !is_estimate {
             return EntryResult::Old;
         }
         let id = self.store.log(log).id();
@@ -440,6 +445,10 @@ impl States {
             return EntryResult::NoRoom;
         }
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
+        if is_estimate {
+            self.estimates.mark(now, slot);
+            self.estimates.set_lapsed(slot, is_expired);
+        }
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
         self.writers.finish(id);
         cx.counters.state_new += 1;

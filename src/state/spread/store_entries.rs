@@ -140,7 +140,9 @@ impl States {
         if draft.nature.shared && !replaced.is_empty() {
             self.drop_targets(cx, &replaced, Contribution::read(draft.value).as_ref());
         }
-        let Some(last) = replaced.pop() else { return self.store.insert(log, draft, born) };
+        let Some(last) = replaced.pop() else {
+            return self.store.insert(log, draft, born).inspect(|slot| self.estimates.forget(*slot));
+        };
         for slot in replaced {
             let old = self.store.get(slot).write_id();
             self.store.supersede(slot);
@@ -148,6 +150,7 @@ impl States {
         }
         let old = self.store.get(last).write_id();
         let slot = self.store.replace(last, log, draft, born)?;
+        self.estimates.forget(slot);
         self.on_superseded(cx, members, last, old, (log, born));
         Ok(slot)
     }

@@ -1,0 +1,200 @@
+//! Asks members for the ages of the entries that have [estimates](super::estimates), and applies their answers. The
+//! question is an ordinary request for versions, so members of all protocol versions answer it.
+
+use super::estimates::Round;
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
+use crate::context::{Context, Sender, Timer};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::store::{Born, Stamp};
+use crate::types::{BootId, NodeId, Span};
+use crate::wire::WholePage;
+
+/// The maximum number of logs that are requested at once. The table of gaps must keep room for real ones.
+const LOGS_AT_ONCE: usize = 64;
+/// A round looks this many times in a gossip interval whether the requested logs have arrived.
+const POLLS: u32 = 4;
+
+impl States {
+    /// Notes a process that was up when the restored snapshot was written.
+    pub(crate) fn add_witness_of_ages(&mut self, id: NodeId, boot: BootId) {
+        self.estimates.add_witness(id, boot);
+    }
+
+    /// Whether the age of any entry may be an estimate.
+    pub(crate) fn has_estimates(&self) -> bool {
+        self.estimates.has_any()
+    }
+
+    /// Notes that the seed of this node has estimates.
+    pub(crate) fn inherit_doubt(&mut self) {
+        self.estimates.note_source();
+    }
+
+    /// Begins to ask for ages, because this node has become a member. That is not needed if all its entries come from a
+    /// seed that knows their true ages.
+    pub(crate) fn begin_checking_ages(&mut self, cx: &mut Context, has_seed: bool) {
+        if has_seed && !self.estimates.has_source() {
+            self.accept_estimates(cx);
+        } else if self.estimates.is_in_doubt() {
+            cx.arm(Timer::AgeCheck, cx.now() + cx.params.gossip_interval / POLLS);
+        }
+    }
+
+    /// Schedules further rounds, because a member has come up.
+    pub(crate) fn ask_newcomer_for_ages(&mut self, cx: &mut Context) {
+        self.estimates.note_newcomer();
+        if self.has_estimates() && cx.is_member() {
+            cx.arm_earlier(Timer::AgeCheck, cx.now() + cx.params.gossip_interval);
+        }
+    }
+
+    /// Whether an entry that arrives from this process with this age may have an estimate.
+    pub(in crate::state) fn may_be_estimate(&self, cx: &Context, sender: BootId, age: Span) -> bool {
+        self.estimates.is_in_doubt() && !self.estimates.trusts(sender) && (self.is_restoring() || age >= cx.uptime())
+    }
+
+    /// Takes the next step of asking for ages, or ends the doubt. `is_stranded` says whether this node is cut off from
+    /// most of its cluster. All members that it reaches may then have the same wrong estimates.
+    pub(crate) fn on_age_check_timer(&mut self, cx: &mut Context, members: &Members, is_stranded: bool) {
+        if !self.estimates.is_in_doubt() || !cx.is_member() {
+            return;
+        }
+        let (now, pause) = (cx.now(), cx.params.revive_interval);
+        if let Some(round) = self.estimates.round() {
+            if self.continue_round(cx, members, round) {
+                return;
+            }
+            self.estimates.end_round(now + pause);
+        }
+        let has_estimates = self.has_estimates() && self.store.logs().any(|log| self.estimated_versions(log).is_some());
+        if !has_estimates {
+            self.estimates.note_none_left();
+        }
+        let next_round_at = if members.up_count() > 1 && has_estimates { self.estimates.next_round_at() } else { None };
+        match next_round_at {
+            Some(at) if at > now => cx.arm(Timer::AgeCheck, at),
+            Some(_) => {
+                self.begin_round(cx, members, is_stranded);
+                let wait = if self.estimates.round().is_some() { cx.params.gossip_interval / POLLS } else { pause };
+                cx.arm(Timer::AgeCheck, now + wait);
+            }
+            None if is_stranded || !self.folds.has_caught_up || members.absent_before(cx, self.joined_at).is_some() => {
+                cx.arm(Timer::AgeCheck, now + pause);
+            }
+            None => self.accept_estimates(cx),
+        }
+    }
+
+    /// Begins a round with a witness if one is up, and otherwise with a random member.
+    fn begin_round(&mut self, cx: &mut Context, members: &Members, is_stranded: bool) {
+        let is_witness = |slot: MemberSlot| {
+            let member = members.table.get(slot);
+            !is_stranded && self.estimates.witnesses().contains(&(member.id, member.boot))
+        };
+        let witnesses = self.estimates.witnesses().iter().filter_map(|(id, _)| members.table.find(*id));
+        let usable = witnesses.filter(|slot| members.roster.is_up(*slot) && is_witness(*slot));
+        let near = usable.clone().filter(|slot| !members.is_far(*slot));
+        let mut peer = [MemberSlot::NONE];
+        if let Some(slot) = near.chain(usable).find(|slot| members.is_reachable(*slot)) {
+            self.estimates.begin_round(members.peer_at(slot), true);
+        } else if members.roster.sample(&mut cx.rng, &mut peer, |slot| members.is_reachable(slot)) == 1 {
+            self.estimates.begin_round(members.peer_at(peer[0]), false);
+        }
+    }
+
+    /// Requests the next logs once the last ones have arrived. Returns `false` if the round is over.
+    fn continue_round(&mut self, cx: &mut Context, members: &Members, round: Round) -> bool {
+        if !self.fetching.gaps.has_any_from(round.peer.0) {
+            let Some(first) = round.next_log else { return false };
+            let next = self.request_estimated(first, round.peer.0);
+            self.estimates.continue_round_at(next);
+            self.continue_fetching(cx, members);
+        }
+        cx.arm(Timer::AgeCheck, cx.now() + cx.params.gossip_interval / POLLS);
+        true
+    }
+
+    /// Requests the entries with estimates in some logs from the slot `from` on. Returns the slot at which to continue.
+    fn request_estimated(&mut self, mut from: LogSlot, peer: MemberSlot) -> Option<LogSlot> {
+        let mut requested = 0;
+        while requested < LOGS_AT_ONCE {
+            let log = self.store.first_log_from(from)?;
+            if let Some(versions) = self.estimated_versions(log) {
+                let id = self.store.log(log).id();
+                if !self.fetching.gaps.add_missing((id.owner, id.generation), versions, peer) {
+                    break;
+                }
+                requested += 1;
+            }
+            from = log.next();
+        }
+        Some(from)
+    }
+
+    /// Returns the version before the first entry of a log that has an estimate, and the version of the last one.
+    fn estimated_versions(&self, log: LogSlot) -> Option<(u64, u64)> {
+        let (store, complete) = (&self.store, self.store.log(log).complete);
+        let estimated = store.entries_after(log, 0).filter(|slot| self.estimates.is_estimated(*slot));
+        let mut versions = estimated.map(|slot| store.get(slot).version()).take_while(|version| *version <= complete);
+        let first = versions.next()?;
+        Some((first - 1, versions.last().unwrap_or(first)))
+    }
+
+    /// Corrects the estimates of the entries that a member's page has too. `transit` is the time that the page took.
+    pub(in crate::state) fn compare_ages(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (sender, transit): (Sender, Span),
+        page: &WholePage<'_>,
+    ) {
+        let (now, head, root) = (cx.now(), page.head(), self.root());
+        for entry in page.entries() {
+            let write = Stamp { owner: head.owner, life: head.life, version: entry.draft.version };
+            let held = self.store.find_write(entry.draft.key_hash(head.owner), write);
+            let Some((slot, age_ms)) = held.zip(entry.age_ms) else { continue };
+            if self.estimates.is_estimated(slot) && self.store.get(slot).check == entry.draft.check {
+                let (ours, theirs) = (self.store.get(slot).born.age(now), Span::millis(age_ms.into()) + transit);
+                let age = self.estimates.merge(slot, sender.boot, ours, theirs);
+                self.set_age(cx, members, slot, age);
+            }
+        }
+        self.estimates.note_answer();
+        self.note_root_change(now, root);
+    }
+
+    /// Changes the age of an entry. A lapsed entry is shown again if it has time left.
+    fn set_age(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, age: Span) {
+        self.store.get_mut(slot).born = Born::ago(cx.now(), age);
+        self.store.mark_changed(slot);
+        if self.estimates.has_lapsed(slot) && !self.is_expired(cx, &self.store.draft(slot), age) {
+            self.estimates.set_lapsed(slot, false);
+            if !self.store.get(slot).is_tombstone() {
+                self.emit_changed(cx, slot, false);
+                self.emit_conflict(cx, slot);
+            }
+        }
+        self.settle_or_schedule(cx, members, slot);
+    }
+
+    /// Takes the estimates for true, and schedules the removal of the entries that have lapsed.
+    fn accept_estimates(&mut self, cx: &mut Context) {
+        if !self.estimates.is_in_doubt() {
+            return;
+        }
+        self.estimates.end_doubt();
+        for slot in self.store.used_slots() {
+            if self.estimates.has_lapsed(slot) && self.store.get(slot).is_held() {
+                self.deadlines.set(cx.now(), slot, cx.now());
+            }
+        }
+        self.arm_deadlines(cx);
+    }
+
+    /// Returns the number of entries in the store that have not lapsed.
+    pub(crate) fn live_len(&self) -> u32 {
+        let is_live = |slot: &EntrySlot| self.store.get(*slot).is_held() && !self.estimates.has_lapsed(*slot);
+        self.store.used_slots().filter(is_live).count() as u32
+    }
+}

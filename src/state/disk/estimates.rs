@@ -1,0 +1,265 @@
+//! Tracks the entries whose age is only an *estimate*, because it includes a downtime that a wall clock has measured.
+//!
+//! An entry that ends at a member is soon removed at all others, because that member's pages omit it. A wrong clock must
+//! not cause this. So an entry whose estimated age reaches its end only *lapses*: the program does not see it, but the
+//! store keeps and sends it. Meanwhile the node asks members for their ages, in *rounds*:
+//!
+//! - A *witness* is a process that has run since before the restart. Its ages are true, and replace the estimates.
+//! - Any other member may have estimates too. The lower age then counts, so one right clock saves a key.
+//!
+//! The remaining estimates count as true once several rounds have ended, and no member that might know better is missing.
+//! A node without a snapshot can get estimates from others, so every node begins with this *doubt*. It ends at the join,
+//! unless the seed says that it has estimates.
+
+use arrayvec::ArrayVec;
+
+use crate::bounded::{EntrySlot, LogSlot, Marks, MemberSlot};
+use crate::types::{BootId, Instant, NodeId, Span};
+
+/// The number of rounds after the last news. One is not enough: the member may have its ages from this node.
+const ROUNDS: u8 = 3;
+/// The maximum number of processes that a node remembers as witnesses.
+const WITNESSES_MAX: usize = 16;
+
+/// The entries whose age is an estimate, and the progress of asking members for theirs.
+#[derive(Debug)]
+pub(in crate::state) struct Estimates {
+    estimated: Marks<EntrySlot>,
+    lapsed: Marks<EntrySlot>,
+    doubt: Option<Doubt>,
+}
+
+#[derive(Debug)]
+struct Doubt {
+    /// The last time at which an entry was marked. All marked entries were written before it.
+    marked_at: Instant,
+    /// Whether any entry may still have an estimate.
+    has_any: bool,
+    /// Whether a snapshot or the seed has brought estimates.
+    has_source: bool,
+    witnesses: ArrayVec<(NodeId, BootId), WITNESSES_MAX>,
+    rounds_left: u8,
+    next_round_at: Instant,
+    round: Option<Round>,
+}
+
+/// One pass over all logs, in which the entries with estimates are fetched again from one member.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Round {
+    pub peer: (MemberSlot, BootId),
+    /// The next log to request, or `None` after the last one.
+    pub next_log: Option<LogSlot>,
+    is_witness: bool,
+    is_answered: bool,
+}
+
+impl Estimates {
+    pub fn new(slots: usize, now: Instant) -> Self {
+        let doubt = Doubt {
+            marked_at: now,
+            has_any: false,
+            has_source: false,
+            witnesses: ArrayVec::new(),
+            rounds_left: 0,
+            next_round_at: now,
+            round: None,
+        };
+        Self { estimated: Marks::new(slots), lapsed: Marks::new(slots), doubt: Some(doubt) }
+    }
+
+    pub const fn memory_bytes(slots: usize) -> usize {
+        2 * Marks::memory_bytes(slots)
+    }
+
+    /// Whether entries that are older than this process may still have estimated ages.
+    pub const fn is_in_doubt(&self) -> bool {
+        self.doubt.is_some()
+    }
+
+    /// Whether any entry may have an estimate.
+    pub fn has_any(&self) -> bool {
+        self.doubt.as_ref().is_some_and(|doubt| doubt.has_any)
+    }
+
+    /// Notes that no entry has an estimate any more.
+    pub(super) fn note_none_left(&mut self) {
+        if let Some(doubt) = &mut self.doubt {
+            doubt.has_any = false;
+        }
+    }
+
+    /// Notes that the entries come from a snapshot, or from a member that has estimates.
+    pub fn note_source(&mut self) {
+        if let Some(doubt) = &mut self.doubt {
+            doubt.has_source = true;
+        }
+    }
+
+    pub(super) fn has_source(&self) -> bool {
+        self.doubt.as_ref().is_some_and(|doubt| doubt.has_source)
+    }
+
+    pub fn is_estimated(&self, slot: EntrySlot) -> bool {
+        self.estimated.contains(slot)
+    }
+
+    /// Whether an entry has reached its end by an estimate, and is hidden.
+    pub fn has_lapsed(&self, slot: EntrySlot) -> bool {
+        self.lapsed.contains(slot)
+    }
+
+    /// Returns the time at which an estimated entry with this lifetime has ended, whatever its true age.
+    pub fn certain_end(&self, slot: EntrySlot, lifetime: Span) -> Option<Instant> {
+        let doubt = self.doubt.as_ref()?;
+        self.is_estimated(slot).then_some(doubt.marked_at + lifetime)
+    }
+
+    /// Notes that the age of an entry is an estimate.
+    pub fn mark(&mut self, now: Instant, slot: EntrySlot) {
+        if let Some(doubt) = &mut self.doubt {
+            (doubt.marked_at, doubt.has_any, doubt.rounds_left) = (now, true, ROUNDS);
+            self.estimated.insert(slot);
+        }
+    }
+
+    pub fn set_lapsed(&mut self, slot: EntrySlot, has_lapsed: bool) {
+        if has_lapsed { self.lapsed.insert(slot) } else { self.lapsed.remove(slot) }
+    }
+
+    /// Clears the marks of a slot, because it gets another entry.
+    pub fn forget(&mut self, slot: EntrySlot) {
+        self.estimated.remove(slot);
+        self.lapsed.remove(slot);
+    }
+
+    /// Notes a process that was up when the snapshot was written.
+    pub fn add_witness(&mut self, id: NodeId, boot: BootId) {
+        if let Some(doubt) = &mut self.doubt {
+            let _has_enough = doubt.witnesses.try_push((id, boot));
+        }
+    }
+
+    pub(super) fn witnesses(&self) -> &[(NodeId, BootId)] {
+        self.doubt.as_ref().map_or(&[], |doubt| &doubt.witnesses)
+    }
+
+    /// Notes that a member has come up, which may know better than those that were asked.
+    pub fn note_newcomer(&mut self) {
+        if let Some(doubt) = &mut self.doubt {
+            doubt.rounds_left = ROUNDS;
+        }
+    }
+
+    /// Whether the ages from this process are true.
+    pub fn trusts(&self, sender: BootId) -> bool {
+        self.round().is_some_and(|round| round.is_witness && round.peer.1 == sender)
+    }
+
+    /// Returns the age that an estimated entry has from now on, given `ours` and the age at the process `sender`.
+    pub(super) fn merge(&mut self, slot: EntrySlot, sender: BootId, ours: Span, theirs: Span) -> Span {
+        if self.trusts(sender) {
+            self.estimated.remove(slot);
+            return theirs;
+        }
+        ours.min(theirs)
+    }
+
+    pub(super) fn round(&self) -> Option<Round> {
+        self.doubt.as_ref()?.round
+    }
+
+    /// Returns the earliest time for the next round, or `None` if none is needed.
+    pub(super) fn next_round_at(&self) -> Option<Instant> {
+        self.doubt.as_ref().filter(|doubt| doubt.rounds_left > 0).map(|doubt| doubt.next_round_at)
+    }
+
+    pub(super) fn begin_round(&mut self, peer: (MemberSlot, BootId), is_witness: bool) {
+        if let Some(doubt) = &mut self.doubt {
+            doubt.round = Some(Round { peer, next_log: Some(LogSlot::FIRST), is_witness, is_answered: false });
+        }
+    }
+
+    pub(super) fn continue_round_at(&mut self, next_log: Option<LogSlot>) {
+        if let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) {
+            round.next_log = next_log;
+        }
+    }
+
+    /// Notes that a member has sent a page.
+    pub(super) fn note_answer(&mut self) {
+        if let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) {
+            round.is_answered = true;
+        }
+    }
+
+    /// Ends the round. It counts only if it was answered. The next one may begin at `next_at`.
+    pub(super) fn end_round(&mut self, next_at: Instant) {
+        let Some(doubt) = &mut self.doubt else { return };
+        let is_answered = doubt.round.take().is_some_and(|round| round.is_answered);
+        (doubt.rounds_left, doubt.next_round_at) = (doubt.rounds_left.saturating_sub(is_answered.into()), next_at);
+    }
+
+    /// Takes all estimates for true. Lapsed entries stay hidden until they are removed.
+    pub(super) fn end_doubt(&mut self) {
+        self.doubt = None;
+        self.estimated.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SLOT: EntrySlot = EntrySlot::FIRST;
+    const PEER: (MemberSlot, BootId) = (MemberSlot::FIRST, BootId::from_u64(1));
+    const START: Instant = Instant::from_nanos(1_000);
+
+    fn marked() -> Estimates {
+        let mut estimates = Estimates::new(8, START);
+        estimates.mark(START, SLOT);
+        estimates
+    }
+
+    #[test]
+    fn only_a_witness_raises_an_age() {
+        let (ours, other) = (Span::secs(5), BootId::from_u64(2));
+        let cases = [
+            (true, PEER.1, 9, 9, "a witness knows better"),
+            (true, PEER.1, 1, 1, "in both directions"),
+            (true, other, 9, 5, "another process has answered in its place"),
+            (false, PEER.1, 9, 5, "the member's clock may be ahead"),
+            (false, PEER.1, 1, 1, "this node's clock may be ahead"),
+        ];
+        for (is_witness, sender, theirs_s, expected_s, reason) in cases {
+            let mut estimates = marked();
+            estimates.begin_round(PEER, is_witness);
+            assert_eq!(estimates.merge(SLOT, sender, ours, Span::secs(theirs_s)), Span::secs(expected_s), "{reason}");
+            assert_eq!(estimates.is_estimated(SLOT), !(is_witness && sender == PEER.1), "{reason}");
+        }
+    }
+
+    #[test]
+    fn only_answered_rounds_count() {
+        let mut estimates = marked();
+        for is_answered in [true, false, true, false, true] {
+            assert!(estimates.next_round_at().is_some());
+            estimates.begin_round(PEER, false);
+            if is_answered {
+                estimates.note_answer();
+            }
+            estimates.end_round(START);
+        }
+        assert_eq!(estimates.next_round_at(), None);
+        estimates.note_newcomer();
+        assert_eq!(estimates.next_round_at(), Some(START));
+    }
+
+    #[test]
+    fn an_entry_certainly_ends_one_lifetime_after_it_was_marked() {
+        let mut estimates = marked();
+        assert_eq!(estimates.certain_end(SLOT, Span::secs(3)), Some(START + Span::secs(3)));
+        estimates.end_doubt();
+        estimates.mark(START, SLOT);
+        assert_eq!(estimates.certain_end(SLOT, Span::secs(3)), None);
+    }
+}
