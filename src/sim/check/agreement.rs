@@ -12,13 +12,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::census::{Attributes, Census, MemberRecord, ProcessView};
+use super::excuses::{Excuse, Judgements};
 use crate::sim::HostId;
 use crate::sim::inserted::Inserted;
 use crate::types::{BootId, Incarnation, Phase};
 
 /// Returns the processes that are still joining or leaving, and the members that disagree with another one, each with
 /// an error message. Each member is compared with the first one on its side of the partition.
-pub(super) fn found(census: &Census) -> Vec<(HostId, String)> {
+pub(super) fn found(census: &Census, judgements: &mut Judgements) -> Vec<(HostId, String)> {
     let mut all = Vec::new();
     for process in census.0.iter().filter(|process| process.runs_normally) {
         let has_its_name = |other: &ProcessView| other.id == process.id && other.phase == Phase::Joined;
@@ -31,15 +32,22 @@ pub(super) fn found(census: &Census) -> Vec<(HostId, String)> {
                 continue;
             }
         }
-        let first = census.members().find(|other| other.side == process.side);
-        let what =
-            first.and_then(|first| difference(first, process).or_else(|| state_difference(census, first, process)));
+        let Some(first) = census.members().find(|other| other.side == process.side) else { continue };
+        let side = || census.members().filter(|other| other.side == process.side);
+        let excuse = side().any(|other| other.origins_full).then_some(Excuse::ROOTS_OF_FULL_ORIGIN_TABLE);
+        let rumors =
+            judgements.judge("rumor_root", root_difference("rumor", first, process, |of| of.rumor_root), excuse);
+        let excuse = side().any(|other| other.state_full).then_some(Excuse::ROOTS_OF_FULL_STORE);
+        let state =
+            judgements.judge("state_root", root_difference("state", first, process, |of| of.state_root), excuse);
+        let members = || root_difference("member", first, process, |of| of.fingerprint);
+        let what = difference(first, process).or(rumors).or_else(members).or(state);
         all.extend(what.map(|what| (process.host, what)));
     }
     all
 }
 
-/// Returns an error message if the members or rumors of two processes differ.
+/// Returns an error message if the members of two processes differ.
 fn difference(first: &ProcessView, other: &ProcessView) -> Option<String> {
     let ups = |process: &ProcessView| -> BTreeSet<(String, BootId, Incarnation)> {
         let up = |held: &&MemberRecord| held.state.is_up();
@@ -57,24 +65,17 @@ fn difference(first: &ProcessView, other: &ProcessView) -> Option<String> {
         process.members.iter().filter(up).map(|held| (held.name.clone(), held.attributes.clone())).inserted()
     };
     let (theirs, ours) = (attributes(first), attributes(other));
-    if let Some((name, attributes)) = ours.iter().find(|(name, attributes)| theirs.get(*name) != Some(attributes)) {
-        return Some(format!("lists {name} with {attributes:?}, {} with {:?}", first.name, theirs.get(name)));
-    }
-    if first.rumor_root != other.rumor_root {
-        let (theirs, ours) = (first.rumor_root, other.rumor_root);
-        return Some(format!("has rumor fingerprint {ours:016x}, {} has {theirs:016x}", first.name));
-    }
-    let differs = first.fingerprint != other.fingerprint;
-    differs.then(|| {
-        format!("has member fingerprint {:016x}, {} has {:016x}", other.fingerprint, first.name, first.fingerprint)
-    })
+    let (name, attributes) = ours.iter().find(|(name, attributes)| theirs.get(*name) != Some(attributes))?;
+    Some(format!("lists {name} with {attributes:?}, {} with {:?}", first.name, theirs.get(name)))
 }
 
-/// Returns an error message if the replicated state of two processes differs, and all members on their side of the
-/// partition have room for another key.
-fn state_difference(census: &Census, first: &ProcessView, other: &ProcessView) -> Option<String> {
-    let any_full = census.members().any(|process| process.side == first.side && process.state_full);
-    let (theirs, ours) = (first.state_root, other.state_root);
-    let differs = theirs != ours && !any_full;
-    differs.then(|| format!("has state fingerprint {ours:016x}, {} has {theirs:016x}", first.name))
+/// Returns an error message if a fingerprint of two processes differs.
+fn root_difference(
+    kind: &str,
+    first: &ProcessView,
+    other: &ProcessView,
+    of: fn(&ProcessView) -> u64,
+) -> Option<String> {
+    let (theirs, ours) = (of(first), of(other));
+    (theirs != ours).then(|| format!("has {kind} fingerprint {ours:016x}, {} has {theirs:016x}", first.name))
 }

@@ -3,6 +3,7 @@
 
 use core::net::SocketAddr;
 
+use crate::config::{Limits, Params};
 use crate::sim::{HostId, Observer, World};
 use crate::types::{BootId, Incarnation, NodeId, Phase};
 use crate::wire::State;
@@ -35,6 +36,8 @@ pub(super) struct ProcessView {
     pub state_root: u64,
     /// Whether the process holds as many keys as it has room for.
     pub state_full: bool,
+    /// Whether the limit on origins is below the number of hosts, and the process has refused one.
+    pub origins_full: bool,
     /// The member list of the process, which includes the process itself.
     pub members: Vec<MemberRecord>,
 }
@@ -56,6 +59,12 @@ pub(super) struct Attributes {
     pub addr: SocketAddr,
     pub zone: String,
     pub tags: Vec<u8>,
+}
+
+/// Returns whether a store is smaller than by default, so that a test may fill it.
+pub(super) fn has_small_store(params: &Params) -> bool {
+    let (limits, default) = (params.limits(), Limits::default());
+    limits.state_keys < default.state_keys || limits.state_bytes < default.state_bytes
 }
 
 impl Census {
@@ -89,6 +98,8 @@ impl Census {
                 rumor_root: node.rumor_root(),
                 state_root: node.state_root(),
                 state_full: node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys,
+                origins_full: (node.params().limits.origins as usize) < world.hosts.len()
+                    && node.counters().origins_refused > 0,
                 members: node.members().map(record).collect(),
             });
         }

@@ -15,9 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::census::{Census, ProcessView};
+use super::disturbance::Disturbance;
+use super::excuses::{Excuse, Judgements, first_of};
 use super::promises::Promise;
 use super::quiet::spreading_time;
-use crate::config::{Params, RumorStart};
+use crate::config::{Limits, Params, RumorStart};
 use crate::events::{Event, RumorRef};
 use crate::node::Node;
 use crate::rumors::Order;
@@ -47,6 +49,7 @@ pub(super) struct ExactlyOnce {
     clocks: Clocks,
     /// Whether a member of an older protocol version has run.
     has_older: bool,
+    pub disturbance: Disturbance,
 }
 
 /// Adds up how far the clocks of the hosts drift apart.
@@ -92,6 +95,12 @@ struct Subscriber {
     apart_at_join: Span,
     /// From this time on, the process must receive each newly published rumor, or a report that the rumor is lost.
     complete_since: Option<Instant>,
+    /// The time after `complete_since` for which a process that has founded a cluster apart cannot place rumors.
+    founder_margin: Span,
+    /// Whether there are more publishers than its limit permits, and it has refused one.
+    has_full_origins: bool,
+    /// The last time at which its small queue of events has overflowed.
+    overflowed_at: Option<Instant>,
     /// The rumors of each publisher that the process has received or reported as lost.
     received: BTreeMap<Publisher, Received>,
     /// The events about rumors that the check has not processed yet.
@@ -146,14 +155,21 @@ impl ExactlyOnce {
 
     /// Notes an event of a node, if it is about rumors. [`ExactlyOnce::stepped`] checks it.
     pub fn event(&mut self, host: HostId, event: &Event) {
-        let is_about_rumors = matches!(event, Event::Rumor(_) | Event::RumorsLost { .. });
+        let is_about_rumors = matches!(event, Event::Rumor(_) | Event::RumorsLost { .. } | Event::Resync { .. });
         if let Some(subscriber) = self.subscribers.get_mut(&host).filter(|_| is_about_rumors) {
             subscriber.events.push(*event);
         }
     }
 
     /// Processes the latest events of one event loop of a node. Returns an error message if one of them breaks a rule.
-    pub fn stepped(&mut self, at: Instant, host: HostId, event_loop: u8, node: &Node) -> Option<String> {
+    pub fn stepped(
+        &mut self,
+        at: Instant,
+        host: HostId,
+        event_loop: u8,
+        node: &Node,
+        judgements: &mut Judgements,
+    ) -> Option<String> {
         self.clocks.advance(at);
         if event_loop == 0 {
             self.note_published(at, node);
@@ -163,25 +179,32 @@ impl ExactlyOnce {
                 self.members.remove(&publisher_of(node));
             }
         }
-        let subscriber = self.subscribers.get_mut(&host)?;
+        let (subscriber, limits) = (self.subscribers.get_mut(&host)?, node.params().limits());
+        subscriber.has_full_origins |=
+            node.counters().origins_refused > 0 && self.published.len() > limits.origins as usize;
+        if subscriber.events.iter().any(|event| matches!(event, Event::Resync { .. }))
+            && limits.events < Limits::default().events
+        {
+            subscriber.overflowed_at = Some(at);
+        }
         if node.phase() == Phase::Joined {
             if subscriber.joined_at.is_none() {
                 (subscriber.joined_at, subscriber.apart_at_join) = (Some(at), self.clocks.apart);
             }
             subscriber.deaf_loops &= !(u32::from(node.hears_rumors()) << event_loop);
-            if subscriber.deaf_loops == 0 {
+            if subscriber.deaf_loops == 0 && subscriber.complete_since.is_none() {
                 // A node that is alone can only estimate later which rumors of another cluster are older than it.
                 let is_apart = node.members_up() == 1 && !self.published.is_empty();
-                let margin = if is_apart { node.params().gossip_interval * 2 } else { Span::ZERO };
-                subscriber.complete_since.get_or_insert(at + margin);
+                subscriber.founder_margin = if is_apart { node.params().gossip_interval * 2 } else { Span::ZERO };
+                subscriber.complete_since = Some(at);
             }
         }
         let mut wrong = None;
         for event in core::mem::take(&mut subscriber.events) {
             let found = match event {
-                Event::Rumor(rumor) => self.on_delivered(host, node, &rumor),
+                Event::Rumor(rumor) => self.on_delivered(host, node, &rumor, judgements),
                 Event::RumorsLost { origin, boot, from, to } => {
-                    self.on_lost(at, host, node, (origin, boot), (from, to))
+                    self.on_lost(at, host, node, (origin, boot), (from, to), judgements)
                 }
                 _ => None,
             };
@@ -201,18 +224,26 @@ impl ExactlyOnce {
     }
 
     /// Notes that a process has delivered a rumor. Returns an error message if this breaks a rule.
-    fn on_delivered(&mut self, host: HostId, node: &Node, rumor: &RumorRef) -> Option<String> {
+    fn on_delivered(
+        &mut self,
+        host: HostId,
+        node: &Node,
+        rumor: &RumorRef,
+        judgements: &mut Judgements,
+    ) -> Option<String> {
         let (id, n) = (rumor.id, rumor.id.sequence);
         let publisher = (id.origin, id.boot);
         let Some(published) = self.published.get(&publisher).and_then(|all| all.get(n as usize - 1)) else {
             return Some(format!("received {id}, which nobody has published"));
         };
-        match node.rumor(rumor) {
-            Some(payload) if xxh3_64(payload) != published.hash => {
-                return Some(format!("received {id} with another payload"));
-            }
-            None if has_ample_limits(node) => return Some(format!("received {id}, but cannot read it")),
-            Some(_) | None => {}
+        let payload = node.rumor(rumor);
+        if payload.is_some_and(|payload| xxh3_64(payload) != published.hash) {
+            return Some(format!("received {id} with another payload"));
+        }
+        let unreadable = payload.is_none().then(|| format!("received {id}, but cannot read it"));
+        let excuse = (!has_ample_limits(node)).then_some(Excuse::EVICTED_BEFORE_READ);
+        if let Some(wrong) = judgements.judge("rumor_payload", unreadable, excuse) {
+            return Some(wrong);
         }
         let subscriber = self.subscribers.get_mut(&host)?;
         let is_too_old = self.undisturbed && subscriber.is_older_than_membership(published, node);
@@ -240,6 +271,7 @@ impl ExactlyOnce {
         node: &Node,
         publisher: Publisher,
         (from, to): (u64, u64),
+        judgements: &mut Judgements,
     ) -> Option<String> {
         let what = |n: u64| RumorId { origin: publisher.0, boot: publisher.1, sequence: n };
         let all = self.published.get(&publisher).map(Vec::as_slice).unwrap_or_default();
@@ -256,71 +288,92 @@ impl ExactlyOnce {
         let subscriber = self.subscribers.get_mut(&host)?;
         subscriber.last_loss_at = at;
         // A node allows for clocks that are one thousandth apart, and rather reports too much.
-        let age = at.since(all[from as usize - 1].at).permille(2 * self.drift_permille + 1);
-        let margin = node.params().ack_ceiling * 2 + age;
-        let is_early = all[from as usize - 1].at + margin < subscriber.started_at && !self.has_older;
+        let is_early_by = |permille: u64| {
+            let published_at = all[from as usize - 1].at;
+            published_at + node.params().ack_ceiling * 2 + at.since(published_at).permille(permille)
+                < subscriber.started_at
+        };
         // Only the origin knows the age of rumors that no member has received. A node cannot tell an origin that it does
         // not hold as up from one that has crashed, whose losses it must report without an answer.
         let is_held_up =
             node.member(publisher.0).is_some_and(|held| held.boot.tag() == publisher.1 && held.state.is_up());
+        let seems_dead = !is_held_up && self.disturbance.lasts_at(at);
         let is_predecessor = publisher.0 == node.me().id && !self.shared_names.contains(&publisher.0);
-        let is_knowable = self.members.contains(&publisher) && is_held_up || is_predecessor;
-        let is_early = is_early && is_knowable && node.params().rumor_start == RumorStart::Now;
-        let mut wrong = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
+        let excuse = first_of([
+            (Excuse::EARLY_LOSS_WITH_DRIFT, !is_early_by(2 * self.drift_permille + 1)),
+            (Excuse::EARLY_LOSS_OF_GONE_ORIGIN, !is_predecessor && !self.members.contains(&publisher)),
+            (Excuse::EARLY_LOSS_OF_CUT_OFF_ORIGIN, !is_predecessor && seems_dead),
+            (Excuse::EARLY_LOSS_WITH_OLDER_MEMBER, self.has_older),
+        ]);
+        let is_early = is_early_by(1) && node.params().rumor_start == RumorStart::Now;
+        let early = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
+        let mut wrong = judgements.unless(early, excuse);
+        let mut needless = None;
         for n in from..=to {
-            // If nodes have little room, they drop rumors before all members have them. A new member may learn of such
-            // a rumor long after its publication. It then cannot know whether the rumor is older than its own
-            // membership, so its report that the rumor is lost is not an error.
-            let is_too_old = self.undisturbed
-                && has_ample_limits(node)
-                && subscriber.is_older_than_membership(&all[n as usize - 1], node);
+            if self.undisturbed && subscriber.is_older_than_membership(&all[n as usize - 1], node) {
+                needless.get_or_insert_with(|| {
+                    format!("received a report that {} is lost, which was published before it joined", what(n))
+                });
+            }
             let received = subscriber.received.entry(publisher).or_default();
             let why = if !received.lost.insert(n) {
                 "twice"
             } else if received.delivered.contains(&n) {
                 "which it has received"
-            } else if is_too_old {
-                "which was published before it joined"
             } else {
                 continue;
             };
             wrong = wrong.or_else(|| Some(format!("received a report that {} is lost, {why}", what(n))));
         }
         // If the origin seems dead, a node believes the members that cannot supply a rumor. A newcomer is one of them.
-        let is_misled = has_newcomer && !is_held_up;
-        let is_available = retained && self.members.contains(&publisher) && has_ample_limits(node) && !is_misled;
-        wrong.or_else(|| {
-            is_available.then(|| format!("received a report that {} is lost, which its origin retains", what(to)))
-        })
+        let is_misled = has_newcomer && seems_dead && needless.is_none();
+        if retained && self.members.contains(&publisher) {
+            needless.get_or_insert_with(|| {
+                format!("received a report that {} is lost, which its origin retains", what(to))
+            });
+        }
+        let excuse =
+            first_of([(Excuse::SMALL_RUMOR_STORE, !has_ample_limits(node)), (Excuse::ORIGIN_SEEMS_DEAD, is_misled)]);
+        wrong.or(judgements.judge("loss_report", needless, excuse))
     }
 
     /// Returns the processes that lack a published rumor and have not reported it as lost, each with an error message.
-    ///
-    /// If the publisher is a member and reachable, all of its rumors are checked. Rumors of other publishers are
-    /// checked only if no process is ever cut off, paused or slow, and only if some member has received the rumor.
-    /// Processes whose table of publishers was full are left out.
-    pub fn missing<O: Observer>(&self, world: &World<O>) -> Vec<(HostId, String)> {
+    /// A rumor of a publisher that has gone is demanded only if some member has received it.
+    pub fn missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<(HostId, String)> {
         let census = Census::take(world);
-        let refused_publishers = |host| world.node(host).is_some_and(|node| node.counters().origins_refused > 0);
         let mut all = Vec::new();
-        for process in census.members().filter(|process| !refused_publishers(process.host)) {
+        for process in census.members() {
             let Some(subscriber) = self.subscribers.get(&process.host) else { continue };
-            let Some(since) = subscriber.answerable_since(&self.clocks) else { continue };
+            let (Some(since), Some(undrifted)) = (subscriber.complete_since, subscriber.answerable_since(&self.clocks))
+            else {
+                continue;
+            };
             let own = (process.id, process.boot.tag());
             for (publisher, published) in self.published.iter().filter(|(publisher, _)| **publisher != own) {
                 let is_origin =
-                    |other: &&ProcessView| (other.id, other.boot.tag()) == *publisher && other.side == process.side;
-                let runs = census.members().any(|other| is_origin(&other));
-                if !runs && !self.undisturbed {
-                    continue;
-                }
-                let must_know =
-                    |n: u64| runs || census.members().any(|other| self.has_delivered(other.host, *publisher, n));
-                let misses = |(n, rumor): &(u64, &Published)| rumor.at >= since && !subscriber.knows(*publisher, *n);
-                if let Some((n, _)) = (1..).zip(published).find(|rumor| misses(rumor) && must_know(rumor.0)) {
+                    |other: &ProcessView| (other.id, other.boot.tag()) == *publisher && other.side == process.side;
+                let runs = census.members().any(is_origin);
+                let is_missing = |(n, rumor): &(u64, &Published)| {
+                    rumor.at >= since
+                        && !subscriber.knows(*publisher, *n)
+                        && (runs || census.members().any(|other| self.has_delivered(other.host, *publisher, *n)))
+                };
+                let excuse = |rumor: &Published| {
+                    first_of([
+                        (Excuse::RUMOR_AT_FOUNDING, rumor.at < since + subscriber.founder_margin),
+                        (Excuse::RUMOR_AT_JOIN_WITH_DRIFT, rumor.at < undrifted),
+                        (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
+                        (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
+                        (Excuse::ORIGIN_GONE, !runs && !self.undisturbed),
+                    ])
+                };
+                // An excuse for a later rumor holds for the earlier ones too.
+                let last = (1..).zip(published).filter(is_missing).last();
+                let wrong = last.map(|(n, _)| {
                     let id = RumorId { origin: publisher.0, boot: publisher.1, sequence: n };
-                    all.push((process.host, format!("has received neither {id} nor a report that it is lost")));
-                }
+                    (process.host, format!("has received neither {id} nor a report that it is lost"))
+                });
+                all.extend(judgements.judge("rumor_arrival", wrong, last.and_then(|(_, rumor)| excuse(rumor))));
             }
         }
         all
@@ -328,17 +381,17 @@ impl ExactlyOnce {
 
     /// Judges the rumors whose time for repair has ended since the last call. `members` have been able to reach each
     /// other since `together_since`. If one of them holds such a rumor, all others must have it too, unless they gave it
-    /// up before. Returns the members that are judged, each with an error message if it lacks a rumor.
+    /// up before. Returns the members that are judged, each with an error message if it lacks a rumor, and its excuse.
     pub fn overdue(
         &mut self,
         now: Instant,
         together_since: Instant,
         members: &[HostId],
         params: &Params,
-    ) -> Vec<(HostId, Option<String>)> {
+    ) -> Vec<(HostId, Option<String>, Option<Excuse>)> {
         let within = repaired_within(params, members.len() as u32);
         let mut verdicts = Vec::new();
-        if now.since(together_since) < within || !are_ample(params) {
+        if now.since(together_since) < within {
             return verdicts;
         }
         let retention = params.rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
@@ -359,10 +412,20 @@ impl ExactlyOnce {
                     let earlier = (n as usize).checked_sub(2).map(|index| &published[index]);
                     let may_wait =
                         earlier.is_some_and(|earlier| earlier.at >= one.started_at) && !one.knows(*publisher, n - 1);
-                    let is_fine =
-                        may_wait || holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
+                    let excuse = first_of([
+                        (Excuse::HELD_BACK_FOR_ORDER, may_wait),
+                        (
+                            Excuse::NO_ROOM_FOR_REPAIR,
+                            !are_ample(params) || one.has_full_origins || one.overflowed_at >= Some(rumor.at),
+                        ),
+                    ]);
+                    let is_fine = holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
                     let id = RumorId { origin: publisher.0, boot: publisher.1, sequence: n };
-                    verdicts.push((host, (!is_fine).then(|| format!("lacks {id}, which another member holds"))));
+                    verdicts.push((
+                        host,
+                        (!is_fine).then(|| format!("lacks {id}, which another member holds")),
+                        excuse,
+                    ));
                 }
             }
         }
@@ -378,7 +441,10 @@ impl ExactlyOnce {
 impl Subscriber {
     /// Returns the time from which on this process must deliver or report each published rumor.
     fn answerable_since(&self, clocks: &Clocks) -> Option<Instant> {
-        Some(self.complete_since?.max(self.joined_at? + clocks.apart.saturating_sub(self.apart_at_join)))
+        Some(
+            (self.complete_since? + self.founder_margin)
+                .max(self.joined_at? + clocks.apart.saturating_sub(self.apart_at_join)),
+        )
     }
 
     /// Returns whether a rumor was published clearly before this process became a member. The margin is needed because

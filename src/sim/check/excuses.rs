@@ -37,6 +37,104 @@ macro_rules! excuses {
 }
 
 excuses! {
+    /// A member holds three times `limits.state_keys`.
+    ROOTS_OF_FULL_STORE = "roots_of_full_store" for "state_root" in "keys.md": "so each one holds up to three times as much",
+    /// The same, for the value of a shared key.
+    SHARED_KEY_IN_FULL_STORE = "shared_key_in_full_store" for "shared_value" in "keys.md": "so each one holds up to three times as much",
+    /// The write or its removal was at risk while the cluster was divided, and a notice has then named its key and its writer.
+    REPORTED_DROP = "reported_drop" for "shared_value" in "keys.md": "A write counts exactly once, or an agent reports `write_dropped` with its key",
+    /// A process has written a maximum or a minimum again while it was unset.
+    EXTREME_BESIDE_UNSET = "extreme_beside_unset" for "shared_value" in "keys.md": "a writer that sets the key at the same time also keeps its own earlier extreme",
+    /// The key was written with several rules.
+    SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
+    /// A member of an older protocol version has been up since the first write of the key.
+    OLDER_MEMBER_UP = "older_member_up" for "shared_value" in "keys.md": "suspend this while they are up",
+    /// The same, for a counter after an accident.
+    OLDER_MEMBER_COUNTS_TWICE = "older_member_counts_twice" for "shared_reading" in "keys.md": "A partition or an old data folder can then make a counter too high",
+
+    /// A fault has kept a process or a data folder apart from the others for `down_retention`.
+    LONG_ABSENCE = "long_absence" for "drop" in "keys.md": "its member was away for longer than that",
+    /// An operator has removed a member that could come back.
+    REMOVED_MEMBER = "removed_member" for "drop" in "keys.md": "or was removed",
+    /// A data folder was restored, cloned or damaged, or its last snapshot had failed.
+    OLD_FOLDER = "old_folder" for "drop" in "keys.md": "an old copy of a data folder was restored",
+    /// A process has started without a snapshot, and has founded a second cluster.
+    FOUNDED_APART = "founded_apart" for "drop" in "keys.md": "clusters that were founded apart have met",
+
+    /// A notice has named a key that was written only once. The notice itself is judged as a `drop`.
+    KEY_REPORTED_AS_DROPPED = "key_reported_as_dropped" for "keys_survive" in "keys.md": "A write counts exactly once, or an agent reports `write_dropped` with its key",
+    /// A small store has refused an entry.
+    KEY_WITHOUT_ROOM = "key_without_room" for "keys_survive" in "keys.md": "so each one holds up to three times as much",
+
+    /// Since the start of the process, a link was cut, a process was slow, or all its greetings may have been lost.
+    READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md": "| has founded its cluster | after 1.5 `revive_interval`s",
+    /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
+    READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md": "Agents notice this within `zones.interval` and a few seconds",
+    /// The small store of the process has refused an entry.
+    READY_WITHOUT_ROOM = "ready_without_room" for "ready_holds_state" in "protocol.md": "if it has had no room for an entry",
+
+    /// A member holds three times `limits.state_keys`. It must still hold all that it claims to be complete.
+    ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md": "so each one holds up to three times as much",
+    /// Two processes of one name have had the same generation. Members must still agree.
+    REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
+    /// The owner has gone before its last write of the key reached a survivor.
+    LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md": "the values that this write has replaced may be lost with it",
+    /// A write has expired that had replaced a durable one of an earlier generation.
+    EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",
+    /// A node has missed a removal for `tombstone_retention`, and another has forgotten the log of the removed value.
+    REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
+    /// The small store of an owner was full, and the owner has gone since.
+    REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "An owner whose store is full forgets such removals sooner",
+
+    /// More processes have published than `limits.origins` permits.
+    FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",
+    /// The same, for the fingerprints of rumors.
+    ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md": "has no room for some data, this data is missing only at that agent",
+    /// A small queue of events has overflowed since the publication, and the node has said so.
+    FULL_EVENT_QUEUE = "full_event_queue" for "rumor_arrival" in "guide.md": "or a `Resync`, if it reads too slowly",
+    /// The origin has gone, and processes were cut off, paused or slow.
+    ORIGIN_GONE = "origin_gone" for "rumor_arrival" in "protocol.md": "it reports nothing for an instance that began and ended unnoticed in that time",
+    /// The rumor was published within two gossip intervals after the process founded a cluster apart.
+    RUMOR_AT_FOUNDING = "rumor_at_founding" for "rumor_arrival" in "protocol.md": "a time more than two gossip intervals after the join",
+    /// The rumor is closer to the join than fast or slow clocks have drifted apart since.
+    RUMOR_AT_JOIN_WITH_DRIFT = "rumor_at_join_with_drift" for "rumor_arrival" in "protocol.md": "may be taken for the wrong side of it",
+    /// The limits for rumors are small, so that a rumor is evicted before its event is read.
+    EVICTED_BEFORE_READ = "evicted_before_read" for "rumor_payload" in "protocol.md": "can evict a rumor before the program has read its event",
+    /// The limits for rumors are small, so that members evict rumors early.
+    SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "protocol.md": "A digest also shows what its sender cannot send any more",
+    /// A fault makes the origin seem dead, and a newcomer lacks the rumor too.
+    ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md": "One of the four must come from the origin, unless it has gone",
+    /// The process lacks the rumor before this one, which is judged by itself.
+    HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md": "`Order::Origin` delivers the",
+    /// The limits for rumors, origins or events are too small for the rumor.
+    NO_ROOM_FOR_REPAIR = "no_room_for_repair" for "rumor_repaired" in "protocol.md": "Members evict rumors in different orders",
+    /// The rumor is closer to the start than fast or slow clocks may have drifted apart since.
+    EARLY_LOSS_WITH_DRIFT = "early_loss_with_drift" for "no_early_loss" in "protocol.md": "may be taken for the wrong side of it",
+    /// The origin has gone, and it was not the only other process of the node's own name.
+    EARLY_LOSS_OF_GONE_ORIGIN = "early_loss_of_gone_origin" for "no_early_loss" in "protocol.md": "whose origin it holds as gone, and no member knows their age, it reports them",
+    /// A fault makes the origin seem dead.
+    EARLY_LOSS_OF_CUT_OFF_ORIGIN = "early_loss_of_cut_off_origin" for "no_early_loss" in "protocol.md": "once the origin has not been up for eight spreading times",
+    /// A member of an older protocol version has run.
+    EARLY_LOSS_WITH_OLDER_MEMBER = "early_loss_with_older_member" for "no_early_loss" in "protocol.md": "a report about such an origin can begin before the join",
+
+    /// Two hosts have had the name of a voter.
+    FENCES_OF_NAMESAKES = "fences_of_namesakes" for "one_fence" in "protocol.md": "Each voter needs a name of its own",
+    /// More voters run than are declared, and a side of a partition cannot know the seats. This ends after the partition.
+    FENCE_OF_NEW_CLUSTER = "fence_of_new_cluster" for "one_fence" in "protocol.md": "cannot be told from a new cluster",
+    /// A member of an older protocol version has run, and clocks have differed by 3 %.
+    FENCES_WITH_OLDER_MARGIN = "fences_with_older_margin" for "one_fence" in "protocol.md": "and an older voter is the margin 3 %",
+    /// Like [`Self::FENCES_OF_NAMESAKES`].
+    RELEASE_OF_NAMESAKE = "release_of_namesake" for "released" in "protocol.md": "Each voter needs a name of its own",
+    /// Like [`Self::FENCE_OF_NEW_CLUSTER`].
+    RELEASE_BY_NEW_CLUSTER = "release_by_new_cluster" for "released" in "protocol.md": "cannot be told from a new cluster",
+    /// Like [`Self::FENCES_WITH_OLDER_MARGIN`].
+    RELEASE_WITH_OLDER_MARGIN = "release_with_older_margin" for "released" in "protocol.md": "and an older voter is the margin 3 %",
+    /// Voters have left before the end of a cut, and there are no seats.
+    LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md": "the voters that the member holds as up or dead",
+
+    /// A ring has older members, and fewer than two others of the present version, or more older ones than a node looks past.
+    OLDER_WATCHERS = "older_watchers" for "watchers" in "protocol.md": "past up to eight members of versions below 4",
+
     /// No more than half of the declared voters run.
     FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md": "and a majority of declared voters",
     /// A member of an older protocol version runs.

@@ -26,6 +26,7 @@ mod allocation;
 mod budget;
 mod capacity;
 mod census;
+mod disturbance;
 mod exactly_once;
 mod excuses;
 mod false_death;
@@ -53,6 +54,7 @@ pub(crate) use promises::Promises;
 pub use promises::{CheckedWorld, Promise};
 pub use quiet::Quiet;
 pub(crate) use room::unfolded;
+pub(crate) use watchers::judge_watchers;
 pub use watchers::unwatched;
 
 use core::fmt;
@@ -71,6 +73,7 @@ use crate::types::{BootId, Instant, Phase, Span, closed_enum};
 use allocation::Allocation;
 use budget::Budget;
 use census::Census;
+use disturbance::Disturbance;
 use exactly_once::ExactlyOnce;
 use opener::Opener;
 use oracle::Oracle;
@@ -203,9 +206,14 @@ impl Checks {
     /// are repaired and all updates have spread, the result must be empty.
     #[must_use]
     pub fn missing<O: Observer>(&self, world: &World<O>) -> Vec<Violation> {
+        self.judge_missing(world, &mut Judgements::default())
+    }
+
+    /// Does the same as [`Checks::missing`], and counts the judgements.
+    pub(crate) fn judge_missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
         let found: [(Check, Found); 2] = [
-            (Check::MissingRumor, self.exactly_once.missing(world)),
-            (Check::Replicas, self.replicas.wrong(world, &self.oracle)),
+            (Check::MissingRumor, self.exactly_once.missing(world, judgements)),
+            (Check::Replicas, self.replicas.wrong(world, &self.oracle, judgements)),
         ];
         violations(found, world.now())
     }
@@ -220,6 +228,16 @@ impl Checks {
         if self.found.len() < VIOLATIONS_MAX {
             self.found.push(violation);
         }
+    }
+
+    /// Notes that a host belongs to another cluster, so that it is no accident if it stays apart.
+    pub(crate) fn note_foreign(&mut self, at: Instant, host: HostId) {
+        self.oracle.ignore(at, host);
+    }
+
+    fn note_disturbance(&mut self, disturbance: Disturbance) {
+        self.exactly_once.disturbance = disturbance;
+        self.oracle.note_disturbance(disturbance);
     }
 
     fn note(&mut self, host: HostId, happening: Happening) {
@@ -260,6 +278,7 @@ impl Observer for Checks {
     fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
         self.replicas.folder(host, event);
         self.oracle.folder(at, host, event);
+        self.note(host, Happening::Folder(event));
     }
 
     fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
@@ -272,14 +291,15 @@ impl Observer for Checks {
             self.note(host, Happening::Released(*member));
         } else if let Notice::Fence { .. } = notice {
             self.note(host, Happening::FenceChanged);
-        } else if let Notice::WriteDropped { key, .. } = notice {
-            let needless = self.oracle.dropped(at, key.as_bytes());
+        } else if let Notice::WriteDropped { key, writer } = notice {
+            self.note(host, Happening::Dropped(*key));
+            let needless = self.oracle.dropped(at, key.as_bytes(), *writer, &mut self.judgements);
             self.report(Check::Replicas, at, host, needless);
         }
     }
 
     fn loop_stepped(&mut self, at: Instant, host: HostId, index: u8, node: &Node) {
-        let wrong = self.exactly_once.stepped(at, host, index, node);
+        let wrong = self.exactly_once.stepped(at, host, index, node, &mut self.judgements);
         self.report(Check::ExactlyOnce, at, host, wrong);
     }
 
@@ -341,7 +361,7 @@ impl Observer for Checks {
 
     fn wrote(&mut self, at: Instant, host: HostId, node: &Node) {
         self.replicas.wrote(at, node);
-        let impossible = self.oracle.wrote(host, node);
+        let impossible = self.oracle.wrote(host, node, &mut self.judgements);
         self.report(Check::Replicas, at, host, impossible);
     }
 
@@ -357,7 +377,7 @@ impl Observer for Checks {
         self.report(Check::OwnRecord, at, host, own);
         self.report(Check::Silence, at, host, silence::broken(node.phase(), node.poll_timeout()));
         self.report(Check::Capacity, at, host, capacity::exceeded(&node.usage()));
-        let wrong = self.exactly_once.stepped(at, host, 0, node);
+        let wrong = self.exactly_once.stepped(at, host, 0, node, &mut self.judgements);
         self.report(Check::ExactlyOnce, at, host, wrong);
         if self.unready.contains(&host) && node.is_ready() {
             self.unready.remove(&host);
@@ -367,7 +387,7 @@ impl Observer for Checks {
             self.left.entry(node.me().boot).or_insert(node.handover().is_some());
         }
         self.replicas.stepped(at, host, node);
-        let impossible = self.oracle.stepped(at, host, node);
+        let impossible = self.oracle.stepped(at, host, node, &mut self.judgements);
         self.report(Check::Replicas, at, host, impossible);
         let too_long_answer = self.stranger.stepped(host, node, &self.opener);
         self.report(Check::Stranger, at, host, too_long_answer);
@@ -389,18 +409,23 @@ impl Observer for Checks {
 /// that disagrees with others. The cost is quadratic in the number of nodes.
 #[must_use]
 pub fn disquiet<O: Observer>(world: &World<O>) -> Vec<Violation> {
-    violations_in(&Census::take(world), world.now())
+    judge_agreement(world, &mut Judgements::default())
+}
+
+/// Does the same as [`disquiet`], and counts the judgements.
+pub(crate) fn judge_agreement<O: Observer>(world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
+    violations_in(&Census::take(world), world.now(), judgements)
 }
 
 /// The violations of one rule, each with the host that broke it and a description.
 type Found = Vec<(HostId, String)>;
 
 /// Returns the violations of the rules that are checked with a snapshot of the cluster.
-fn violations_in(census: &Census, at: Instant) -> Vec<Violation> {
+fn violations_in(census: &Census, at: Instant, judgements: &mut Judgements) -> Vec<Violation> {
     let found: [(Check, Found); 3] = [
         (Check::FalseDeath, false_death::found(census)),
         (Check::MissedDeath, missed_death::found(census)),
-        (Check::Agreement, agreement::found(census)),
+        (Check::Agreement, agreement::found(census, judgements)),
     ];
     violations(found, at)
 }

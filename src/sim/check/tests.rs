@@ -68,11 +68,12 @@ fn in_changed(change: impl FnOnce(&mut [ProcessView; 3])) -> Vec<Check> {
         rumor_root: 9,
         state_root: 5,
         state_full: false,
+        origins_full: false,
         members: (0..3).map(record).collect(),
     };
     let mut all = [0, 1, 2].map(process);
     change(&mut all);
-    let found = violations_in(&Census(all.to_vec()), Instant::ZERO);
+    let found = violations_in(&Census(all.to_vec()), Instant::ZERO, &mut Judgements::default());
     let mut fired: Vec<Check> = found.into_iter().map(|violation| violation.check).collect();
     fired.dedup();
     fired

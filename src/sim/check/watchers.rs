@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Check, Violation, violations};
+use super::{Check, Excuse, Judgements, Violation, violations};
 use crate::members::probes::further_watch::OLDER_PASSED_MAX;
 use crate::node::Node;
 use crate::sim::{HostId, Observer, World};
@@ -23,6 +23,11 @@ const WATCHERS: usize = 2;
 /// in random order are not checked.
 #[must_use]
 pub fn unwatched<O: Observer>(world: &World<O>) -> Vec<Violation> {
+    judge_watchers(world, &mut Judgements::default())
+}
+
+/// Does the same as [`unwatched`], and counts the judgements.
+pub(crate) fn judge_watchers<O: Observer>(world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
     let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
     if members.iter().any(|(_, node)| !node.params().ring_watch) {
         return Vec::new();
@@ -44,9 +49,9 @@ pub fn unwatched<O: Observer>(world: &World<O>) -> Vec<Violation> {
         let (older, present): (Vec<&Node>, Vec<&Node>) =
             ring.partition(|peer| peer.params().newest_protocol < ZONE_RINGS_VERSION);
         let is_promised = older.is_empty() || present.len() >= WATCHERS && older.len() <= OLDER_PASSED_MAX;
-        if is_promised && has < WATCHERS.min(peers.len()) {
-            found.push((*host, format!("{} in the zone {:?} has {has} watchers", me.name, me.zone)));
-        }
+        let what = || (*host, format!("{} in the zone {:?} has {has} watchers", me.name, me.zone));
+        let wrong = (has < WATCHERS.min(peers.len())).then(what);
+        found.extend(judgements.judge("watchers", wrong, (!is_promised).then_some(Excuse::OLDER_WATCHERS)));
     }
     violations([(Check::MissedDeath, found)], world.now())
 }

@@ -7,7 +7,9 @@ use super::quiz::{PATIENCE, Quiz};
 use crate::config::Voters;
 use crate::node::{Input, Node};
 use crate::rumors::Publication;
-use crate::sim::check::{CheckedWorld, Checks, Judgements, Promise, Promises, Violation, unfolded, unwatched};
+use crate::sim::check::{
+    CheckedWorld, Checks, Judgements, Promise, Promises, Violation, judge_agreement, judge_watchers, unfolded,
+};
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::state::{SharedOp, SharedWrite, Stamp, Write};
 use crate::types::{Class, Instant, MergeRule, Phase, Refusal, Span, Topic};
@@ -66,6 +68,8 @@ impl Stage {
     /// Notes that a host belongs to another cluster, although it has the same label and the same keys.
     pub fn note_foreign(&mut self, host: HostId) {
         self.promises.iter_mut().for_each(|promises| promises.note_foreign(host));
+        let now = self.world.now();
+        self.world.observer.0.note_foreign(now, host);
     }
 
     /// Lets a host send `count` rumors or writes, the first one at once. Those that are due while it does not run
@@ -166,14 +170,15 @@ impl Stage {
     /// are checked again and again until they hold, but count only once.
     pub(super) fn count_judgements(&mut self) {
         let mut judgements = core::mem::take(&mut self.world.observer.0.judgements);
+        judge_agreement(&self.world, &mut judgements);
         self.judge_quiet(&mut judgements);
         judgements.add_to(&mut self.world.observer.1);
     }
 
     fn judge_quiet(&self, judgements: &mut Judgements) -> Vec<Violation> {
-        let mut found = self.world.observer.0.missing(&self.world);
+        let mut found = self.world.observer.0.judge_missing(&self.world, judgements);
         if self.promises.is_some() {
-            found.extend(unwatched(&self.world));
+            found.extend(judge_watchers(&self.world, judgements));
             found.extend(unfolded(&self.world, judgements));
         }
         found

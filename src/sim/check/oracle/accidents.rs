@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::node::Node;
+use crate::sim::check::Excuse;
+use crate::sim::check::disturbance::Disturbance;
 use crate::sim::{FolderEvent, HostId};
 use crate::types::{Instant, Phase, Span};
 
@@ -25,7 +27,11 @@ pub(super) struct Accidents {
     /// The hosts whose last snapshot has failed. Their folders are like old backups.
     outdated: BTreeSet<HostId>,
     has_cluster: bool,
-    has_happened: bool,
+    /// The first accident.
+    first: Option<Excuse>,
+    /// The hosts that have founded a second cluster without a data folder.
+    founders: BTreeSet<HostId>,
+    pub disturbance: Disturbance,
     was_short_of_room: bool,
 }
 
@@ -52,7 +58,9 @@ impl Accidents {
         };
         let Some(before) = self.up_at.get_mut(&host).filter(|before| **before != up) else { return };
         let is_founder = core::mem::replace(before, up) == 0 && up == 1;
-        self.has_happened |= is_founder && self.has_cluster && !self.restored.contains(&host);
+        if is_founder && self.has_cluster && !self.restored.contains(&host) {
+            self.founders.insert(host);
+        }
         self.has_cluster |= up > 0;
         self.compare_members(at);
     }
@@ -61,11 +69,13 @@ impl Accidents {
         match event {
             // The process continues its predecessor, which has been away since its end.
             FolderEvent::Opened => {
-                self.has_happened |= self.outdated.contains(&host);
+                self.note(Excuse::OLD_FOLDER, self.outdated.contains(&host));
                 self.apart_since = self.apart_since.into_iter().chain(self.away_since.get(&host).copied()).min();
                 self.compare_members(at);
             }
-            FolderEvent::Damaged | FolderEvent::Restored | FolderEvent::Cloned(_) => self.has_happened = true,
+            FolderEvent::Damaged | FolderEvent::Restored | FolderEvent::Cloned(_) => {
+                self.note(Excuse::OLD_FOLDER, true)
+            }
             FolderEvent::SnapshotFailed => _ = self.outdated.insert(host),
             FolderEvent::SnapshotStored => {
                 self.outdated.remove(&host);
@@ -79,8 +89,25 @@ impl Accidents {
     /// Notes that an operator has ended the wait for a member. That is an accident if the member can come back with its
     /// keys: it runs apart from the others, or has a data folder.
     pub fn removed(&mut self) {
-        self.has_happened |=
-            self.apart_since.is_some() || self.restored.iter().any(|host| !self.up_at.contains_key(host));
+        let may_return = self.are_apart() || self.restored.iter().any(|host| !self.up_at.contains_key(host));
+        self.note(Excuse::REMOVED_MEMBER, may_return);
+    }
+
+    /// Forgets a host that belongs to another cluster.
+    pub fn ignore(&mut self, at: Instant, host: HostId) {
+        self.founders.remove(&host);
+        self.up_at.remove(&host);
+        self.compare_members(at);
+    }
+
+    /// Returns whether the folder of a host may hold a snapshot.
+    pub fn has_snapshot(&self, host: HostId) -> bool {
+        self.restored.contains(&host)
+    }
+
+    /// Returns whether some process lacks another one among its members.
+    pub const fn are_apart(&self) -> bool {
+        self.apart_since.is_some()
     }
 
     /// Notes how full the store of a node is.
@@ -90,23 +117,34 @@ impl Accidents {
         self.was_short_of_room |= used.iter().any(|(used, limit)| u64::from(*used) * 4 >= u64::from(*limit) * 3);
     }
 
-    /// Returns whether an accident has happened, and a store was short of room.
-    pub const fn permit_drop(&self) -> bool {
-        self.has_happened && self.was_short_of_room
-    }
-
-    /// Returns an error message unless a write may be dropped now.
-    pub fn forbid_drop(&mut self, at: Instant) -> Option<&'static str> {
+    /// Returns the accident because of which a write may be dropped now, or the reason why none may.
+    pub fn excuse_for_drop(&mut self, at: Instant) -> Result<Excuse, &'static str> {
         self.compare_members(at);
         if !self.was_short_of_room {
-            return Some("no store was short of room");
+            return Err("no store was short of room");
         }
-        (!self.has_happened).then_some("no member was away for down_retention, and there was no other accident")
+        self.accident().ok_or("no member was away for down_retention, and there was no other accident")
+    }
+
+    /// Returns whether an accident has happened, and a store was short of room.
+    pub fn permit_drop(&self) -> bool {
+        self.accident().is_some() && self.was_short_of_room
+    }
+
+    fn accident(&self) -> Option<Excuse> {
+        self.first.or((!self.founders.is_empty()).then_some(Excuse::FOUNDED_APART))
+    }
+
+    fn note(&mut self, accident: Excuse, has_happened: bool) {
+        if has_happened {
+            self.first.get_or_insert(accident);
+        }
     }
 
     fn compare_members(&mut self, at: Instant) {
         let since = self.apart_since.unwrap_or(at);
-        self.has_happened |= self.retention.is_some_and(|retention| at.since(since) >= retention);
+        let is_long = self.retention.is_some_and(|retention| at.since(since) >= retention);
+        self.note(Excuse::LONG_ABSENCE, is_long && self.disturbance.lasts_at(at));
         let are_together = self.up_at.values().all(|up| *up as usize >= self.up_at.len());
         self.apart_since = (!are_together).then_some(since);
     }

@@ -10,7 +10,7 @@ use super::shown::{Shown, Value, text};
 use crate::sim::inserted::Inserted;
 use crate::state::SharedOp;
 use crate::state::encoding::greater;
-use crate::types::{BootId, Instant, MergeRule, Span};
+use crate::types::{BootId, Instant, MergeRule, NodeId, Span};
 
 /// Some operations on a key, by their positions in its [`Ledger`].
 pub(super) type Ops = BTreeSet<usize>;
@@ -43,6 +43,8 @@ pub(super) struct Op {
     pub change: Change,
     /// The process that has made it.
     pub by: BootId,
+    /// The name of that process.
+    pub writer: NodeId,
     pub at: Instant,
     /// The time on the wall clock of its host.
     pub wall_ms: u64,
@@ -96,8 +98,11 @@ pub(super) struct Ledger {
     pub ops: Vec<Op>,
     /// The rule of the key. `None` as long as it was only unset.
     pub rule: Option<MergeRule>,
-    /// The number of operations before the last notice that a write of the key was dropped.
-    pub before_notice: usize,
+    /// The writes (`held`) and the removals of writes (`gone`) that a fold could miss at present: they were made while the
+    /// cluster was divided, or a part of it lacks them.
+    pub at_risk: Knowledge,
+    /// The writes and removals that were at risk when a notice named the key and their writer.
+    pub reported: Knowledge,
 }
 
 impl Ledger {
@@ -158,6 +163,38 @@ impl Ledger {
         let held = matches!(op.change, Change::Put(_) | Change::Add(_)).then_some(self.ops.len());
         self.ops.push(op);
         Knowledge { held: held.into_iter().inserted(), gone }
+    }
+
+    /// Notes that a part of a divided cluster knows no more than this.
+    pub fn note_part(&mut self, knowledge: &Knowledge) {
+        for nth in 0..self.ops.len() {
+            if !knowledge.held.contains(&nth) {
+                self.at_risk.held.insert(nth);
+            }
+            if !knowledge.gone.contains(&nth) {
+                self.at_risk.gone.insert(nth);
+            }
+        }
+    }
+
+    /// Notes that the last operation was made while the cluster was divided.
+    pub fn note_last_at_risk(&mut self) {
+        let last = self.ops.len() - 1;
+        let removed: Ops = (0..last).filter(|write| self.removes(&self.ops[last], *write)).inserted();
+        self.at_risk.held.insert(last);
+        self.at_risk.gone.extend(removed);
+    }
+
+    /// Notes a report that a write of `writer` was dropped. Without a writer, the report is about a whole checkpoint.
+    pub fn note_report(&mut self, writer: Option<NodeId>) {
+        let is_named = |op: &Op| writer.is_none_or(|writer| writer == op.writer);
+        let is_removal_named = |write: &&usize| {
+            let mut removals = self.ops.iter().filter(|op| self.removes(op, **write)).peekable();
+            removals.peek().is_some() && (is_named(&self.ops[**write]) || removals.any(is_named))
+        };
+        let gone: Ops = self.at_risk.gone.iter().filter(is_removal_named).copied().inserted();
+        self.reported.gone.extend(gone);
+        self.reported.held.extend(self.at_risk.held.iter().filter(|write| is_named(&self.ops[**write])));
     }
 
     /// Returns the operations that have written this value or element.

@@ -15,11 +15,13 @@ pub(crate) use shown::Value;
 
 use std::collections::BTreeMap;
 
+use super::disturbance::Disturbance;
+use super::excuses::{Excuse, Judgements, first_of};
 use super::folders::Folders;
 use crate::node::Node;
 use crate::sim::{FolderEvent, HostId};
 use crate::state::{SharedOp, SharedWrite};
-use crate::types::{BootId, Instant, MergeRule, Span};
+use crate::types::{BootId, Instant, MergeRule, NodeId, Phase, Span};
 use crate::wire::NEWEST_PROTOCOL;
 use accidents::Accidents;
 use ledger::{Knowledge, Ledger, Op, Reading};
@@ -41,6 +43,8 @@ pub(super) struct Oracle {
     older: BTreeMap<BootId, bool>,
     folders: Folders<Replica>,
     accidents: Accidents,
+    /// Whether processes have been apart, and do not hold the same state again yet.
+    is_divided: bool,
     requested: Option<Request>,
 }
 
@@ -58,6 +62,12 @@ struct Process {
     replica: Replica,
     /// The state of its store when its keys were last read.
     read_at: StoreMark,
+    /// The fingerprint of its state. `None` once it has ended, and in another cluster.
+    root: Option<u64>,
+    /// Whether it may fold with no more than it knows: it is ready, is alone, or has started from a snapshot.
+    stands_alone: bool,
+    /// Whether it belongs to another cluster.
+    is_foreign: bool,
     /// Whether it is handling a write, which is not in the ledger yet.
     is_writing: bool,
     /// The key of its last operation, and what this operation has written or removed.
@@ -76,6 +86,7 @@ impl Oracle {
     pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
         self.processes.insert(host, Process::default());
         self.accidents.started(at, host, node);
+        self.note_division();
         if node.params().newest_protocol < NEWEST_PROTOCOL {
             self.older.insert(node.me().boot, true);
             self.keys.values_mut().for_each(|key| key.has_met_older = true);
@@ -85,6 +96,17 @@ impl Oracle {
     pub fn crashed(&mut self, at: Instant, host: HostId, node: &Node) {
         self.older.entry(node.me().boot).and_modify(|runs| *runs = false);
         self.accidents.ended(at, host);
+        self.processes.entry(host).and_modify(|process| process.root = None);
+    }
+
+    /// Notes that a host belongs to another cluster.
+    pub fn ignore(&mut self, at: Instant, host: HostId) {
+        self.accidents.ignore(at, host);
+        self.processes.entry(host).and_modify(|process| (process.root, process.is_foreign) = (None, true));
+    }
+
+    pub fn note_disturbance(&mut self, disturbance: Disturbance) {
+        self.accidents.disturbance = disturbance;
     }
 
     pub fn removed(&mut self) {
@@ -96,6 +118,9 @@ impl Oracle {
         let process = self.processes.entry(host).or_default();
         if let Some(replica) = self.folders.note(host, event, || process.replica.clone()) {
             process.replica = replica;
+            if self.accidents.has_snapshot(host) {
+                self.note_standing_alone(host);
+            }
         }
     }
 
@@ -110,16 +135,55 @@ impl Oracle {
     }
 
     /// Reads all keys of a node if its store has changed. Returns an error message for the first impossible value.
-    pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node) -> Option<String> {
+    pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node, judgements: &mut Judgements) -> Option<String> {
         self.accidents.stepped(at, host, node);
+        let wrong = self.read_all(host, node, judgements);
+        let process = self.processes.entry(host).or_default();
+        process.root = (node.phase() != Phase::Left && !process.is_foreign).then(|| node.state_root());
+        if !process.stands_alone && (node.is_ready() || node.phase() == Phase::Joined && node.members_up() == 1) {
+            self.note_standing_alone(host);
+        }
+        self.note_division();
+        wrong
+    }
+
+    fn read_all(&mut self, host: HostId, node: &Node, judgements: &mut Judgements) -> Option<String> {
         let process = self.processes.entry(host).or_default();
         let mark = (node.counters().state_new + node.counters().state_written, node.state_root(), node.state_used());
         if core::mem::take(&mut process.is_writing) || core::mem::replace(&mut process.read_at, mark) == mark {
             return None;
         }
         self.accidents.note_room(node);
-        let mut keys = self.keys.iter().filter(|(_, key)| !key.may_count_twice(&self.accidents));
-        keys.find_map(|(name, key)| key.read(name, node, &mut process.replica).err())
+        self.keys.iter().find_map(|(name, key)| {
+            judgements.judge(
+                "shared_reading",
+                key.read(name, node, &mut process.replica).err(),
+                key.excuse(&self.accidents),
+            )
+        })
+    }
+
+    /// Notes that a process may fold from now on with no more than it knows.
+    fn note_standing_alone(&mut self, host: HostId) {
+        let process = self.processes.entry(host).or_default();
+        process.stands_alone = true;
+        if self.is_divided {
+            put_at_risk(&mut self.keys, &process.replica);
+        }
+    }
+
+    /// Notes whether the cluster is divided. When it divides, all operations are at risk that some process lacks. When it is
+    /// whole again, none is.
+    fn note_division(&mut self) {
+        let running = || self.processes.values().filter(|process| process.root.is_some());
+        if self.accidents.are_apart() {
+            if !core::mem::replace(&mut self.is_divided, true) {
+                running().filter(|one| one.stands_alone).for_each(|one| put_at_risk(&mut self.keys, &one.replica));
+            }
+        } else if self.is_divided && running().zip(running().skip(1)).all(|(one, next)| one.root == next.root) {
+            self.is_divided = false;
+            self.keys.values_mut().for_each(|key| key.ledger.at_risk = Knowledge::default());
+        }
     }
 
     /// Notes that a program requests a write from a node.
@@ -136,7 +200,7 @@ impl Oracle {
             SharedOp::Insert(_) | SharedOp::Remove(_) => Some(MergeRule::Set),
             SharedOp::Set(_) => write.rule.or(held.map(|(rule, _)| rule)).or(Some(MergeRule::Conflict)),
         };
-        let op = Op { change, by, at, wall_ms: write.wall_ms, ttl: None, saw, knew };
+        let op = Op { change, by, writer: node.me().id, at, wall_ms: write.wall_ms, ttl: None, saw, knew };
         self.requested = Some(Request { key: write.key.to_vec(), rule, op });
     }
 
@@ -153,44 +217,73 @@ impl Oracle {
     }
 
     /// Adds the requested write to the ledger of its key, because the node has acknowledged it.
-    pub fn wrote(&mut self, host: HostId, node: &Node) -> Option<String> {
+    pub fn wrote(&mut self, host: HostId, node: &Node, judgements: &mut Judgements) -> Option<String> {
         let Request { key: name, rule, op } = self.requested.take()?;
         let (key, process) = (self.keys.entry(name.clone()).or_default(), self.processes.entry(host).or_default());
         key.has_several_rules |= rule.is_some_and(|rule| *key.ledger.rule.get_or_insert(rule) != rule);
         key.has_met_older |= self.older.values().any(|runs| *runs)
             || node.members().any(|member| member.state.is_up() && self.older.contains_key(&member.boot));
         let effect = key.ledger.add(op);
+        if self.is_divided {
+            key.ledger.note_last_at_risk();
+        }
         process.replica.entry(name.clone()).or_default().add(&effect);
         process.last_op = Some((name.clone(), effect));
         self.accidents.note_room(node);
-        key.read(&name, node, &mut process.replica).err().filter(|_| !key.may_count_twice(&self.accidents))
+        judgements.judge(
+            "shared_reading",
+            key.read(&name, node, &mut process.replica).err(),
+            key.excuse(&self.accidents),
+        )
     }
 
     /// Notes that a node has reported a dropped write of a key. Returns an error message if nothing permits this.
-    pub fn dropped(&mut self, at: Instant, name: &[u8]) -> Option<String> {
+    pub fn dropped(
+        &mut self,
+        at: Instant,
+        name: &[u8],
+        writer: Option<NodeId>,
+        judgements: &mut Judgements,
+    ) -> Option<String> {
         if let Some(key) = self.keys.get_mut(name) {
-            key.ledger.before_notice = key.ledger.ops.len();
+            key.ledger.note_report(writer);
         }
-        let reason = self.accidents.forbid_drop(at)?;
-        Some(format!("has dropped a write of {}, although {reason}", name.escape_ascii()))
+        let excuse = self.accidents.excuse_for_drop(at);
+        let what =
+            format!("has dropped a write of {}, although {}", name.escape_ascii(), excuse.err().unwrap_or_default());
+        judgements.judge("drop", Some(what), excuse.ok())
     }
 
     /// Returns the members with a wrong value, each with an error message. `members` are all that can exchange
-    /// datagrams with each other.
-    pub fn wrong(&self, now: Instant, members: &[(HostId, &Node)]) -> Vec<(HostId, String)> {
+    /// datagrams with each other. `is_full` says whether one of them has no room for another key.
+    pub fn wrong(
+        &self,
+        now: Instant,
+        members: &[(HostId, &Node)],
+        is_full: bool,
+        judgements: &mut Judgements,
+    ) -> Vec<(HostId, String)> {
         let Some((_, first)) = members.first() else { return Vec::new() };
         let mut found = BTreeMap::new();
         for (name, key) in &self.keys {
             let mut survivors = Knowledge::default();
             let replicas = members.iter().filter_map(|(host, _)| self.processes.get(host)?.replica.get(name));
             replicas.for_each(|knowledge| survivors.add(knowledge));
-            let (verdict, agreed) =
-                (Verdict { ledger: &key.ledger, survivors: &survivors, now }, Value::at(first, name));
+            let (verdict, agreed) = (Verdict::new(&key.ledger, &survivors, now), Value::at(first, name));
+            let full = is_full.then_some(Excuse::SHARED_KEY_IN_FULL_STORE);
+            let unmodelled = first_of([
+                (Excuse::SEVERAL_RULES, key.has_several_rules),
+                (Excuse::OLDER_MEMBER_UP, key.has_met_older),
+            ]);
             for (host, node) in members {
                 let shown = Shown::at(node, name, key.ledger.chooses());
-                let wrong = if key.has_met_older || key.has_several_rules { None } else { verdict.wrong(&shown) };
-                let differs = || (shown.value != agreed).then(|| format!("another member holds {agreed:?}"));
-                if let Some(what) = wrong.or_else(differs) {
+                let (wrong, excuse) = if shown.value == agreed {
+                    let (wrong, excuse) = verdict.judge(&shown);
+                    (wrong, excuse.or(unmodelled).or(full))
+                } else {
+                    (Some(format!("another member holds {agreed:?}")), full)
+                };
+                if let Some(what) = judgements.judge("shared_value", wrong, excuse) {
                     found.entry(*host).or_insert_with(|| describe(name, &shown, &what));
                 }
             }
@@ -200,10 +293,12 @@ impl Oracle {
 }
 
 impl Key {
-    /// Returns whether members may have folded an account in the format of older members, while its writer has gone on
-    /// adding to it on the other side of a long partition.
-    fn may_count_twice(&self, accidents: &Accidents) -> bool {
-        self.has_met_older && self.ledger.rule == Some(MergeRule::Counter) && accidents.permit_drop()
+    /// Returns an excuse for an impossible value if members may have folded an account in the format of older members,
+    /// while its writer has gone on adding to it on the other side of a long partition.
+    fn excuse(&self, accidents: &Accidents) -> Option<Excuse> {
+        let may_count_twice =
+            self.has_met_older && self.ledger.rule == Some(MergeRule::Counter) && accidents.permit_drop();
+        may_count_twice.then_some(Excuse::OLDER_MEMBER_COUNTS_TWICE)
     }
 
     /// Reads the key at a node, and adds the result to the knowledge of the node.
@@ -215,6 +310,13 @@ impl Key {
         let reading = self.ledger.read(&shown).map_err(|what| describe(name, &shown, &what))?;
         self.ledger.learn(&reading, replica.entry(name.to_vec()).or_default());
         Ok(reading)
+    }
+}
+
+/// Notes for all keys that a part of a divided cluster knows no more than `replica`.
+fn put_at_risk(keys: &mut BTreeMap<Vec<u8>, Key>, replica: &Replica) {
+    for (name, key) in keys {
+        key.ledger.note_part(replica.get(name).unwrap_or(&Knowledge::default()));
     }
 }
 

@@ -36,8 +36,9 @@ impl Story {
     /// Adds an operation of the process `by`, whose node has shown `before`.
     fn op(mut self, by: u64, before: Value, change: Change) -> Self {
         let saw = self.ledger.read(&shown(before)).expect("a possible value");
+        let writer = NodeId::from_u64(by);
         let (by, knew, wall_ms) = (BootId::from_u64(by), saw.sure.clone(), self.ledger.ops.len() as u64);
-        self.ledger.ops.push(Op { change, by, at: Instant::ZERO, wall_ms, ttl: None, saw, knew });
+        self.ledger.ops.push(Op { change, by, writer, at: Instant::ZERO, wall_ms, ttl: None, saw, knew });
         self
     }
 
@@ -53,17 +54,29 @@ impl Story {
         self
     }
 
+    /// Reports a dropped checkpoint, while a part of the cluster knows nothing.
     fn told(mut self) -> Self {
-        self.ledger.before_notice = self.ledger.ops.len();
+        self.ledger.note_part(&Knowledge::default());
+        self.reported(None)
+    }
+
+    fn at_risk(mut self) -> Self {
+        self.ledger.note_last_at_risk();
+        self
+    }
+
+    fn reported(mut self, writer: Option<u64>) -> Self {
+        self.ledger.note_report(writer.map(NodeId::from_u64));
         self
     }
 
     /// Checks the verdicts on final values: a part of the error message, or nothing for a right value.
     #[track_caller]
     fn judges<const N: usize>(self, cases: [(Value, &str); N]) -> Self {
-        let verdict = Verdict { ledger: &self.ledger, survivors: &self.survivor, now: Instant::ZERO + Span::secs(9) };
+        let verdict = Verdict::new(&self.ledger, &self.survivor, Instant::ZERO + Span::secs(9));
         for (value, expected) in cases {
-            let wrong = verdict.wrong(&shown(value.clone())).unwrap_or_default();
+            let (wrong, excuse) = verdict.judge(&shown(value.clone()));
+            let wrong = Judgements::default().unless(wrong, excuse).unwrap_or_default();
             assert!(wrong.contains(expected) && wrong.is_empty() == expected.is_empty(), "{value:?}: {wrong}");
         }
         self
@@ -168,4 +181,17 @@ fn concurrent_values_follow_their_rule() {
 fn a_notice_excuses_no_later_write() {
     let story = Story::of(MergeRule::Max).op(1, Absent, put("1")).told().op(1, Absent, put("2"));
     story.survivor_shows(bytes("2")).judges([(bytes("1"), "lost")]);
+}
+
+#[test]
+fn a_notice_excuses_only_endangered_writes_of_its_writer() {
+    let story = Story::of(MergeRule::Counter).op(1, Absent, Add(1)).op(1, Number(1), Add(3)).at_risk();
+    story
+        .op(2, Number(1), Add(9))
+        .at_risk()
+        .survivor_shows(Number(13))
+        .reported(Some(1))
+        .judges([(Number(10), ""), (Number(9), "of 1 at 0 ms is lost"), (Number(4), "of 9 at 0 ms is lost")])
+        .reported(None)
+        .judges([(Number(1), ""), (Absent, "of 1 at 0 ms is lost")]);
 }

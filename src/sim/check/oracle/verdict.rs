@@ -2,21 +2,45 @@
 
 use super::ledger::{Change, Knowledge, Ledger, Reading};
 use super::shown::{Shown, Value};
+use crate::sim::check::Excuse;
 use crate::types::{Instant, MergeRule};
 
 /// With the rule *latest*, a write follows the clocks of earlier writes that are at most this far ahead of its own.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
 /// A key, and what the surviving members know of it.
+#[derive(Clone, Copy)]
 pub(super) struct Verdict<'a> {
     pub ledger: &'a Ledger,
     pub survivors: &'a Knowledge,
     pub now: Instant,
+    /// Whether a write or a removal may be without effect if a notice has reported it.
+    pub accepts_reports: bool,
+    /// Whether a maximum or a minimum may keep a value that was unset while its writer wrote again.
+    pub accepts_extremes: bool,
 }
 
-impl Verdict<'_> {
+impl<'a> Verdict<'a> {
+    /// Creates a verdict that accepts no excuse.
+    pub const fn new(ledger: &'a Ledger, survivors: &'a Knowledge, now: Instant) -> Self {
+        Self { ledger, survivors, now, accepts_reports: false, accepts_extremes: false }
+    }
+
+    /// Returns an error message if the value is wrong, and the excuse with which it is right.
+    pub fn judge(self, shown: &Shown) -> (Option<String>, Option<Excuse>) {
+        let Some(wrong) = self.wrong(shown) else { return (None, None) };
+        let lenient = Self { accepts_extremes: true, ..self };
+        if lenient.wrong(shown).is_none() {
+            return (Some(wrong), Some(Excuse::EXTREME_BESIDE_UNSET));
+        }
+        match (Self { accepts_reports: true, ..lenient }).wrong(shown) {
+            None => (Some(wrong), Some(Excuse::REPORTED_DROP)),
+            unexcused => (unexcused, None),
+        }
+    }
+
     /// Returns an error message if a write is lost, or if one is there that was removed.
-    pub fn wrong(&self, shown: &Shown) -> Option<String> {
+    fn wrong(&self, shown: &Shown) -> Option<String> {
         let reading = match self.ledger.read(shown) {
             Ok(reading) => reading,
             Err(what) => return Some(what),
@@ -54,23 +78,20 @@ impl Verdict<'_> {
         self.survivors.held.contains(&nth)
             && !self.was_seen_and_removed(nth)
             && !self.has_expired(nth)
-            && !self.is_told(nth)
+            && !(self.accepts_reports && self.ledger.reported.held.contains(&nth))
     }
 
     /// Returns whether a write must not count.
     fn is_forbidden(&self, nth: usize) -> bool {
         let is_removed = self.survivors.gone.contains(&nth) && self.was_seen_and_removed(nth);
-        self.has_expired(nth) || is_removed && !self.may_outlast_unset(nth) && !self.is_told(nth)
+        let is_excused = self.accepts_extremes && self.may_outlast_unset(nth)
+            || self.accepts_reports && self.ledger.reported.gone.contains(&nth);
+        self.has_expired(nth) || is_removed && !is_excused
     }
 
     fn has_expired(&self, nth: usize) -> bool {
         let op = &self.ledger.ops[nth];
         op.ttl.is_some_and(|ttl| self.now.since(op.at) >= ttl)
-    }
-
-    /// Returns whether a notice has named the key after this write.
-    fn is_told(&self, nth: usize) -> bool {
-        nth < self.ledger.before_notice
     }
 
     /// Returns whether an operation that may have seen a write has overwritten or removed it.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::CheckedWorld;
 use crate::node::Node;
 use crate::sim::HostId;
-use crate::types::{BootId, Instant, NodeId, Phase};
+use crate::sim::check::Quiet;
+use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use crate::wire::{NEWEST_PROTOCOL, State};
 
 /// A link is *rough* if it loses more than this many of a thousand datagrams.
@@ -69,7 +70,8 @@ pub(super) struct Conditions {
     present: BTreeMap<HostId, usize>,
     /// A link has lost datagrams.
     pub lossy: Last,
-    /// A link has lost many datagrams, or was `narrow`, or a process was `hindered`.
+    /// A link has lost many datagrams, a process was `hindered`, a name was used twice, or more processes ran than a member
+    /// table holds.
     pub rough: Last,
     /// A process was paused or slow, or a link has limited the size or the number of datagrams.
     pub hindered: Last,
@@ -117,13 +119,33 @@ impl Conditions {
         let loss = world.network.worst_loss_permille();
         self.hindered.set(now, hindered);
         self.lossy.set(now, loss > 0);
-        self.rough.set(now, hindered || loss > SMOOTH_LOSS_PERMILLE || self.has_namesakes);
+        let is_overfull =
+            world.hosts.first().is_some_and(|host| self.present.len() > host.spec.params.limits.members as usize);
+        self.rough.set(now, hindered || loss > SMOOTH_LOSS_PERMILLE || self.has_namesakes || is_overfull);
         if world.network.is_cut() || self.cut == Last::Now {
             self.note_cuts(world);
         }
         if self.rough == Last::Now || self.cut == Last::Now {
             self.together_since = None;
         }
+    }
+
+    /// Returns the time by which the members must have recovered from all faults, if nothing changes before `end`.
+    pub fn disturbed_until(&self, world: &CheckedWorld, end: Instant) -> Instant {
+        let faults = [self.cut, self.rough].map(|last| match last {
+            Last::Never => Instant::ZERO,
+            Last::Until(at) => at,
+            Last::Now => end,
+        });
+        let changes = self.instances.iter().map(|one| one.ended_at.unwrap_or(one.started_at));
+        changes.chain(faults).max().unwrap_or(end) + self.recovery(world)
+    }
+
+    /// Returns the time in which all members are together again after the last fault.
+    pub fn recovery(&self, world: &CheckedWorld) -> Span {
+        let Some(host) = world.hosts.first() else { return Span::ZERO };
+        let quiet = Quiet::of(&host.spec.params, self.instances.len() as u32, 0);
+        quiet.join + quiet.find
     }
 
     fn note_processes(&mut self, world: &CheckedWorld) {

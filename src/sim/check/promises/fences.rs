@@ -2,11 +2,12 @@
 //! while nothing is wrong. The first two hold whatever the network does, but only if each voter has a name of its own.
 
 use super::conditions::{Conditions, Instance};
+use super::seats::{Seats, declared, is_voter, voters};
 use super::{CheckedWorld, Promise, Verdicts};
-use crate::config::{Standing, Voters};
+use crate::config::Voters;
 use crate::events::MemberRef;
-use crate::node::Node;
 use crate::sim::HostId;
+use crate::sim::check::excuses::{Excuse, first_of};
 use crate::types::{Instant, Span};
 
 /// The longest time for which a vote counts or binds, in thousandths of `fence_ttl`, if a clock is slow.
@@ -20,7 +21,9 @@ const VALID_AFTER_TTLS: u32 = 3;
 pub(crate) struct Fences {
     /// The last time at which the cluster was calm, and all members had valid fences.
     held_at: Option<Instant>,
-    /// Whether a side of a partition [could not be told from a new cluster](looks_new).
+    pub(super) seats: Seats,
+    /// Whether a side of a partition [was like a new cluster](Seats::is_like_new_cluster), and the members have not
+    /// recovered from it yet.
     has_second_cluster: bool,
 }
 
@@ -29,46 +32,24 @@ fn is_valid(world: &CheckedWorld, host: HostId) -> bool {
     world.node(host).is_some_and(|node| node.fence_deadline() > Instant::ZERO + world.clock(host))
 }
 
-/// Returns whether the side of a host is like a new cluster: more voters have started than one of its members had
-/// declared at its own start, none of its members knows seats, and all its voters count a majority.
-fn looks_new(world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
-    let is_near = |other: &HostId| !conditions.cut_from.contains_key(&(host.min(*other), host.max(*other)));
-    let side = || world.hosts().filter(is_near).filter_map(|other| Some((other, world.node(other)?)));
-    let is_majority = |node: &Node| node.seen_voters().is_some_and(|seen| seen.standing() == Standing::Majority);
-    let declared_at_start = side().filter_map(|(_, node)| node.params().voters.as_ref()).map(Voters::count);
-    !conditions.cut_from.is_empty()
-        && side().all(|(other, node)| node.seated_voters().is_empty() && (!is_voter(world, other) || is_majority(node)))
-        && declared_at_start.min().is_some_and(|declared| declared < voters(world, conditions))
-}
-
-/// Returns the number of voters that have started and not left. Without seats, a member that was cut off never learns
-/// that a voter has left meanwhile, so such a voter counts too.
-fn voters(world: &CheckedWorld, conditions: &Conditions) -> u32 {
-    let has_no_seats = conditions.members(world).all(|(_, node)| node.seated_voters().is_empty());
-    let was_cut_at = |at: Instant| conditions.cut.since(at) && has_no_seats;
-    let remains = |host: &HostId| {
-        let last = conditions.instances.iter().rfind(|one| one.host == *host);
-        last.is_some_and(|last| last.ended_at.is_none_or(was_cut_at) || last.has_crashed)
-    };
-    world.hosts().filter(remains).filter(|host| is_voter(world, *host)).count() as u32
-}
-
-/// Returns the voters that are declared on a host.
-fn declared(world: &CheckedWorld, host: HostId) -> Option<&Voters> {
-    world.hosts[host.index()].spec.params.voters.as_ref()
-}
-
-fn is_voter(world: &CheckedWorld, host: HostId) -> bool {
-    let tags = world.hosts[host.index()].spec.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    declared(world, host).is_some_and(|voters| voters.include(tags))
-}
-
 impl Fences {
-    /// Returns whether fences promise anything. The margin of older members covers only clocks that are 3 % apart.
-    fn is_promised(&self, world: &CheckedWorld, conditions: &Conditions) -> bool {
+    /// Returns the one of three excuses that applies, if any: for a name that is used twice, for a side that is like a new
+    /// cluster, and for clocks that differ by more than the margin of older members, which is 3 %.
+    fn excuse(
+        &self,
+        world: &CheckedWorld,
+        conditions: &Conditions,
+        [names, side, clocks]: [Excuse; 3],
+    ) -> Option<Excuse> {
         let exceeds_older_margin = world.observer.0.exactly_once.drift_permille * 2 >= 30;
-        let is_older_at_risk = exceeds_older_margin && conditions.older.since(Instant::ZERO);
-        !(conditions.has_namesakes || self.has_second_cluster || is_older_at_risk)
+        let is_voter_with_namesake = |host: HostId| {
+            is_voter(world, host) && world.hosts().any(|other| other != host && world.id(other) == world.id(host))
+        };
+        first_of([
+            (names, conditions.has_namesakes && world.hosts().any(is_voter_with_namesake)),
+            (side, self.has_second_cluster),
+            (clocks, exceeds_older_margin && conditions.older.since(Instant::ZERO)),
+        ])
     }
 
     /// Checks that no process of a released member has a valid fence.
@@ -80,20 +61,33 @@ impl Fences {
         member: &MemberRef,
         verdicts: &mut Verdicts,
     ) {
-        if self.is_promised(world, conditions) {
-            let has_fence = world.hosts().any(|other| world.id(other) == member.id && is_valid(world, other));
-            let what = || format!("has released {}, whose fence is valid", member.name);
-            verdicts.judge(Promise::Released, host, has_fence.then(what));
-        }
+        let has_fence = world.hosts().any(|other| world.id(other) == member.id && is_valid(world, other));
+        let what = || format!("has released {}, whose fence is valid", member.name);
+        let excuses = [Excuse::RELEASE_OF_NAMESAKE, Excuse::RELEASE_BY_NEW_CLUSTER, Excuse::RELEASE_WITH_OLDER_MARGIN];
+        verdicts.judge_unless(Promise::Released, host, has_fence.then(what), self.excuse(world, conditions, excuses));
     }
 
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
-        self.has_second_cluster |=
-            conditions.members(world).any(|(host, _)| is_valid(world, host) && looks_new(world, conditions, host));
-        let fence = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref());
-        let Some(fence) = fence.filter(|_| self.is_promised(world, conditions)) else { return };
-        judge_pairs(world, conditions, fence.ttl, verdicts);
+        let Some(fence) = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref()) else { return };
+        self.seats.look(world, conditions, fence.ttl);
+        self.note_second_cluster(world, conditions, fence.ttl);
+        let excuses = [Excuse::FENCES_OF_NAMESAKES, Excuse::FENCE_OF_NEW_CLUSTER, Excuse::FENCES_WITH_OLDER_MARGIN];
+        judge_pairs(world, conditions, fence.ttl, self.excuse(world, conditions, excuses), verdicts);
         self.judge_members(world, conditions, fence.ttl, verdicts);
+    }
+
+    /// Notes whether a side is like a new cluster. That ends when the cut has healed, the members have met or must have met,
+    /// and the votes from before have expired.
+    fn note_second_cluster(&mut self, world: &CheckedWorld, conditions: &Conditions, ttl: Span) {
+        let long_ago = world.now() - ttl * VALID_AFTER_TTLS;
+        let must_have_met = long_ago - conditions.recovery(world);
+        if conditions.members(world).any(|(host, _)| self.seats.is_like_new_cluster(world, conditions, host)) {
+            self.has_second_cluster = true;
+        } else if conditions.together_since.is_some_and(|since| since < long_ago)
+            || !conditions.cut.since(must_have_met) && !conditions.rough.since(must_have_met)
+        {
+            self.has_second_cluster = false;
+        }
     }
 
     /// Checks that all members have fences if a majority of the voters has run for long enough, and that they keep them
@@ -106,7 +100,7 @@ impl Fences {
         let is_old = |host: HostId| conditions.instance(host).is_some_and(is_established);
         let running = members().filter(|(host, _)| is_voter(world, *host) && is_old(*host)).count() as u32;
         let declared = members().filter_map(|(host, _)| declared(world, host)).map(Voters::count).max().unwrap_or(0);
-        let all = declared.max(voters(world, conditions));
+        let all = declared.max(voters(world, conditions, |_| false));
         if running <= all / 2 {
             self.held_at = None;
             return;
@@ -123,15 +117,26 @@ impl Fences {
         if self.held_at.is_none() {
             return;
         }
+        // Without seats, a member that was cut off never learns that a voter has left meanwhile.
+        let has_no_seats = members().all(|(_, node)| node.seated_voters().is_empty());
+        let is_leave_missed =
+            has_no_seats && running <= voters(world, conditions, |left_at| conditions.cut.since(left_at)) / 2;
+        let excuse = is_leave_missed.then_some(Excuse::LEAVE_MISSED_WITHOUT_SEATS);
         for (host, _) in members().filter(|(host, _)| is_old(*host)) {
             let what = || format!("has no valid fence, although it reaches {running} of {all} voters");
-            verdicts.judge(Promise::FenceHeld, host, (!is_valid(world, host)).then(what));
+            verdicts.judge_unless(Promise::FenceHeld, host, (!is_valid(world, host)).then(what), excuse);
         }
     }
 }
 
 /// Checks that for any two valid fences there is a host with which both holders could recently exchange datagrams.
-fn judge_pairs(world: &CheckedWorld, conditions: &Conditions, ttl: Span, verdicts: &mut Verdicts) {
+fn judge_pairs(
+    world: &CheckedWorld,
+    conditions: &Conditions,
+    ttl: Span,
+    excuse: Option<Excuse>,
+    verdicts: &mut Verdicts,
+) {
     if conditions.cut_from.is_empty() {
         return;
     }
@@ -142,6 +147,6 @@ fn judge_pairs(world: &CheckedWorld, conditions: &Conditions, ttl: Span, verdict
     for (nth, host) in holders.iter().enumerate() {
         let is_apart = |other: &&HostId| !own().any(|voter| reached(*host, voter) && reached(**other, voter));
         let what = |other: &HostId| format!("has a valid fence, and so has {} on the other side", world.name(*other));
-        verdicts.judge(Promise::OneFence, *host, holders[..nth].iter().find(is_apart).map(what));
+        verdicts.judge_unless(Promise::OneFence, *host, holders[..nth].iter().find(is_apart).map(what), excuse);
     }
 }

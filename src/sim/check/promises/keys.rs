@@ -1,7 +1,7 @@
 //! Checks that shared keys survive restarts, with keys that are written only once. Such a key needs no model: once it
 //! has spread, every member that is ready must hold it, for as long as any process holds it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::conditions::Conditions;
 use super::members::zone_noticed_within;
@@ -9,15 +9,18 @@ use super::{CheckedWorld, Promise, Verdicts};
 use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::Quiet;
+use crate::sim::check::census::has_small_store;
+use crate::sim::check::excuses::{Excuse, first_of};
 use crate::state::SharedValue;
-use crate::types::Instant;
-
-/// The fewest keys for which a node has room if no test fills it.
-const AMPLE_KEYS: u32 = 4_096;
+use crate::types::{BootId, Instant};
 
 /// The keys that were written only once, and that must not be lost.
 #[derive(Debug, Default)]
-pub(super) struct Keys(Vec<Batch>);
+pub(super) struct Keys {
+    batches: Vec<Batch>,
+    /// Whether a store that is smaller than by default has refused an entry.
+    was_full: bool,
+}
 
 /// The keys that one node has written at one instant.
 #[derive(Debug)]
@@ -27,9 +30,26 @@ struct Batch {
     written_at: Instant,
     /// The time since which all members hold the keys.
     spread_at: Option<Instant>,
+    /// The members that held the keys at the last look, each with the fingerprint of its state then.
+    holders: BTreeMap<BootId, u64>,
+    /// Whether a notice has said that one of the keys was dropped.
+    is_reported: bool,
+    /// The members that lack the keys and were judged for it. They are not judged again.
+    losers: BTreeSet<BootId>,
+    /// The beginning of the last time together for which all members were judged.
+    judged_for: Option<Instant>,
 }
 
 impl Batch {
+    /// Returns the first key that a node lacks. A holder is read only if its state has changed.
+    fn missing_now(&self, node: &Node) -> Option<String> {
+        if self.holders.get(&node.me().boot) == Some(&node.state_root()) {
+            None
+        } else {
+            self.first_missing(node).cloned()
+        }
+    }
+
     fn first_missing(&self, node: &Node) -> Option<&String> {
         self.keys.iter().find(|key| !matches!(node.shared(key.as_bytes()), Some((_, SharedValue::Bytes(_)))))
     }
@@ -37,9 +57,25 @@ impl Batch {
 
 impl Keys {
     pub fn note_written(&mut self, at: Instant, writer: HostId, key: &str) {
-        match self.0.last_mut().filter(|last| (last.writer, last.written_at) == (writer, at)) {
+        match self.batches.last_mut().filter(|last| (last.writer, last.written_at) == (writer, at)) {
             Some(batch) => batch.keys.push(key.to_owned()),
-            None => self.0.push(Batch { keys: vec![key.to_owned()], writer, written_at: at, spread_at: None }),
+            None => self.batches.push(Batch {
+                keys: vec![key.to_owned()],
+                writer,
+                written_at: at,
+                spread_at: None,
+                holders: BTreeMap::new(),
+                is_reported: false,
+                losers: BTreeSet::new(),
+                judged_for: None,
+            }),
+        }
+    }
+
+    /// Notes a report that a write of a key was dropped.
+    pub fn note_dropped(&mut self, name: &[u8]) {
+        for batch in &mut self.batches {
+            batch.is_reported |= batch.keys.iter().any(|key| key.as_bytes() == name);
         }
     }
 
@@ -51,11 +87,12 @@ impl Keys {
         let may_be_alone = conditions.cut.since(began)
             || conditions.hindered.since(began)
             || conditions.rough.since(began) && node.members_up() == 1;
-        if may_be_alone || is_in_unnoticed_zone(world, conditions, host, node, began) || !is_promised(conditions, node)
-        {
-            return;
-        }
-        for batch in self.0.iter().filter(|batch| batch.spread_at.is_some_and(|at| at < began)) {
+        let excuse = first_of([
+            (Excuse::READY_ALONE, may_be_alone),
+            (Excuse::READY_IN_LOST_ZONE, is_in_unnoticed_zone(world, conditions, host, node, began)),
+            (Excuse::READY_WITHOUT_ROOM, has_small_store(node.params()) && node.counters().state_refused > 0),
+        ]);
+        for batch in self.batches.iter().filter(|batch| batch.spread_at.is_some_and(|at| at < began)) {
             // The node may have copied the state of any member, so all must have had it.
             let mut others =
                 conditions.members(world).filter(|(other, node)| *other != host && node.is_ready()).peekable();
@@ -63,39 +100,59 @@ impl Keys {
                 conditions.calm_at.is_some_and(|at| !conditions.cut.since(at) && !conditions.hindered.since(at));
             if was_calm && others.peek().is_some() && others.all(|(_, other)| batch.first_missing(other).is_none()) {
                 let wrong = batch.first_missing(node).map(|key| format!("is ready without {key}"));
-                verdicts.judge(Promise::ReadyHoldsState, host, wrong);
+                verdicts.judge_unless(Promise::ReadyHoldsState, host, wrong, excuse);
             }
         }
     }
 
-    /// Notes the keys that have spread, and checks that the others do so in time.
+    /// Checks that members keep the keys that they have held, and that the others get them in time.
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
-        let now = world.now();
-        self.0.retain(|batch| world.node(batch.writer).is_none_or(|node| is_promised(conditions, node)));
-        for batch in self.0.iter_mut().filter(|batch| batch.spread_at.is_none()) {
-            let lacks = |(host, node): (HostId, &'_ Node)| batch.first_missing(node).map(|key| (host, key.clone()));
-            let Some((host, key)) = conditions.members(world).find_map(lacks) else {
-                batch.spread_at = conditions.together_since.map(|_| now);
-                if batch.spread_at.is_some() && is_orderly(conditions, batch.written_at) {
-                    verdicts.judge(Promise::KeysSurvive, batch.writer, None);
+        let members: Vec<(HostId, &Node)> = conditions.members(world).collect();
+        let Some((_, first)) = members.first() else { return };
+        self.was_full |=
+            members.iter().any(|(_, node)| has_small_store(node.params()) && node.counters().state_refused > 0);
+        let (now, quiet) = (world.now(), Quiet::of(first.params(), conditions.instances.len() as u32, 0));
+        for batch in &mut self.batches {
+            let excuse = first_of([
+                (Excuse::KEY_REPORTED_AS_DROPPED, batch.is_reported),
+                (Excuse::KEY_WITHOUT_ROOM, self.was_full),
+            ]);
+            let missing: Vec<Option<String>> = members.iter().map(|(_, node)| batch.missing_now(node)).collect();
+            let together_since = conditions.together_since.map(|since| since.max(batch.written_at));
+            let is_everywhere = missing.iter().all(Option::is_none);
+            let is_news = is_everywhere && together_since.is_some() && batch.judged_for != together_since;
+            if is_news {
+                batch.spread_at.get_or_insert(now);
+                batch.judged_for = together_since;
+            }
+            let is_late = batch.spread_at.is_none()
+                && now.since(batch.written_at) > quiet.join + quiet.state
+                && is_orderly(conditions, batch.written_at)
+                || missing.iter().any(Option::is_none)
+                    && together_since.is_some_and(|since| now.since(since) > quiet.state);
+            for ((host, node), missing) in members.iter().zip(missing) {
+                let boot = node.me().boot;
+                let Some(key) = missing else {
+                    batch.holders.insert(boot, node.state_root());
+                    if is_news {
+                        verdicts.judge(Promise::KeysSurvive, *host, None);
+                    }
+                    continue;
+                };
+                let had_it = batch.holders.remove(&boot).is_some();
+                if (had_it || is_late) && batch.losers.insert(boot) {
+                    let what =
+                        format!("{} {key} of {}", if had_it { "has lost" } else { "lacks" }, world.name(batch.writer));
+                    verdicts.judge_unless(Promise::KeysSurvive, *host, Some(what), excuse);
                 }
-                continue;
-            };
-            let Some(node) = world.node(host).filter(|node| is_promised(conditions, node)) else { continue };
-            let quiet = Quiet::of(node.params(), conditions.instances.len() as u32, 0);
-            if now.since(batch.written_at) > quiet.join + quiet.state && is_orderly(conditions, batch.written_at) {
-                verdicts.judge(
-                    Promise::KeysSurvive,
-                    host,
-                    Some(format!("lacks {key} of {}", world.name(batch.writer))),
-                );
             }
         }
     }
 
     /// Returns whether some keys may still spread.
     pub fn are_under_way(&self, conditions: &Conditions) -> bool {
-        self.0.iter().any(|batch| batch.spread_at.is_none() && is_orderly(conditions, batch.written_at))
+        let is_open = |batch: &&Batch| batch.spread_at.is_none() && batch.losers.is_empty();
+        self.batches.iter().filter(is_open).any(|batch| is_orderly(conditions, batch.written_at))
     }
 }
 
@@ -112,11 +169,6 @@ fn is_in_unnoticed_zone(
     let within = zone_noticed_within(node.params(), conditions.instances.len() as u32, 1);
     let has_survivor = in_zone().any(|one| one.ended_at.is_none() && one.started_at + within < began);
     !has_survivor && in_zone().any(|one| one.has_crashed && one.ended_at.is_some_and(|at| began.since(at) < within))
-}
-
-/// Returns whether the promises about keys apply to a node at all.
-fn is_promised(conditions: &Conditions, node: &Node) -> bool {
-    node.params().limits.state_keys >= AMPLE_KEYS && !conditions.has_namesakes
 }
 
 /// Returns whether, from `at` on, the network had no faults, and processes ended only after a handover, and while

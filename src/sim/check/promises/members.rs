@@ -56,7 +56,7 @@ pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut
     let Some((promise, at, lost)) = only_loss(world, conditions, calm_at) else { return };
     let others = || conditions.members(world).filter(|(host, _)| lost.iter().all(|lost| lost.host != *host));
     if others().count() < 2 {
-        // A node that hears nobody first doubts its own health, and takes its time.
+        // A node that hears nobody first doubts its own health, so the deadline is for two or more.
         return;
     }
     for (host, node) in others() {

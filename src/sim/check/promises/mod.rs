@@ -6,12 +6,14 @@ mod conditions;
 mod fences;
 mod keys;
 mod members;
+mod seats;
 
 use core::fmt;
 
+use super::disturbance::Disturbance;
 use super::{Check, Checks, Excuse, Violation};
-use crate::events::MemberRef;
-use crate::sim::{Coverage, HostId, World};
+use crate::events::{Key, MemberRef};
+use crate::sim::{Coverage, FolderEvent, HostId, World};
 use crate::types::{Instant, Span};
 use conditions::Conditions;
 use fences::Fences;
@@ -50,7 +52,7 @@ macro_rules! promises {
 promises! {
     /// A node that becomes ready holds the shared keys that all members held when it started.
     ReadyHoldsState = "ready_holds_state" as Replicas,
-    /// No shared key is lost while members leave and restart one after the other.
+    /// A shared key reaches all members, and stays while any process that has held it runs, or has handed it over.
     KeysSurvive = "keys_survive" as Replicas,
     /// No member takes a node of another cluster for a member of its own.
     ClustersApart = "clusters_apart" as Agreement,
@@ -119,6 +121,10 @@ pub(super) enum Happening {
     FenceChanged,
     /// The node has reported lost rumors. The check of rumors judges the report, so it is only counted here.
     LossReported,
+    /// The node has reported a dropped write of this key.
+    Dropped(Key),
+    /// Something has happened to the data folder of the host.
+    Folder(FolderEvent),
 }
 
 /// The results of the checks at one instant.
@@ -168,6 +174,8 @@ impl Promises {
     pub fn run_to(&mut self, world: &mut CheckedWorld, end: Instant) {
         world.observer.0.happenings.get_or_insert_default();
         self.conditions.note_changes(world);
+        let until = self.conditions.disturbed_until(world, end);
+        world.observer.0.note_disturbance(Disturbance::until(until));
         loop {
             self.judge_happenings(world);
             let stop = self.next_look.min(end);
@@ -195,6 +203,8 @@ impl Promises {
                     self.fences.judge_release(world, conditions, host, &member, &mut verdicts)
                 }
                 Happening::LossReported => verdicts.judge(Promise::NoEarlyLoss, host, None),
+                Happening::Dropped(key) => self.keys.note_dropped(key.as_bytes()),
+                Happening::Folder(event) => self.fences.seats.note_folder(host, event),
                 Happening::FenceChanged => self.fences.look(world, conditions, &mut verdicts),
             }
         }
@@ -217,8 +227,8 @@ impl Promises {
                 return report(world, verdicts);
             };
             let now = world.now();
-            for (host, wrong) in world.observer.0.exactly_once.overdue(now, since, &members, &params) {
-                verdicts.judge(Promise::RumorRepaired, host, wrong);
+            for (host, wrong, excuse) in world.observer.0.exactly_once.overdue(now, since, &members, &params) {
+                verdicts.judge_unless(Promise::RumorRepaired, host, wrong, excuse);
             }
         }
         report(world, verdicts);

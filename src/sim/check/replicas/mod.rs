@@ -22,6 +22,7 @@ mod removals;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::census::{Census, ProcessView};
+use super::excuses::Judgements;
 use super::folders::Folders;
 use super::oracle::Oracle;
 use crate::node::Node;
@@ -144,7 +145,12 @@ impl Replicas {
     }
 
     /// Returns the members that hold other keys or values than they should, each with an error message.
-    pub fn wrong<O: Observer>(&self, world: &World<O>, oracle: &Oracle) -> Vec<(HostId, String)> {
+    pub fn wrong<O: Observer>(
+        &self,
+        world: &World<O>,
+        oracle: &Oracle,
+        judgements: &mut Judgements,
+    ) -> Vec<(HostId, String)> {
         let census = Census::take(world);
         let sides: BTreeSet<usize> = census.members().map(|process| process.side).inserted();
         let mut all = Vec::new();
@@ -155,17 +161,17 @@ impl Replicas {
                 members.iter().filter_map(|process| Some((process.host, world.node(process.host)?))).collect();
             let received = || self.received_writes(&nodes);
             let first = nodes.first().map(|(_, node)| OwnEntries::at(node));
-            if !any_full {
-                all.extend(oracle.wrong(world.now(), &nodes));
-            }
+            all.extend(oracle.wrong(world.now(), &nodes, any_full, judgements));
             for (host, node) in &nodes {
                 let held = OwnEntries::at(node);
-                let wrong = if any_full {
-                    self.own.missing_received(world.now(), &received().only_at(node), &held)
-                } else {
-                    let wrong = self.own.wrong(world.now(), &received(), &held);
-                    wrong.or_else(|| first.as_ref().and_then(|first| held.difference(first)))
-                };
+                let wrong = self.own.wrong(world.now(), &received(), &held, any_full, judgements);
+                let wrong = wrong.or_else(|| {
+                    if any_full {
+                        self.own.missing_received(world.now(), &received().only_at(node), &held)
+                    } else {
+                        held.difference(first.as_ref()?)
+                    }
+                });
                 let wrong_root = || {
                     let (root, expected) = (node.state_root(), node.state_root_anew());
                     let what = || format!("has state fingerprint {root:016x}, but its entries give {expected:016x}");

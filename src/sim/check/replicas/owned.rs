@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::removals::Removals;
 use super::{LogId, ReceivedWrites};
 use crate::node::Node;
+use crate::sim::check::excuses::{Excuse, Judgements, first_of};
 use crate::sim::inserted::Inserted;
 use crate::state::Write;
 use crate::types::{BootId, Instant, NodeId, Span};
@@ -92,12 +93,20 @@ impl OwnKeys {
     }
 
     /// Returns an error message for the first key that has a wrong value at a node.
-    pub fn wrong(&self, now: Instant, received: &ReceivedWrites, held: &OwnEntries) -> Option<String> {
+    /// `is_full` says whether some member has no room for another key.
+    pub fn wrong(
+        &self,
+        now: Instant,
+        received: &ReceivedWrites,
+        held: &OwnEntries,
+        is_full: bool,
+        judgements: &mut Judgements,
+    ) -> Option<String> {
         let keys: BTreeSet<Key> = held.0.keys().cloned().chain(self.keys()).inserted();
         keys.into_iter().find_map(|key| {
-            let expected = self.expected(now, received, &key)?;
-            let got = held.value(&key);
-            (got != expected).then(|| wrong_value(&key, got, expected))
+            let ((expected, excuse), got) = (self.expected(now, received, &key), held.value(&key));
+            let wrong = (got != expected).then(|| wrong_value(&key, got, expected));
+            judgements.judge("attribute", wrong, excuse.or(is_full.then_some(Excuse::ATTRIBUTE_IN_FULL_STORE)))
         })
     }
 
@@ -105,8 +114,8 @@ impl OwnKeys {
     /// received a value for it. This check is for clusters in which some member has no room for another key.
     pub fn missing_received(&self, now: Instant, received: &ReceivedWrites, held: &OwnEntries) -> Option<String> {
         self.keys().find_map(|key| {
-            let expected = self.expected(now, received, &key)?;
-            let lacks = held.value(&key).is_none() && expected.is_some();
+            let (expected, excuse) = self.expected(now, received, &key);
+            let lacks = held.value(&key).is_none() && expected.is_some() && excuse.is_none();
             lacks.then(|| wrong_value(&key, None, expected))
         })
     }
@@ -121,49 +130,46 @@ impl OwnKeys {
         self.logs.iter().flat_map(|(log, all)| all.iter().map(|write| Key { owner: log.owner, key: write.key.clone() }))
     }
 
-    /// Returns the value that a key must have; `Some(None)` if the key must be absent. Returns `None` if several values
-    /// are correct. For example, if the last write has reached no other member, earlier writes may be missing too,
-    /// because the last one replaced them.
-    fn expected(&self, now: Instant, received: &ReceivedWrites, key: &Key) -> Option<Option<&[u8]>> {
+    /// Returns the value that a key must have, or `None` if it must be absent, and the excuse for any other value.
+    fn expected(&self, now: Instant, received: &ReceivedWrites, key: &Key) -> (Option<&[u8]>, Option<Excuse>) {
         let up = received.up.get(&key.owner).copied();
         let log_of = |generation| LogId { owner: key.owner, generation };
-        let logs = self.logs.range(log_of(0)..=log_of(up.unwrap_or(u32::MAX)));
-        for (log, all) in logs.rev() {
-            if received.ambiguous.contains(log) {
-                return None;
-            }
+        let mut excuse = None;
+        for (log, all) in self.logs.range(log_of(0)..=log_of(up.unwrap_or(u32::MAX))).rev() {
             let of_key = || all.iter().rev().filter(|write| write.key == key.key);
             let has_arrived = |write: &&OwnWrite| received.contains(*log, write.version);
-            if of_key().next().is_some_and(|last| !has_arrived(&last)) {
-                return None;
-            }
-            if let Some(write) = of_key().find(has_arrived) {
-                // When a write expires, nodes forget that it had replaced earlier ones. So a durable value of an
-                // earlier generation can come back from a member that was cut off. Then both an absent key and this
-                // value are correct.
-                let was_durable =
-                    |(_, all): (&LogId, &Vec<OwnWrite>)| all.iter().any(|write| write.durable && write.key == key.key);
-                if write.has_expired(now) && self.logs.range(log_of(0)..*log).any(was_durable) {
-                    return None;
-                }
-                let may_be_lost = up != Some(log.generation) && self.removals.were_cut_short(*log);
-                if write.value.is_none() && (may_be_lost || self.removals.may_be_undone(key.owner, &key.key)) {
-                    return None;
-                }
-                // A process that has lost the name may have had a higher generation than the one that keeps it. If it
-                // wrote the key again, it has sent the earlier log without the key from then on.
-                let was_replaced = |(later, all): (&LogId, &Vec<OwnWrite>)| {
-                    let is_lost = |write: &OwnWrite| write.key == key.key && !received.contains(*later, write.version);
-                    later.generation > log.generation && all.iter().any(is_lost)
-                };
-                if up != Some(log.generation) && self.logs.range(*log..=log_of(u32::MAX)).any(was_replaced) {
-                    return None;
-                }
-                let is_present = (write.durable || up == Some(log.generation)) && !write.has_expired(now);
-                return Some(write.value.as_deref().filter(|_| is_present));
-            }
+            // The last write has replaced the earlier ones at its owner, so these may be missing with it.
+            let is_last_lost = of_key().next().is_some_and(|last| !has_arrived(&last));
+            excuse = excuse.or(first_of([
+                (Excuse::REUSED_GENERATION, received.ambiguous.contains(log)),
+                (Excuse::LAST_WRITE_DIED_WITH_OWNER, is_last_lost),
+            ]));
+            let Some(write) = of_key().find(has_arrived) else { continue };
+            let (is_gone, is_removal) = (up != Some(log.generation), write.value.is_none());
+            // When a write expires, nodes forget that it had replaced earlier ones. So a durable value of an earlier
+            // generation can come back from a member that was cut off.
+            let was_durable =
+                |(_, all): (&LogId, &Vec<OwnWrite>)| all.iter().any(|write| write.durable && write.key == key.key);
+            let is_uncovered = write.has_expired(now) && self.logs.range(log_of(0)..*log).any(was_durable);
+            // A process that has lost the name may have had a higher generation than the one that keeps it. If it
+            // wrote the key again, it has sent the earlier log without the key from then on.
+            let was_replaced = |(later, all): (&LogId, &Vec<OwnWrite>)| {
+                let is_lost = |write: &OwnWrite| write.key == key.key && !received.contains(*later, write.version);
+                later.generation > log.generation && all.iter().any(is_lost)
+            };
+            excuse = excuse.or(first_of([
+                (Excuse::EXPIRY_MISSED, is_uncovered),
+                (Excuse::REMOVAL_FORGOTTEN_EARLY, is_removal && is_gone && self.removals.were_cut_short(*log)),
+                (Excuse::REMOVAL_MISSED, is_removal && self.removals.may_be_undone(key.owner, &key.key)),
+                (
+                    Excuse::LAST_WRITE_DIED_WITH_OWNER,
+                    is_gone && self.logs.range(*log..=log_of(u32::MAX)).any(was_replaced),
+                ),
+            ]));
+            let is_present = (write.durable || !is_gone) && !write.has_expired(now);
+            return (if is_present { write.value.as_deref() } else { None }, excuse);
         }
-        Some(None)
+        (None, excuse)
     }
 }
 

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use super::{LogId, present_log};
 use crate::node::Node;
+use crate::sim::check::census::has_small_store;
 use crate::types::{Instant, NodeId};
 
 /// The removals of keys that an earlier generation of their owner has written.
@@ -50,7 +51,7 @@ impl Removals {
 
     /// Notes what a member holds of the removals that may be forgotten. This is called after each step.
     pub fn stepped(&mut self, at: Instant, node: &Node) {
-        if node.counters().state_removals_forgotten > 0 {
+        if node.counters().state_removals_forgotten > 0 && has_small_store(node.params()) {
             self.of_full_owners.insert(present_log(node));
         }
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
