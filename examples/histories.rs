@@ -1,7 +1,7 @@
 //! Runs random histories of faults on real nodes in virtual time, and reports those that break a rule.
 //!
-//! Run it with `cargo run --release --features sim,seal --example histories -- 1..1001`. The numbers are seeds. The
-//! example is a minimal version of `bruit sim swarm`, which builds much faster. A second argument says what to look for:
+//! Run it with `cargo run --example histories -- 1..1001`. The numbers are seeds. In this profile, the library is optimized
+//! and has its assertions. The example is a minimal version of `bruit sim swarm`, which builds much faster. A second argument says what to look for:
 //!
 //! - the name of a rule, such as `replicas` or `bad_route`: the first history that breaks this rule;
 //! - `all`: all histories that break a rule;
@@ -28,8 +28,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let how = "name the seeds as FROM..TO, two numbers; TO is not played";
     let (from, to) = asked.split_once("..").ok_or(how)?;
     let seeds = from.parse().map_err(|_| how)?..to.parse().map_err(|_| how)?;
-    // The simulator reports a panic like any other broken rule, so do not print it here.
-    std::panic::set_hook(Box::new(|_| ()));
+    // The simulator reports a panic like any other broken rule, but without its line.
+    std::panic::set_hook(Box::new(|panic| panic.location().into_iter().for_each(|at| eprintln!("a panic at {at}"))));
     let rule = wanted.as_deref().filter(|wanted| !["all", "asking", "fast", "script"].contains(wanted));
     let is_found = AtomicBool::new(false);
     let first = first_seed(&seeds, |seed| {

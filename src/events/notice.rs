@@ -241,6 +241,21 @@ pub enum Notice {
     },
 }
 
+/// Defines the name of each notice, and the list of all names.
+macro_rules! names {
+    (match self { $($notice:pat => $name:literal,)* }) => {
+        /// The names of all notices.
+        #[cfg(feature = "sim")]
+        pub(crate) const NAMES: &'static [&'static str] = &[$($name,)*];
+
+        /// Returns the name of the notice for logs and other output.
+        #[must_use]
+        pub const fn name(&self) -> &'static str {
+            match self { $($notice => $name,)* }
+        }
+    };
+}
+
 impl Notice {
     /// The maximum number of unread notices in a node. When there are this many, a new notice is dropped.
     pub(crate) const QUEUED: usize = 16;
@@ -258,9 +273,7 @@ impl Notice {
             + if params.fence.is_some() { params.limits.members as usize } else { 0 }
     }
 
-    /// Returns the name of the notice for logs and other output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    names! {
         match self {
             Self::NoSeedAnswers { .. } => "no_seed_answers",
             Self::OtherCluster { .. } => "other_cluster",

@@ -83,14 +83,16 @@ impl Coverage {
     }
 
     /// Returns all counts, each with its group (`network`, `counter`, `drop`, `sent`, `event`, `notice`, `folder`, or a group passed to
-    /// [`Coverage::count`]) and its name.
+    /// [`Coverage::count`]) and its name. Each counter and each notice has a row, even if its count is 0.
     #[must_use]
     pub fn rows(&self) -> Vec<(&'static str, &'static str, u64)> {
         let network = self.tally.named().map(|(name, n)| ("network", name, n));
         let counters = self.counters.named().map(|(name, n)| ("counter", name, n));
         let drops = DropReason::ALL.iter().map(|reason| ("drop", reason.name(), self.counters.dropped(*reason)));
         let sent = Kind::ALL.iter().map(|kind| ("sent", kind.name(), self.counters.sent(*kind)));
-        let others = self.others.iter().map(|((group, name), n)| (*group, *name, *n));
+        let mut others = self.others.clone();
+        Notice::NAMES.iter().for_each(|name| _ = others.entry(("notice", name)).or_default());
+        let others = others.into_iter().map(|((group, name), n)| (group, name, n));
         network.chain(counters).chain(drops).chain(sent).chain(others).collect()
     }
 

@@ -1,7 +1,9 @@
 //! `bruit sim swarm`: runs many small clusters with different random faults, and checks that the nodes keep all rules
 //! of the protocol.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Mutex;
 
 use bruit::Span;
 use bruit::sim::check::{Excuse, Promise, Violation};
@@ -47,10 +49,17 @@ fn range(text: &str) -> Result<Range<u64>, String> {
 /// the protocol.
 pub fn run(args: &Args) -> Result<(), Failure> {
     let setup = Setup { seeds: args.seeds.clone(), size: Size { nodes: args.nodes, acts: args.acts } };
-    // Silence the default message of a panic. If a node panics, the report says so. The run is then repeated many times
-    // to find fewer faults that cause the same panic, and each time the default message would appear again.
+    // The report has the message of a panic, but not its line. Print each line only once, since a failed run is repeated many
+    // times to find fewer faults that cause the same panic.
     let hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(|_| ()));
+    let seen = Mutex::new(BTreeSet::new());
+    std::panic::set_hook(Box::new(move |panic| {
+        if let (Some(at), Ok(mut seen)) = (panic.location(), seen.lock()) {
+            if seen.insert(at.to_string()) {
+                eprintln!("a history has panicked at {at}");
+            }
+        }
+    }));
     let line = Line::new("swarm");
     let report = swarm::run(&setup, &|done, of| line.runs(done, of));
     drop(line);
