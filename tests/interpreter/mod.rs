@@ -7,7 +7,7 @@
 //! start A,B [join C,D] [name N] [at ADDR] [zone Z] [voter] [foreign] [loops N] [protocol VERSION]
 //!     [folder (a data folder)] [clone B (a copy of B's)]
 //!                                             HOST names a host; its node is called the same unless `name` is given
-//! crash A [silent]   restart A [at ADDR] [join B]   pause A   resume A   leave A
+//! crash A [silent]   restart A [at ADDR] [join B]   pause A   block A (its socket)   resume A   leave A
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
 //! install A [loops N] [protocol VERSION] [folder] [fast INTERVAL] (for its next start)
 //! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
@@ -94,7 +94,7 @@ impl Interpreter {
             "publish" | "subscribe" => self.speak(verb, rest),
             "write" => self.write(rest),
             "share" => self.share(rest),
-            "pause" | "resume" | "starve" | "step" | "junk" => self.befall(verb, rest),
+            "pause" | "block" | "resume" | "starve" | "step" | "junk" => self.befall(verb, rest),
             "run" => self.span(rest, 0).map(|span| {
                 self.stage().run_for(span);
                 vec![]
@@ -210,6 +210,7 @@ impl Interpreter {
         let what = rest.get(1).copied();
         match verb {
             "pause" => self.world().pause(host),
+            "block" => self.world().block(host),
             "resume" => self.world().resume(host),
             "starve" => {
                 let late = latency(what.ok_or("how late?")?)?;
@@ -556,6 +557,9 @@ fn set_limit(limits: &mut Limits, text: &str) -> Result<(), String> {
         "probes" => limits.probes = n,
         "relays" => limits.relays = n,
         "events" => limits.events = n,
+        "suspects" => limits.suspects = n,
+        "outbox" => limits.outbox = n,
+        "seeds" => limits.seeds = n,
         "book" => limits.book = n,
         "origins" => limits.origins = n,
         "rumors" => limits.rumors = n,

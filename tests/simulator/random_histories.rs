@@ -80,7 +80,7 @@ const EXERCISED: [(&str, &str); 64] = [
 ];
 
 /// The features that some histories must have.
-const FEATURES: [&str; 24] = [
+const FEATURES: &[&str] = &[
     "all_fast",
     "some_fast",
     "no_zones",
@@ -98,6 +98,7 @@ const FEATURES: [&str; 24] = [
     "protocol_1",
     "protocol_2",
     "protocol_3",
+    "tiny_limits",
     "one_seed",
     "crowded_stores",
     "all_folders",
@@ -130,7 +131,7 @@ fn random_histories_break_no_rule() {
     assert!(report.failures.is_empty() && later.failures.is_empty(), "{}{}", explained(&report), explained(&later));
     report.coverage.add(&later.coverage);
     let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
-    let acts = acts.chain(FEATURES.map(|name| ("feature", name)));
+    let acts = acts.chain(FEATURES.iter().map(|name| ("feature", *name)));
     let acts = acts.chain(Promise::ALL.iter().map(|promise| ("promise", promise.name())));
     let lists = [("shared", SHARED), ("folder", FOLDERS), ("notice", NOTICES), ("question", QUESTIONS)];
     let acts = acts.chain(lists.into_iter().flat_map(|(group, names)| names.split(' ').map(move |name| (group, name))));

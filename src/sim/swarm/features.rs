@@ -33,6 +33,8 @@ pub struct Features {
     pub seeds: Option<u32>,
     /// Whether the limits of the stores are so low that members must fold the writes of departed writers.
     pub is_crowded: bool,
+    /// Whether other limits may be so low that tables and queues overflow.
+    pub(super) has_tiny_limits: bool,
 }
 
 impl Features {
@@ -139,6 +141,7 @@ impl Features {
             ("all_fast", self.has_fast_suspicion() && all_are_fast),
             ("some_fast", self.has_fast_suspicion() && !all_are_fast),
             ("crowded_stores", self.is_crowded),
+            ("tiny_limits", self.has_tiny_limits),
             ("one_seed", self.seeds == Some(1)),
         ];
         features.iter().filter(|(_, is_on)| *is_on).for_each(|(name, _)| coverage.count("feature", name));

@@ -20,6 +20,8 @@ use crate::wire::Mode;
 const SALT: u64 = 0x0068_6973_746f_7279;
 /// Gives fast suspicion random numbers of its own.
 const FAST_SALT: u64 = 0x6661_7374;
+/// Gives the keys that are written only once random numbers of their own.
+const SINGLE_WRITES_SALT: u64 = 0x6f6e_6365 << 32;
 /// The first seed that may have fast suspicion. The traces of lower ones show that nodes without it do not change.
 const FAST_FROM_SEED: u64 = 50;
 /// One in this many histories consists of scenes alone.
@@ -98,8 +100,25 @@ impl History {
         if seed >= FAST_FROM_SEED {
             history.features.draw_fast_suspicion(&mut Rng::from_seed(seed ^ FAST_SALT << 32), &history.setting);
         }
+        if !is_strict {
+            history.draw_single_writes(&mut Rng::from_seed(seed ^ SINGLE_WRITES_SALT));
+            history.draw_tiny_limits();
+        }
         history.steps.sort_by_key(|(at, _)| *at);
         history
+    }
+
+    /// Returns a random time up to that of the last step, in whole milliseconds.
+    pub(super) fn random_time(&self, rng: &mut Rng) -> Span {
+        let end_ms = self.steps.iter().map(|(at, _)| at.as_millis() as u32).max().unwrap_or(0);
+        Span::millis(rng.below(end_ms + 1).into())
+    }
+
+    /// Lets up to three nodes write a new shared key each, which must survive the other steps.
+    fn draw_single_writes(&mut self, rng: &mut Rng) {
+        for _ in 0..rng.below(4) {
+            self.steps.push((self.random_time(rng), Step::Fill(rng.below(self.setting.nodes), 1)));
+        }
     }
 
     /// Sometimes lets a few nodes ask questions while the other steps happen, and for a while after them.

@@ -32,6 +32,7 @@ mod share;
 mod shrink;
 mod stage;
 mod step;
+mod tiny_limits;
 
 pub use super::keys::numbered_keys;
 pub use act::{Act, Deed, SharedDeed, value_of, value_within};

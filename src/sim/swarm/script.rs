@@ -40,6 +40,10 @@ impl Script {
             "limits origins={origins} rumors={rumors} rumor_window={rumor_window} rumor_bytes={rumor_bytes} \
              state_owners={state_owners} state_keys={state_keys}"
         ));
+        if history.features.has_tiny_limits {
+            let Limits { suspects, outbox, events, seeds, .. } = plan.limits;
+            script.push_command(&format!("limits suspects={suspects} outbox={outbox} events={events} seeds={seeds}"));
+        }
         if state_value != Limits::default().state_value {
             script.push_command(&format!("limits state_value={state_value} state_bytes={state_bytes}"));
         }

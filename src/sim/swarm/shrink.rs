@@ -17,7 +17,7 @@ use crate::wire::Mode;
 type Change = fn(&mut History);
 
 /// The changes that simplify features, parameters and topology, in the order in which they are tried.
-const SIMPLIFICATIONS: [Change; 20] = [
+const SIMPLIFICATIONS: &[Change] = &[
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_fast_interval(None)),
     |history| history.features.encrypted = false,
     |history| history.features.fence = None,
@@ -25,7 +25,7 @@ const SIMPLIFICATIONS: [Change; 20] = [
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_protocol(u8::MAX)),
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_folder(false)),
     |history| history.features.down_after = None,
-    |history| history.features.seeds = None,
+    |history| (history.features.seeds, history.setting.limits.seeds) = (None, Limits::default().seeds),
     |history| history.features.zones.clear(),
     |history| history.features.zones.iter_mut().for_each(|zone| *zone = None),
     |history| history.setting.buried.clear(),
@@ -38,6 +38,12 @@ const SIMPLIFICATIONS: [Change; 20] = [
     |history| history.setting.modes = vec![Mode::PushPull],
     |history| history.setting.config = Config::new(history.setting.profile),
     |history| history.setting.limits = Limits::for_members(history.setting.limits.members),
+    |history| history.setting.limits.members = history.setting.limits.members.max(64),
+    |history| history.setting.limits.origins = history.setting.limits.origins.max(64),
+    |history| history.setting.limits.suspects = history.setting.limits.suspects.max(256),
+    |history| history.setting.limits.events = Limits::default().events,
+    |history| history.setting.limits.outbox = Limits::default().outbox,
+    |history| history.setting.limits.seeds = Limits::default().seeds,
 ];
 
 /// Returns a shorter plan that still breaks the rule `check`, or the same plan if none is found. Plays at most `plays`
@@ -87,7 +93,7 @@ impl Shortening<'_> {
             self.remove_steps();
             self.remove_nodes();
             for change in SIMPLIFICATIONS {
-                self.try_changed(change);
+                self.try_changed(*change);
             }
             self.shorten_pauses();
             if self.best == before || self.plays == 0 {

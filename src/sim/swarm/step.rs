@@ -58,6 +58,8 @@ pub enum Step {
     ReuseAddress(u32),
     /// From now on the monotonic clock of the host gains this many microseconds per second.
     Drift(u32, i32),
+    /// The process cannot use its socket until it is resumed. Its timers go on.
+    Block(u32),
     /// The node gets a tag with this value.
     Retag(u32, u8),
     /// A new node with this number founds a cluster of its own, and is cut off from all others.
@@ -97,6 +99,7 @@ impl Step {
         "remove_keys",
         "reuse_address",
         "drift",
+        "block",
         "retag",
         "found",
         "meet",
@@ -129,6 +132,7 @@ impl Step {
             Self::RemoveKeys(_) => "remove_keys",
             Self::ReuseAddress(_) => "reuse_address",
             Self::Drift(..) => "drift",
+            Self::Block(_) => "block",
             Self::Retag(..) => "retag",
             Self::Found(_) => "found",
             Self::Meet(_) => "meet",

@@ -89,6 +89,13 @@ impl Player<'_> {
         Some(())
     }
 
+    pub(super) fn block(&mut self, number: u32) -> Option<()> {
+        self.stage.world.block(self.host_if(number, &[ProcessState::Up])?);
+        self.set_state(number, ProcessState::Hindered);
+        self.script.push_command(&format!("block n{number}"));
+        Some(())
+    }
+
     pub(super) fn resume(&mut self, number: u32) -> Option<()> {
         let host = self.host_if(number, &[ProcessState::Hindered])?;
         self.stage.world.resume(host);

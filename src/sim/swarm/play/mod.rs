@@ -26,7 +26,7 @@ use crate::rumors::Order;
 use crate::sim::addresses::address;
 use crate::sim::check::{Check, Checks, Quiet, Violation, disquiet};
 use crate::sim::keys::numbered_keys;
-use crate::sim::{Coverage, HostId, Link, Spec};
+use crate::sim::{Coverage, Death, HostId, Link, Spec};
 use crate::types::{Instant, Span};
 use crate::wire::Mode;
 use keyring::KeyFiles;
@@ -391,6 +391,7 @@ impl<'a> Player<'a> {
             Step::RemoveKeys(by) => self.remove_keys(by),
             Step::ReuseAddress(number) => self.reuse_address(number),
             Step::Drift(number, gains_ppm) => self.set_clock_rate(number, gains_ppm),
+            Step::Block(number) => self.block(number),
             Step::Retag(number, value) => self.retag(number, value),
             Step::Found(number) => self.found(number),
             Step::Meet(number) => self.meet(number),
@@ -459,6 +460,15 @@ impl<'a> Player<'a> {
             if !self.plan.buried.contains(&number) {
                 self.restart(number, None);
             }
+        }
+        self.end_surplus();
+    }
+
+    /// Ends the processes with the highest numbers, until the member tables have room for all others.
+    fn end_surplus(&mut self) {
+        let running = self.hosts.iter().filter(|(_, host)| host.state != ProcessState::Down).map(|(number, _)| *number);
+        for number in running.skip(self.plan.limits.members as usize).collect::<Vec<_>>() {
+            self.crash(number, Death::Refusing);
         }
     }
 
