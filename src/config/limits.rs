@@ -65,8 +65,8 @@ pub struct Limits {
     /// [`Event::Resync`](crate::Event::Resync) says how many. Rumors that were held back for their
     /// [order](crate::Order::Origin) do not count, since [`Limits::rumors`] bounds them.
     pub events: u32,
-    /// The maximum number of addresses through which this node tries to join, or to reach lost members: its seeds, and
-    /// others that it learns. Default: 16. Beyond this limit, a new seed replaces one that has not answered for
+    /// The maximum number of seeds. Default: 16. Addresses that this node learns, such as those of lost members, use the
+    /// rest of this room, and four more entries. Beyond this limit, a new seed replaces one that has not answered for
     /// [`cold_start_wait`](crate::Config::cold_start_wait). If there is no such seed, the new one is refused.
     pub seeds: u32,
     /// The maximum number of members whose address and incarnation this node remembers after they were removed from the

@@ -122,7 +122,7 @@ impl Members {
 
     /// Introduces this node to the seeds that have answered.
     pub(crate) fn introduce_to_seeds(&mut self, cx: &mut Context) {
-        for index in 0..cx.params.limits.seeds as usize {
+        for index in 0..self.join.targets.capacity() {
             let answered = self.join.targets.get_mut(index).and_then(|target| Some((target.answer?.0, target.addr)));
             answered.into_iter().for_each(|(id, addr)| self.send_introduction(cx, id, addr));
         }

@@ -61,7 +61,7 @@ impl Members {
             return;
         }
         self.join.hello_rounds += 1;
-        for index in 0..cx.params.limits.seeds as usize {
+        for index in 0..self.join.targets.capacity() {
             let addr = self.join.targets.get_mut(index).filter(|target| target.wanted).map(|target| target.addr);
             addr.into_iter().for_each(|addr| self.send_hello(cx, addr));
         }

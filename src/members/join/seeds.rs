@@ -95,7 +95,7 @@ impl Members {
         let now = cx.now();
         self.report_silent_seeds(cx);
         self.try_other_key(cx);
-        for index in 0..cx.params.limits.seeds as usize {
+        for index in 0..self.join.targets.capacity() {
             // An address that is only known from a received hello gets just one hello until it answers. This prevents
             // amplification of forged hellos.
             let is_skipped = |target: &JoinTarget| {

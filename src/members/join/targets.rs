@@ -13,6 +13,10 @@ use crate::wire::SeedStatus;
 /// (`nf_conntrack_udp_timeout`). If this node tried again sooner, it would always reach itself.
 const LED_BACK_PAUSE: Span = Span::secs(60);
 
+/// The number of entries that seeds cannot take. Without them, a node whose list of seeds is full could neither settle a
+/// conflict of names, nor greet a lost member.
+const SPARE: usize = 4;
+
 /// The reason why this node sends hellos to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetKind {
@@ -78,6 +82,11 @@ pub struct JoinTarget {
 }
 
 impl JoinTarget {
+    /// Whether the operator has named the address as a seed.
+    fn is_named_seed(&self) -> bool {
+        self.kind == TargetKind::Seed && !self.is_name_holder
+    }
+
     /// Whether a hello to the address has come back to this node, and its source was that address too.
     #[must_use]
     pub const fn leads_back_directly(&self) -> bool {
@@ -103,16 +112,28 @@ pub struct JoinTargets {
 }
 
 impl JoinTargets {
-    /// Creates an empty list with room for `targets` addresses.
+    /// Creates an empty list with room for this many seeds, and a few other addresses.
     #[must_use]
-    pub fn new(targets: usize) -> Self {
-        Self { targets: boxed_slice(targets, None), end: 0, last_seed: 0 }
+    pub fn new(seeds: usize) -> Self {
+        Self { targets: boxed_slice(seeds + SPARE, None), end: 0, last_seed: 0 }
     }
 
     /// Returns the number of bytes that [`JoinTargets::new`] allocates.
     #[must_use]
-    pub const fn memory_bytes(targets: usize) -> usize {
-        targets * size_of::<Option<JoinTarget>>()
+    pub const fn memory_bytes(seeds: usize) -> usize {
+        (seeds + SPARE) * size_of::<Option<JoinTarget>>()
+    }
+
+    /// Returns the number of entries. All indices are below it.
+    #[must_use]
+    pub fn capacity(&self) -> usize {
+        self.targets.len()
+    }
+
+    /// Returns the number of seeds that the operator has named.
+    #[must_use]
+    pub fn named_seeds(&self) -> u32 {
+        self.iter().filter(|target| target.is_named_seed()).count() as u32
     }
 
     /// Returns the number of addresses.
@@ -151,7 +172,7 @@ impl JoinTargets {
     /// Adds an address. If the address is in the list already, its entry gets the new kind, but a seed stays a seed.
     /// Returns the index of the entry, or `None` if there is no room.
     ///
-    /// If the list is full, a new seed replaces one entry that is not a seed. A new address of another kind only
+    /// If the list is full, a new seed or namesake replaces one that is no seed. A new address of another kind only
     /// replaces that of a dead or forgotten member ([`TargetKind::Lost`]), or one from a snapshot.
     pub fn add(&mut self, addr: SocketAddr, kind: TargetKind) -> Option<usize> {
         let index = match self.index_of(addr) {
@@ -161,7 +182,8 @@ impl JoinTargets {
                 let replaceable = |target: &Option<JoinTarget>| {
                     target.is_some_and(|target| match kind {
                         TargetKind::Seed => target.kind != TargetKind::Seed,
-                        TargetKind::Joiner | TargetKind::Greeter | TargetKind::Namesake => {
+                        TargetKind::Namesake => target.kind != TargetKind::Seed,
+                        TargetKind::Joiner | TargetKind::Greeter => {
                             matches!(target.kind, TargetKind::Lost | TargetKind::Recalled)
                         }
                         TargetKind::Lost | TargetKind::Recalled => target.kind == TargetKind::Lost,
@@ -206,14 +228,16 @@ impl JoinTargets {
     /// [silent](JoinTarget::is_silent) seed with the oldest `named_at`.
     pub fn name_seed(&mut self, addr: SocketAddr, now: Instant, patience: Span) -> Option<bool> {
         let known = self.index_of(addr).is_some();
-        let index = self.add(addr, TargetKind::Seed).or_else(|| {
-            let is_silent = |target: &&JoinTarget| target.is_silent(now, patience);
+        let is_named = self.iter().any(|target| target.addr == addr && target.is_named_seed());
+        if !is_named && self.named_seeds() as usize + SPARE >= self.capacity() {
+            let is_silent = |target: &&JoinTarget| target.is_named_seed() && target.is_silent(now, patience);
             let targets = self.targets.iter().enumerate();
             let silent = targets.filter_map(|(at, target)| Some((at, target.as_ref().filter(is_silent)?)));
             let (index, _) = silent.min_by_key(|(_, target)| target.named_at)?;
-            self.put(index, addr, TargetKind::Seed);
-            Some(index)
-        })?;
+            self.targets[index] = None;
+        }
+        self.limit_name_holders();
+        let index = self.add(addr, TargetKind::Seed)?;
         if let Some(target) = &mut self.targets[index] {
             (target.named_at, target.is_name_holder) = (now, false);
         }
@@ -225,8 +249,20 @@ impl JoinTargets {
         if self.is_seed(addr) {
             return;
         }
+        self.limit_name_holders();
         if let Some(target) = self.add(addr, TargetKind::Seed).and_then(|index| self.get_mut(index)) {
             target.is_name_holder = true;
+        }
+    }
+
+    /// Drops a winner of a name conflict, if one more seed would leave less than half of the spare entries.
+    fn limit_name_holders(&mut self) {
+        if self.iter().filter(|target| target.kind == TargetKind::Seed).count() + SPARE / 2 >= self.capacity() {
+            if let Some(holder) =
+                self.targets.iter_mut().find(|entry| entry.is_some_and(|target| target.is_name_holder))
+            {
+                *holder = None;
+            }
         }
     }
 
@@ -273,16 +309,26 @@ mod tests {
 
     #[test]
     fn seeds_displace_other_targets() {
-        let mut targets = JoinTargets::new(2);
+        let mut targets = JoinTargets { targets: boxed_slice(2, None), ..JoinTargets::new(0) };
         assert_eq!(targets.add(addr(1), TargetKind::Joiner), Some(0));
         assert_eq!(targets.add(addr(2), TargetKind::Lost), Some(1));
-        assert_eq!(targets.add(addr(3), TargetKind::Namesake), Some(1), "in place of the lost member");
+        assert_eq!(targets.add(addr(3), TargetKind::Greeter), Some(1), "in place of the lost member");
         assert_eq!(targets.add(addr(4), TargetKind::Lost), None);
         assert_eq!(targets.add(addr(5), TargetKind::Seed), Some(0));
         assert_eq!(targets.add(addr(5), TargetKind::Joiner), Some(0), "a seed stays a seed");
         assert_eq!(targets.iter().filter(|target| target.kind == TargetKind::Seed).count(), 1);
         let mut next = || targets.next_seed(Instant::ZERO).map(|target| target.addr);
         assert_eq!([next(), next()], [Some(addr(5)); 2]);
+    }
+
+    #[test]
+    fn seeds_and_name_holders_leave_room() {
+        let mut targets = JoinTargets::new(1);
+        assert_eq!([1, 2].map(|port| targets.name_seed(addr(port), Instant::ZERO, Span::secs(1))), [Some(true), None]);
+        (10..20).for_each(|port| targets.add_name_holder(addr(port)));
+        assert!(targets.is_seed(addr(1)) && targets.is_seed(addr(19)));
+        assert!((20..30).all(|port| targets.add(addr(port), TargetKind::Lost).is_some()));
+        assert!((30..40).all(|port| targets.add(addr(port), TargetKind::Namesake).is_some()));
     }
 
     #[test]

@@ -83,7 +83,7 @@ impl Node {
             ("relays", self.members.relays.len(), limits.relays),
             ("outbox", self.cx.outbox.len() as u32, limits.outbox),
             ("events", self.cx.events.len() as u32, limits.events),
-            ("seeds", self.members.join.targets.len(), limits.seeds),
+            ("seeds", self.members.join.targets.named_seeds(), limits.seeds),
             ("book", self.members.forgotten.len(), limits.book),
             ("origins", self.rumors.origins.len(), limits.origins),
             ("rumors", self.rumors.store.len(), limits.rumors),
