@@ -180,8 +180,8 @@ pub enum Notice {
         /// The name of the zone.
         zone: Name,
     },
-    /// This node cannot store its state, for instance because the disk is full or read-only. It goes on working, and
-    /// tries again. After a restart it would have the last state that was stored.
+    /// This node cannot store its state, for instance because the disk is full, read-only or hangs, or because the
+    /// folder was deleted. It goes on working, and tries again. Until that succeeds, it confirms no write as stored.
     StoreFailed {
         /// The error code of the operating system, if there is one.
         os_error: Option<i32>,

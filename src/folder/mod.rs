@@ -16,7 +16,7 @@ use std::io;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use crate::node::{Node, SnapshotPart};
-use crate::snapshot::RestoreError;
+use crate::snapshot::{RestoreError, outline};
 use crate::types::Instant;
 
 /// The names of the two files with snapshots.
@@ -37,6 +37,9 @@ const PREAMBLE_LEN: usize = 16;
 /// Each method returns the error of the system, if there is one.
 pub trait Disk {
     /// Returns the content of a file, or `None` if there is no such file.
+    ///
+    /// An error of the kind [`InvalidData`](io::ErrorKind::InvalidData) says that the file is damaged. With any other
+    /// error, the folder is refused.
     fn read(&mut self, name: &'static str) -> io::Result<Option<Vec<u8>>>;
     /// Creates or truncates a file, and makes it the open file.
     fn create(&mut self, name: &'static str) -> io::Result<()>;
@@ -86,7 +89,11 @@ impl fmt::Display for FolderError {
                  version that wrote it, or use an empty folder"
             ),
             Self::InUse => f.write_str("it is in use by another node; stop that one, or give each node its own folder"),
-            Self::Io(error) => write!(f, "{error}; check that it is a folder, and that this user may read its files"),
+            Self::Io(error) => write!(
+                f,
+                "{error}; check that it is a folder, and that this user may read its files; start again when the cause \
+                 is gone, or move away a file that stays unreadable"
+            ),
             Self::Restore(error) => error.fmt(f),
         }
     }
@@ -117,20 +124,38 @@ fn content(file: &[u8]) -> Option<(u64, &[u8])> {
     Some((u64::from_le_bytes(*sequence), rest.split_last_chunk::<8>()?.0))
 }
 
+/// Returns the version of a file's format, if its preamble is intact.
+fn version_of(file: &[u8]) -> Option<u32> {
+    let version = u32::from_le_bytes(*file.get(8..)?.first_chunk()?);
+    file.starts_with(&preamble(version)).then_some(version)
+}
+
+/// Whether a file with this beginning and length can be an intact one of a known format. If not, its beginning is enough
+/// to judge it.
+#[cfg(feature = "net")]
+pub(crate) fn is_worth_reading(beginning: &[u8], len: u64) -> bool {
+    let len_max = content(beginning).and_then(|(_, snapshot)| outline::len_max(snapshot));
+    version_of(beginning).is_some_and(|version| version <= VERSION) && len_max.is_some_and(|max| len <= max)
+}
+
+/// Whether a file is intact, or has a newer format.
+#[cfg(feature = "net")]
+pub(crate) fn has_state(file: Vec<u8>) -> bool {
+    !matches!(check_content(file), Ok(Checked::Damaged))
+}
+
 fn check(disk: &mut impl Disk, name: &'static str) -> Result<Checked, FolderError> {
-    let file = match disk.read(name) {
-        Ok(Some(file)) => file,
-        Ok(None) => return Ok(Checked::Missing),
-        // Do not treat this as damage: the file may be intact, and newer than the other one.
-        Err(error) if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::OutOfMemory) => {
-            return Err(FolderError::Io(error));
-        }
-        Err(_) => return Ok(Checked::Damaged),
-    };
-    let version = file.get(8..).and_then(<[u8]>::first_chunk).map(|bytes| u32::from_le_bytes(*bytes));
-    let Some(version) = version.filter(|version| file.starts_with(&preamble(*version))) else {
-        return Ok(Checked::Damaged);
-    };
+    match disk.read(name) {
+        Ok(Some(file)) => check_content(file),
+        Ok(None) => Ok(Checked::Missing),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Checked::Damaged),
+        // This is no damage: the file may be intact, and newer than the other one.
+        Err(error) => Err(FolderError::Io(io::Error::new(error.kind(), format!("cannot read {name}: {error}")))),
+    }
+}
+
+fn check_content(file: Vec<u8>) -> Result<Checked, FolderError> {
+    let Some(version) = version_of(&file) else { return Ok(Checked::Damaged) };
     if version > VERSION {
         return Err(FolderError::NewerFormat { version });
     }
@@ -162,7 +187,8 @@ impl<D: fmt::Debug> fmt::Debug for Folder<D> {
 
 impl<D: Disk> Folder<D> {
     /// [Restores](Node::restore) a node from the newest intact file, if there is one, and makes it keep snapshots. If
-    /// the other file is damaged, it gets another name, and the node reports [`Notice::FileDamaged`].
+    /// the other file is damaged, it gets another name, and the node reports [`Notice::FileDamaged`]. A folder of
+    /// another name is taken over if it has no keys and no changed tags: the node starts as with an empty one.
     ///
     /// # Errors
     /// [`FolderError`] says what to do. Drop the node then.
@@ -177,7 +203,11 @@ impl<D: Disk> Folder<D> {
         let sequence = match &files[newer] {
             Checked::Intact(sequence, file) => {
                 let snapshot = content(file).map_or(&[][..], |(_, snapshot)| snapshot);
-                node.restore(now, wall_ms, snapshot).map_err(FolderError::Restore)?;
+                match node.restore(now, wall_ms, snapshot) {
+                    // A damaged file may have been the newer one, and may have had keys.
+                    Err(RestoreError::OtherName { .. }) if !is_older_damaged && outline::holds_nothing(snapshot) => {}
+                    restored => restored.map_err(FolderError::Restore)?,
+                }
                 *sequence
             }
             Checked::Missing if !is_older_damaged => 0,

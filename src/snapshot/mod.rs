@@ -7,6 +7,7 @@
 //! after the fields of a record with a fixed layout.
 
 mod error;
+pub(crate) mod outline;
 
 pub use error::RestoreError;
 

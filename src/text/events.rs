@@ -307,10 +307,14 @@ impl fmt::Display for Notice {
                         | std::io::ErrorKind::FileTooLarge
                         | std::io::ErrorKind::ReadOnlyFilesystem
                         | std::io::ErrorKind::PermissionDenied) => write!(f, ": {kind} (os error {code})")?,
+                        std::io::ErrorKind::NotFound => write!(f, ": its files were deleted (os error {code})")?,
                         _ => write!(f, " (os error {code})")?,
                     }
                 }
-                f.write_str("; this node goes on, and tries again; check that the disk is not full or read-only")
+                f.write_str(
+                    "; this node goes on, and tries again; check that the disk is not full or read-only, that it \
+                     answers, and that nothing else changes the folder",
+                )
             }
             Self::StoreRecovered { failures } => {
                 write!(f, "the state is stored in the data folder again; attempts that had failed: {failures}")

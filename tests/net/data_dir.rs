@@ -106,6 +106,7 @@ fn a_folder_is_refused_with_the_cause() {
     let error = refusal(scratch.builder("owner").loops(Loops::one_for_each_core()));
     assert!(matches!(error.folder_error(), Some(FolderError::InUse)));
     assert!(error.to_string().contains(&format!("{dir:?}: it is in use")), "{error}");
+    write(&node, "k", "v");
     drop(node);
     let error = refusal(plain("other").data_dir(&dir));
     assert!(matches!(error.folder_error(), Some(FolderError::Restore(RestoreError::OtherName { .. }))));
@@ -160,6 +161,95 @@ fn a_folder_that_was_removed_is_made_again() {
     assert!(FILES.iter().any(|file| scratch.0.join("removed").join(file).exists()));
     let second = scratch.builder("removed").start().expect_err("the new folder is locked too");
     assert!(matches!(second.folder_error(), Some(FolderError::InUse)));
+}
+
+/// Starts a node that has stored a key, and has nothing more to store.
+fn quiet(builder: &Builder, name: &str) -> Handle {
+    let node = start(builder);
+    write(&node, "k", name);
+    until("the key is stored", || is_stored(&node) && node.storage().is_some_and(|storage| storage.is_current));
+    node
+}
+
+fn is_stored(node: &Handle) -> bool {
+    node.wait_stored(1.0, Duration::from_millis(200)).expect("it runs").coverage.held == 1
+}
+
+#[cfg(unix)]
+#[test]
+fn a_quiet_node_writes_lost_files_again() {
+    let scratch = Scratch::new("lost");
+    let faults: [(&str, fn(&Path)); 3] = [
+        ("deleted", |dir| fs::remove_dir_all(dir).expect("it is writable")),
+        ("emptied", |dir| FILES.iter().for_each(|file| _ = fs::remove_file(dir.join(file)))),
+        ("truncated", |dir| FILES.iter().for_each(|file| fs::write(dir.join(file), "").expect("it is writable"))),
+    ];
+    let play = |name: &str, fault: fn(&Path)| {
+        let (node, dir) = (quiet(&scratch.builder(name), name), scratch.0.join(name));
+        fault(&dir);
+        until(name, || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { os_error: Some(2), .. })));
+        until(name, || has_notice(&node, |notice| matches!(notice, Notice::StoreRecovered { .. })));
+        let has_key = |file: Vec<u8>| file.windows(name.len() + 1).any(|bytes| bytes == format!("k{name}").as_bytes());
+        assert!(FILES.iter().any(|file| fs::read(dir.join(file)).is_ok_and(has_key)), "{name}");
+    };
+    std::thread::scope(|scope| faults.into_iter().for_each(|(name, fault)| _ = scope.spawn(move || play(name, fault))));
+}
+
+#[cfg(unix)]
+#[test]
+fn a_replaced_folder_is_not_overwritten_and_does_not_count() {
+    let scratch = Scratch::new("replaced");
+    drop(quiet(&scratch.builder("foreign"), "foreign"));
+    let node = quiet(&scratch.builder("replaced"), "replaced");
+    let path = |name: &str, file: &str| scratch.0.join(name).join(file);
+    let foreign = fs::read(path("foreign", FILES[0])).expect("it was written");
+    fs::rename(path("foreign", FILES[0]), path("replaced", FILES[0])).expect("it is writable");
+    until("a finding", || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { .. })));
+    let storage = node.storage().expect("it has a folder");
+    assert!(
+        storage.is_failing && !storage.is_current && storage.last_error.is_some_and(|why| why.contains("replaced"))
+    );
+    assert!(!is_stored(&node));
+    drop(node);
+    assert_eq!(fs::read(path("replaced", FILES[0])).expect("it is there"), foreign);
+}
+
+#[test]
+fn a_file_of_absurd_size_is_damaged() {
+    let scratch = Scratch::new("absurd");
+    drop(quiet(&scratch.builder("absurd"), "absurd"));
+    let file = fs::File::options().write(true).open(scratch.0.join("absurd").join(FILES[0])).expect("it was written");
+    // The file is sparse on Unix.
+    file.set_len(if cfg!(unix) { 1 << 40 } else { 100 << 20 }).expect("it is writable");
+    let node = start(&scratch.builder("absurd"));
+    assert_eq!(read(&node, "absurd", "k"), Some(b"absurd".into()));
+    assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file: FILES[0] }));
+}
+
+/// Older versions lock only the folder. A node on another host of NFS shows only its lock of the file.
+#[cfg(target_os = "linux")]
+#[test]
+fn either_lock_excludes_a_second_node() {
+    use std::io::Read;
+    use std::process::{Command, Stdio};
+
+    let scratch = Scratch::new("locks");
+    let dir = scratch.0.join("locks");
+    for path in [dir.clone(), dir.join("lock")] {
+        let node = start(&scratch.builder("locks"));
+        let status = Command::new("flock").arg("--nonblock").arg(&path).arg("true").status().expect("flock(1)");
+        assert_eq!(status.code(), Some(1), "{path:?}");
+        drop(node);
+        // It holds the lock until its input is closed.
+        let mut holder = Command::new("flock");
+        holder.args(["--timeout", "30"]).arg(&path).args(["sh", "-c", "echo; cat"]);
+        let mut holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("flock(1)");
+        holder.stdout.take().expect("a pipe").read_exact(&mut [0]).expect("it has the lock");
+        let started = scratch.builder("locks").start();
+        holder.wait().expect("it ends");
+        let error = started.expect_err("the folder is in use");
+        assert!(matches!(error.folder_error(), Some(FolderError::InUse)), "{path:?}");
+    }
 }
 
 #[test]

@@ -1,13 +1,17 @@
 //! Tests the choice between the two files of a folder.
 
 use bruit::folder::{FILES, Folder, FolderError};
-use bruit::{Node, Notice, Rng};
+use bruit::{Node, Notice, RestoreError, Rng, Write};
 
 use super::support::{Files, START, Setup, WALL_MS, attribute, durable};
 
 /// Writes a key and a snapshot in small parts. Returns whether it is stored.
 fn store(node: &mut Node, folder: &mut Folder<Files>, value: &str) -> bool {
     node.write(START, durable("k", value)).expect("room");
+    store_as_it_is(node, folder)
+}
+
+fn store_as_it_is(node: &mut Node, folder: &mut Folder<Files>) -> bool {
     node.request_last_snapshot();
     let mut buf = [0; 100];
     while let Some(part) = node.poll_snapshot(START, WALL_MS, &mut buf) {
@@ -19,7 +23,11 @@ fn store(node: &mut Node, folder: &mut Folder<Files>, value: &str) -> bool {
 }
 
 fn open(files: &Files) -> Result<(Node, Folder<Files>), FolderError> {
-    let mut node = Setup::of(0).node(1, START);
+    open_as(&Setup::of(0), files)
+}
+
+fn open_as(setup: &Setup, files: &Files) -> Result<(Node, Folder<Files>), FolderError> {
+    let mut node = setup.node(1, START);
     let folder = Folder::open(files.clone(), &mut node, START, WALL_MS)?;
     node.join(START, &[]).expect("it is new");
     Ok((node, folder))
@@ -106,4 +114,41 @@ fn a_newer_format_is_refused_even_beside_an_intact_file() {
     let check = xxhash_rust::xxh3::xxh3_64(&file[..12]) as u32;
     file[12..16].copy_from_slice(&check.to_le_bytes());
     assert!(matches!(open(&files), Err(FolderError::NewerFormat { version: 2 })));
+}
+
+#[test]
+fn an_error_in_reading_is_no_damage() {
+    // EIO, ENFILE, EMFILE, and ESTALE of Linux.
+    for (file, code) in FILES.into_iter().flat_map(|file| [5, 23, 24, 116].map(|code| (file, code))) {
+        let refusal = open(&Files { unreadable: Some((file, code)), ..two_files() }).expect_err("it may be the newer");
+        assert!(matches!(refusal, FolderError::Io(_)) && refusal.to_string().contains(file), "{code}: {refusal}");
+    }
+}
+
+#[test]
+fn only_a_folder_that_holds_nothing_is_taken_over() {
+    let folder_after = |change: fn(&mut Node)| {
+        let (mut node, mut folder) = open(&Files::default()).expect("an empty folder");
+        change(&mut node);
+        assert!(store_as_it_is(&mut node, &mut folder) && store_as_it_is(&mut node, &mut folder));
+        folder.into_disk()
+    };
+    // An ephemeral attribute leaves only an empty log.
+    let unused =
+        folder_after(|node| _ = node.write(START, Write { durable: false, ..durable("load", "1") }).expect("room"));
+    let other = Setup::of(1);
+    let (mut node, mut folder) = open_as(&other, &unused).expect("it holds nothing");
+    assert!(store(&mut node, &mut folder, "taken"));
+    let (node, _) = open_as(&other, folder.disk()).expect("its own folder");
+    assert_eq!(attribute(&node, START, "n1", "k").as_deref(), Some("taken"));
+
+    let tagged = folder_after(|node| _ = node.set_tags(START, [("state", "draining")]).expect("room"));
+    let mut damaged = unused.clone();
+    damaged.all.insert(FILES[1], b"junk".to_vec());
+    for (files, why) in [(two_files(), "a key"), (tagged, "a tag"), (damaged, "a file that may have had keys")] {
+        let opened = open_as(&other, &files);
+        assert!(matches!(opened, Err(FolderError::Restore(RestoreError::OtherName { .. }))), "{why}");
+    }
+    let opened = open_as(&Setup { cluster: "other", ..other }, &unused);
+    assert!(matches!(opened, Err(FolderError::Restore(RestoreError::OtherCluster))));
 }

@@ -22,6 +22,8 @@ pub struct Files {
     /// The number of changes after which the disk is full. `None` if it never is.
     pub calls_left: Option<u32>,
     pub open: &'static str,
+    /// A file that cannot be read, and the error code.
+    pub unreadable: Option<(&'static str, i32)>,
 }
 
 impl Files {
@@ -34,7 +36,10 @@ impl Files {
 
 impl Disk for Files {
     fn read(&mut self, name: &'static str) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.all.get(name).cloned())
+        match self.unreadable {
+            Some((file, code)) if file == name => Err(io::Error::from_raw_os_error(code)),
+            Some(_) | None => Ok(self.all.get(name).cloned()),
+        }
     }
 
     fn create(&mut self, name: &'static str) -> io::Result<()> {

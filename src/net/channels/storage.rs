@@ -1,8 +1,9 @@
 //! The status of a data folder, which its writer thread and the event loop publish for handles.
 
-use core::sync::atomic::AtomicBool;
-use core::sync::atomic::Ordering::Release;
+use core::sync::atomic::Ordering::{Acquire, Release};
+use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
@@ -25,7 +26,7 @@ pub struct Storage {
     pub bytes: u64,
     /// The number of attempts to store a snapshot that have failed.
     pub failures: u64,
-    /// Whether the last attempt has failed.
+    /// Whether the last attempt has failed or hangs, or the folder has lost its files since.
     pub is_failing: bool,
     /// The cause of the last failure, even if a later attempt has succeeded.
     pub last_error: Option<String>,
@@ -35,12 +36,26 @@ pub struct Storage {
     pub restored_keys: u32,
 }
 
+impl Storage {
+    pub(crate) fn note_failure(&mut self, error: &io::Error) {
+        (self.failures, self.is_failing) = (self.failures + 1, true);
+        self.last_error = Some(match error.kind() {
+            io::ErrorKind::NotFound => format!("the folder or a file in it was deleted or overwritten: {error}"),
+            _ => error.to_string(),
+        });
+    }
+}
+
 /// The status of a data folder, which its writer thread and the event loop share with the handles. The event loop never
 /// takes the lock.
 #[derive(Debug)]
 pub(crate) struct StorageStatus {
     pub storage: Mutex<Storage>,
     pub is_current: AtomicBool,
+    /// Whether the disk has hung, and no snapshot was stored or has failed since.
+    pub is_hanging: AtomicBool,
+    /// The number of times that the disk has hung.
+    pub hangs: AtomicU64,
     pub is_closed: AtomicBool,
     /// The total length of the buffers for writing snapshots, in bytes.
     pub memory_bytes: usize,
@@ -49,6 +64,19 @@ pub(crate) struct StorageStatus {
 impl StorageStatus {
     pub(crate) fn storage(&self) -> MutexGuard<'_, Storage> {
         self.storage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the findings of the writer thread together with those of the event loop.
+    pub(crate) fn read(&self) -> Storage {
+        let (is_current, is_hanging) = (self.is_current.load(Acquire), self.is_hanging.load(Acquire));
+        let (mut storage, hangs) = (self.storage().clone(), self.hangs.load(Acquire));
+        if is_hanging || hangs > 0 && storage.last_error.is_none() {
+            storage.last_error = Some("the disk hangs: a call has not returned for 8 s or more".to_owned());
+        }
+        storage.failures += hangs;
+        storage.is_failing |= is_hanging;
+        storage.is_current = is_current && !storage.is_failing;
+        storage
     }
 
     pub(crate) fn set_current(&self, is_current: bool) {

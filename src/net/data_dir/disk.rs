@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use super::files::{self, Difference, OwnFiles, Stamp};
 use crate::folder::{Disk, FILES, FolderError};
 use crate::net::channels::ending;
 use crate::net::system::folders::{FolderLock, create_private_file, create_private_folder, sync_folder};
@@ -13,13 +14,17 @@ use crate::net::wakeups::reader_backoff::poll_until;
 /// The time for which a start waits for a locked folder. A process that was just killed holds the lock for a moment, and
 /// so does a child process that has not executed its program yet.
 const LOCK_WITHIN: Duration = Duration::from_millis(500);
+/// The error code for a missing file, on Unix and on Windows.
+const NO_SUCH_FILE: i32 = 2;
 
 /// A folder, and the file in it that is being written.
 #[derive(Debug)]
 pub(super) struct RealDisk {
     dir: PathBuf,
-    /// `None` while the folder cannot be created.
-    lock: Option<FolderLock>,
+    lock: FolderLock,
+    own: OwnFiles,
+    /// Whether a file was lost, and [`RealDisk::check`] has not reported that yet.
+    has_lost_file: bool,
     file: Option<File>,
 }
 
@@ -35,38 +40,68 @@ fn create(dir: &Path) -> io::Result<()> {
 }
 
 impl RealDisk {
-    /// Creates and locks a folder. If the disk has no room for it or is read-only, each snapshot tries that again.
+    /// Creates a folder, and locks it for reading. If the disk has no room for it or is read-only, each snapshot tries
+    /// that again.
     pub(super) fn open(dir: &Path) -> Result<Self, FolderError> {
         let _is_checked_below = create(dir);
-        let lock = match dir.metadata() {
+        let mut lock = FolderLock::default();
+        match dir.metadata() {
             Ok(found) if found.is_dir() => {
-                let take = || FolderLock::take(dir).transpose();
+                let mut take = || lock.take(dir, false).map(|is_taken| is_taken.then_some(())).transpose();
                 let taken = take().or_else(|| {
                     ending::wait_for_last_snapshots();
                     poll_until(LOCK_WITHIN, take)
                 });
-                Some(taken.ok_or(FolderError::InUse)?.map_err(FolderError::Io)?)
+                taken.ok_or(FolderError::InUse)?.map_err(FolderError::Io)?;
             }
             Ok(_) => return Err(FolderError::Io(ErrorKind::NotADirectory.into())),
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(FolderError::Io(error)),
-        };
-        Ok(Self { dir: dir.to_owned(), lock, file: None })
+        }
+        Ok(Self { dir: dir.to_owned(), lock, own: OwnFiles::default(), has_lost_file: false, file: None })
     }
 
-    /// Makes sure that the folder is the locked one. A folder that has appeared since the start must have no snapshots,
-    /// because this node has not read them.
-    fn check_lock(&mut self) -> io::Result<()> {
-        if self.lock.as_ref().is_some_and(|lock| lock.is_at(&self.dir)) {
-            return Ok(());
+    /// Locks the folder for writing, once the node has accepted it. If the disk refuses that, each snapshot tries again.
+    pub(super) fn accept(&mut self) -> Result<(), FolderError> {
+        if matches!(self.lock.take(&self.dir, true), Ok(false)) { Err(FolderError::InUse) } else { Ok(()) }
+    }
+
+    /// Checks that the folder still has the files that this node has read or written.
+    pub(super) fn check(&mut self) -> io::Result<()> {
+        self.claim()?;
+        if core::mem::take(&mut self.has_lost_file) {
+            return Err(io::Error::from_raw_os_error(NO_SUCH_FILE));
         }
-        create(&self.dir)?;
-        let lock = FolderLock::take(&self.dir)?.ok_or_else(|| io::Error::other(FolderError::InUse))?;
-        if FILES.iter().any(|name| self.dir.join(name).exists()) {
-            let cause = "the folder was replaced by one with a stored state; restart the node to read it";
-            return Err(io::Error::new(ErrorKind::AlreadyExists, cause));
+        FILES.iter().try_for_each(|name| Stamp::of(&self.dir.join(name)).map(drop))
+    }
+
+    /// Makes sure that this node may write to the folder. Creates and locks it again if it was deleted.
+    fn claim(&mut self) -> io::Result<()> {
+        // Files below a mount point would be hidden when the volume returns.
+        if self.lock.has_moved(&self.dir)? && !self.own.is_any_in(&self.dir) {
+            return Err(io::Error::other(
+                "the folder is no longer on the same volume; mount that again, or restart the node to use this one",
+            ));
         }
-        self.lock = Some(lock);
+        if !self.dir.is_dir() {
+            create(&self.dir)?;
+        }
+        if !self.lock.take(&self.dir, true)? {
+            return Err(io::Error::other(FolderError::InUse));
+        }
+        for index in 0..FILES.len() {
+            match self.own.compare(&self.dir, index) {
+                Ok(Difference::None) => {}
+                Ok(Difference::Lost) => self.has_lost_file = true,
+                Ok(Difference::Foreign) => {
+                    let cause = "the folder was replaced by one with a stored state; restart the node to read it";
+                    return Err(io::Error::new(ErrorKind::AlreadyExists, cause));
+                }
+                // A bad sector in a file of this node must not keep a snapshot from replacing that file.
+                Err(_) if self.own.has(index) => {}
+                Err(error) => return Err(error),
+            }
+        }
         Ok(())
     }
 }
@@ -74,19 +109,16 @@ impl RealDisk {
 impl Disk for RealDisk {
     fn read(&mut self, name: &'static str) -> io::Result<Option<Vec<u8>>> {
         let path = self.dir.join(name);
-        match path.metadata() {
-            Ok(found) if found.is_file() => fs::read(path).map(Some),
-            // Reading a pipe or a device may never end.
-            Ok(_) => Err(ErrorKind::InvalidData.into()),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        self.own.note(name, Stamp::of(&path)?);
+        files::read(&path)
     }
 
     fn create(&mut self, name: &'static str) -> io::Result<()> {
-        self.check_lock()?;
-        let _was_there = self.remove(name);
-        self.file = Some(create_private_file(&self.dir.join(name))?);
+        self.file = None;
+        self.claim()?;
+        let path = self.dir.join(name);
+        let _was_there = fs::remove_file(&path);
+        self.file = Some(create_private_file(&path)?);
         Ok(())
     }
 
@@ -99,13 +131,18 @@ impl Disk for RealDisk {
     }
 
     fn rename(&mut self, from: &'static str, to: &'static str) -> io::Result<()> {
-        self.check_lock()?;
-        fs::rename(self.dir.join(from), self.dir.join(to))
+        self.claim()?;
+        let stamp = Stamp::of(&self.dir.join(from))?;
+        self.own.note_written(stamp);
+        fs::rename(self.dir.join(from), self.dir.join(to))?;
+        self.own.note(from, None);
+        self.own.note(to, stamp);
+        Ok(())
     }
 
     fn remove(&mut self, name: &'static str) -> io::Result<()> {
         self.file = None;
-        self.check_lock()?;
+        self.claim()?;
         fs::remove_file(self.dir.join(name))
     }
 

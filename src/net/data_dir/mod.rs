@@ -4,15 +4,18 @@
 //!  event loop (loop_side.rs)  -- full buffers -->  thread (writer.rs)  -->  crate::folder  -->  disk.rs
 //!                             <-- buffers and results --
 //! ```
+//! While the thread is idle, `watchdog.rs` lets it check the folder. It also notices if the thread hangs.
 
 mod disk;
+mod files;
 mod loop_side;
+mod watchdog;
 mod writer;
 
 pub(crate) use loop_side::SnapshotSender;
 
 use core::fmt;
-use core::sync::atomic::AtomicBool;
+use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -20,6 +23,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{io, thread};
 
 use self::disk::RealDisk;
+use self::watchdog::Watchdog;
 use self::writer::{Closing, Writer};
 use crate::folder::{Folder, FolderError};
 use crate::net::channels::shared::Shared;
@@ -72,17 +76,21 @@ fn wall_ms() -> u64 {
 pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<SnapshotSender, StartError> {
     let dir = std::path::absolute(dir).map_err(|error| refusal(dir, FolderError::Io(error)))?;
     let open = |disk| Folder::open(disk, node, shared.now(), wall_ms());
-    let folder = RealDisk::open(&dir).and_then(open).map_err(|cause| refusal(&dir, cause))?;
+    let mut folder = RealDisk::open(&dir).and_then(open).map_err(|cause| refusal(&dir, cause))?;
+    folder.disk_mut().accept().map_err(|cause| refusal(&dir, cause))?;
     let storage = restored_storage(dir, node);
     let buffers = node.snapshot_len_max().div_ceil(BUFFER_LEN).max(loop_side::IN_FLIGHT_MAX);
     let status = Arc::new(StorageStatus {
         storage: Mutex::new(storage),
         is_current: AtomicBool::new(false),
+        is_hanging: AtomicBool::new(false),
+        hangs: AtomicU64::new(0),
         is_closed: AtomicBool::new(false),
         memory_bytes: buffers * BUFFER_LEN,
     });
-    let (jobs, their_jobs) = crossbeam_channel::bounded(buffers);
-    let (their_finished, finished) = crossbeam_channel::bounded(buffers);
+    // One job for each buffer, and one check.
+    let (jobs, their_jobs) = crossbeam_channel::bounded(buffers + 1);
+    let (their_finished, finished) = crossbeam_channel::bounded(buffers + 1);
     let (ended_node, their_node) = crossbeam_channel::bounded(1);
     let writer = Writer {
         folder,
@@ -97,7 +105,18 @@ pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<
     thread.spawn(move || writer.run()).map_err(os("starting the thread that writes the data folder"))?;
     shared.folder.get_or_init(|| Arc::clone(&status));
     let free = (0..buffers).map(|_| vec![0; BUFFER_LEN].into_boxed_slice()).collect();
-    Ok(SnapshotSender { jobs, finished, ended_node, free, in_flight: 0, attempt: 0, is_behind: false, status })
+    let watchdog = Watchdog::new(shared.now());
+    Ok(SnapshotSender {
+        jobs,
+        finished,
+        ended_node,
+        free,
+        in_flight: 0,
+        attempt: 0,
+        is_behind: false,
+        watchdog,
+        status,
+    })
 }
 
 /// Returns the state of a folder from which `node` has just been restored.

@@ -1,5 +1,6 @@
 //! The thread that writes the snapshots of a node. When the node ends, the thread gets it, and writes the last one.
 
+use core::sync::atomic::Ordering::Release;
 use std::io;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -14,13 +15,13 @@ use crate::net::channels::storage::StorageStatus;
 use crate::net::system::folders::survive_file_size_limit;
 use crate::node::{Node, SnapshotPart};
 
-/// A part of a snapshot on its way to the thread that writes it to disk.
+/// Work for the thread that writes to disk.
 #[derive(Debug)]
 pub(super) struct Job {
     /// The number of failed snapshots when the job was made. Results for an earlier number are outdated.
     pub attempt: u64,
-    pub part: SnapshotPart,
-    pub buffer: Box<[u8]>,
+    /// A part of a snapshot with its buffer, or `None` for a check of the folder.
+    pub part: Option<(SnapshotPart, Box<[u8]>)>,
 }
 
 /// A completed job, with the error code of the system if it has failed.
@@ -56,8 +57,10 @@ impl Writer {
         while let Ok(job) = self.jobs.recv() {
             let written = if failed_attempt == Some(job.attempt) {
                 Err(None)
+            } else if let Some((part, buffer)) = &job.part {
+                self.write(*part, buffer).map_err(|error| error.raw_os_error())
             } else {
-                self.write(job.part, &job.buffer).map_err(|error| error.raw_os_error())
+                self.check().map_err(|error| error.raw_os_error())
             };
             if written.is_err() {
                 failed_attempt = Some(job.attempt);
@@ -69,6 +72,7 @@ impl Writer {
         if let Ok(mut node) = self.ended_node.try_recv() {
             // Both files get the last snapshot, so that damage to one of them loses nothing.
             let is_stored = FILES.iter().all(|_| self.write_last(&mut node));
+            self.status.0.is_hanging.store(false, Release);
             self.status.0.set_current(is_stored);
         }
     }
@@ -97,11 +101,13 @@ impl Writer {
                 (storage.bytes, storage.is_failing) = (self.len, false);
             }
             Ok(()) => {}
-            Err(error) => {
-                (storage.failures, storage.is_failing) = (storage.failures + 1, true);
-                storage.last_error = Some(error.to_string());
-            }
+            Err(error) => storage.note_failure(error),
         }
         written
+    }
+
+    /// Checks the folder, and publishes a failure for the handles.
+    fn check(&mut self) -> io::Result<()> {
+        self.folder.disk_mut().check().inspect_err(|error| self.status.0.storage().note_failure(error))
     }
 }

@@ -1,6 +1,5 @@
 //! The calls that report on a node: its health, counters, histograms and data folder.
 
-use core::sync::atomic::Ordering::Acquire;
 use core::time::Duration;
 use std::sync::PoisonError;
 
@@ -80,9 +79,7 @@ impl Handle {
     /// neither for the event loop nor for the disk.
     #[must_use]
     pub fn storage(&self) -> Option<Storage> {
-        let status = self.0.shared.folder.get()?;
-        let is_current = status.is_current.load(Acquire);
-        Some(Storage { is_current, ..status.storage().clone() })
+        Some(self.0.shared.folder.get()?.read())
     }
 
     /// Returns the node's present counters and histograms, and how full its tables are. If the event loop does not

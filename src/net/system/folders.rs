@@ -5,52 +5,128 @@ use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
 use std::path::Path;
 
+/// The name of the file in a folder that is locked.
+const LOCK_FILE: &str = "lock";
+
 /// The exclusive lock of a folder. The system releases it when the process ends.
-#[derive(Debug)]
-pub(crate) struct FolderLock(Option<File>);
+///
+/// It has two parts. The lock of the folder itself also works on a read-only disk, and is the only one that older
+/// versions take. NFS does not show it to other hosts, but it does show the lock of a file.
+#[derive(Debug, Default)]
+pub(crate) struct FolderLock {
+    #[cfg(unix)]
+    folder: Option<File>,
+    file: Option<File>,
+}
 
 #[cfg(unix)]
 impl FolderLock {
-    /// Locks the folder itself, which also works on a read-only disk. Returns `None` if it is locked already.
-    pub(crate) fn take(dir: &Path) -> io::Result<Option<Self>> {
-        use std::os::fd::AsRawFd;
-
-        let folder = File::open(dir)?;
-        // SAFETY: the call takes no pointer, and the descriptor is open as long as `folder` lives.
-        if unsafe { libc::flock(folder.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } == 0 {
-            return Ok(Some(Self(Some(folder))));
+    /// Takes the parts of the lock that are not held, or no longer have their path. Returns `false` if another process
+    /// has one. Unless `for_writing` is set, the folder stays unchanged, and a lock file that cannot be used is skipped.
+    pub(crate) fn take(&mut self, dir: &Path, for_writing: bool) -> io::Result<bool> {
+        if !hold(&mut self.folder, dir, false)? {
+            return Ok(false);
         }
-        let error = io::Error::last_os_error();
-        if error.kind() == io::ErrorKind::WouldBlock { Ok(None) } else { Err(error) }
+        let path = dir.join(LOCK_FILE);
+        if for_writing && !path.try_exists()? {
+            match create_private_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        // A file that is open for writing keeps its disk from being mounted read-only. But NFS locks no other.
+        match hold(&mut self.file, &path, false).or_else(|_| hold(&mut self.file, &path, true)) {
+            Err(_) if !for_writing => Ok(true),
+            held => held,
+        }
     }
 
-    /// Whether the locked folder still has this path.
-    pub(crate) fn is_at(&self, dir: &Path) -> bool {
-        use std::os::unix::fs::MetadataExt;
-
-        let both = self.0.as_ref().and_then(|folder| folder.metadata().ok()).zip(dir.metadata().ok());
-        both.is_some_and(|(locked, named)| (locked.dev(), locked.ino()) == (named.dev(), named.ino()))
+    /// Whether the path of the folder leads to another file system or mount than the one that was locked. If the folder
+    /// is missing, its nearest parent counts.
+    pub(crate) fn has_moved(&self, dir: &Path) -> io::Result<bool> {
+        let Some(locked) = &self.folder else { return Ok(false) };
+        if is_at(locked, dir) {
+            return Ok(false);
+        }
+        let nearest = dir.ancestors().find(|folder| folder.exists()).unwrap_or(dir);
+        // NFS has no metadata for a folder that another host has deleted, so prefer the id of the mount.
+        let found = File::open(nearest)?;
+        match mount_id(locked).zip(mount_id(&found)) {
+            Some((locked, found)) => Ok(locked != found),
+            None => Ok(identity(&locked.metadata()?).0 != identity(&found.metadata()?).0),
+        }
     }
+}
+
+/// Locks the file or folder at `path`, unless `held` is that one. Returns `false` if it is locked already.
+#[cfg(unix)]
+fn hold(held: &mut Option<File>, path: &Path, is_writable: bool) -> io::Result<bool> {
+    use std::os::fd::AsRawFd;
+    use std::os::unix::fs::OpenOptionsExt;
+
+    if held.as_ref().is_some_and(|file| is_at(file, path)) {
+        return Ok(true);
+    }
+    // Without the flag, a pipe with this name would block.
+    let file = OpenOptions::new().read(true).write(is_writable).custom_flags(libc::O_NONBLOCK).open(path)?;
+    // SAFETY: the call takes no pointer, and the descriptor is open as long as `file` lives.
+    if unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } == 0 {
+        *held = Some(file);
+        return Ok(true);
+    }
+    let error = io::Error::last_os_error();
+    if error.kind() == io::ErrorKind::WouldBlock { Ok(false) } else { Err(error) }
+}
+
+/// Returns the device and the inode of a file.
+#[cfg(unix)]
+fn identity(file: &std::fs::Metadata) -> (u64, u64) {
+    use std::os::unix::fs::MetadataExt;
+
+    (file.dev(), file.ino())
+}
+
+/// Whether an open file still has this path.
+#[cfg(unix)]
+fn is_at(file: &File, path: &Path) -> bool {
+    let both = file.metadata().ok().zip(path.metadata().ok());
+    both.is_some_and(|(open, named)| identity(&open) == identity(&named))
+}
+
+/// Returns the id of the mount through which a file was opened, if the system is Linux. Unlike the device, it tells a
+/// bind mount from the folder below it.
+#[cfg(unix)]
+fn mount_id(file: &File) -> Option<u64> {
+    use std::os::fd::AsRawFd;
+
+    let info = std::fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).ok()?;
+    info.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim().parse().ok()
 }
 
 #[cfg(windows)]
 impl FolderLock {
-    /// Opens a file in the folder without sharing it. Returns `None` if it is open already. A folder in which the file
-    /// cannot be created is not locked: no node can write there.
-    pub(crate) fn take(dir: &Path) -> io::Result<Option<Self>> {
+    /// Opens the lock file without sharing it. Returns `false` if another process has it open. Unless `for_writing` is
+    /// set, the folder stays unchanged, and a lock file that cannot be used is skipped.
+    pub(crate) fn take(&mut self, dir: &Path, for_writing: bool) -> io::Result<bool> {
         use std::os::windows::fs::OpenOptionsExt;
         const ERROR_SHARING_VIOLATION: i32 = 32;
 
-        match OpenOptions::new().write(true).create(true).truncate(false).share_mode(0).open(dir.join("lock")) {
-            Err(error) if error.raw_os_error() == Some(ERROR_SHARING_VIOLATION) => Ok(None),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(error),
-            opened => Ok(Some(Self(opened.ok()))),
+        // Windows does not rename or remove an open file, or its folder.
+        if self.file.is_some() {
+            return Ok(true);
         }
+        match OpenOptions::new().write(true).create(for_writing).share_mode(0).open(dir.join(LOCK_FILE)) {
+            Ok(file) => self.file = Some(file),
+            Err(error) if error.raw_os_error() == Some(ERROR_SHARING_VIOLATION) => return Ok(false),
+            Err(error) if for_writing => return Err(error),
+            Err(_) => {}
+        }
+        Ok(true)
     }
 
-    /// Whether the locked folder still has this path. Windows does not rename or remove a folder with an open file.
-    pub(crate) fn is_at(&self, dir: &Path) -> bool {
-        self.0.is_some() || dir.is_dir()
+    /// Whether the path of the folder leads to another file system. On Windows, a volume that is gone has no path.
+    pub(crate) const fn has_moved(&self, _dir: &Path) -> io::Result<bool> {
+        Ok(false)
     }
 }
 

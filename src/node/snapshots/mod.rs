@@ -228,13 +228,28 @@ impl Node {
     }
 
     /// Tells the node that the present snapshot cannot be stored. `os_error` is the error code of the operating system.
-    /// The node reports [`Notice::StoreFailed`], and begins another snapshot after 1 to 8 s.
+    /// The node reports [`Notice::StoreFailed`], and begins another snapshot after 1 to 8 s. Until that one is stored,
+    /// it confirms no write as stored. So also call this between two snapshots, if the stored ones are lost.
     pub fn snapshot_failed(&mut self, now: Instant, os_error: Option<i32>) {
         self.set_now(now);
         let Some(snapshots) = &mut self.snapshots else { return };
         (snapshots.stage, snapshots.stored_facts) = (Stage::Idle, None);
         snapshots.urgent_at = now + PAUSE_MIN;
         snapshots.next_at = now + PAUSE_MIN * (1 << snapshots.failures.min(DOUBLINGS_MAX));
+        self.states.abandon_copy();
+        self.report_failure(os_error);
+    }
+
+    /// Tells the node that its disk does not answer. This counts as a failure, but the present snapshot goes on: a disk
+    /// that is only very slow would otherwise never store one.
+    #[cfg(feature = "net")]
+    pub(crate) fn snapshot_hangs(&mut self, now: Instant) {
+        self.set_now(now);
+        self.report_failure(None);
+    }
+
+    fn report_failure(&mut self, os_error: Option<i32>) {
+        let Some(snapshots) = &mut self.snapshots else { return };
         let failures = snapshots.failures.saturating_add(1);
         snapshots.failures = failures;
         (snapshots.status.failures, snapshots.status.os_error) = (snapshots.status.failures + 1, os_error);

@@ -22,7 +22,7 @@ const GAPPED_MAX: usize = 16;
 pub(in crate::state) struct Kept {
     /// The number of the last snapshot that has ended.
     ended: u64,
-    /// The number of the last snapshot that was stored.
+    /// The number of the last snapshot that was stored, or 0 if the disk has failed since.
     stored: u64,
     /// The highest snapshot number that any request waits for.
     awaited: u64,
@@ -131,10 +131,18 @@ impl States {
         self.answer_waiting_surveys(cx, members);
     }
 
-    /// Notes that the present snapshot cannot be stored.
+    /// Ends the copy for a snapshot that cannot be stored.
+    pub(crate) fn abandon_copy(&mut self) {
+        if let Some(tracker) = &mut self.store.tracker {
+            tracker.is_copying = false;
+        }
+    }
+
+    /// Notes that the disk has failed. Earlier snapshots count no longer, since the folder may be gone.
     pub(crate) fn note_not_stored(&mut self) {
-        if let Some((kept, tracker)) = self.kept.as_mut().zip(self.store.tracker.as_mut()) {
-            (kept.is_failing, tracker.is_copying) = (true, false);
+        if let Some(kept) = &mut self.kept {
+            let awaited = if kept.awaited > kept.stored { kept.awaited } else { 0 };
+            (kept.awaited, kept.stored, kept.is_failing) = (awaited, 0, true);
         }
     }
 }

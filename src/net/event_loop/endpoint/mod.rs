@@ -315,7 +315,7 @@ impl Endpoint {
             next = next.into_iter().chain(socket.next_arrival()).min();
         }
         match &self.snapshots {
-            Some(snapshots) => next.into_iter().chain(snapshots.due(&self.node)).min(),
+            Some(snapshots) => next.into_iter().chain([snapshots.due(&self.node)]).min(),
             None => next,
         }
     }

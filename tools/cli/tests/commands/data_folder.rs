@@ -233,3 +233,83 @@ fn a_full_or_read_only_disk_stops_no_gossip() {
     }
     assert_eq!(info(&a)["allocations_after_start"], 0);
 }
+
+#[test]
+fn a_deleted_folder_is_written_again_and_stays_a_warning() {
+    let dir = scratch("folder-deleted");
+    let mut a = start(&dir, "a", &[], &[]);
+    assert_eq!(store(&a, &["set", "k", "v"]).code, 0);
+    until("all is stored", || info(&a)["storage"]["current"] == true);
+    until("the folder is deleted", || fs::remove_dir_all(dir.join("a")).is_ok());
+    assert_eq!(a.log("store_failed")["os_error"], 2);
+    a.log("store_recovered");
+    let doctor = said(&a.ask(&["doctor", "--local", "--json"]), "storage");
+    assert!(doctor.starts_with("warning") && doctor.contains("deleted"), "{doctor}");
+    assert_eq!(info(&a)["allocations_after_start"], 0);
+    drop(a);
+    assert_eq!(start(&dir, "a", &[], &[]).ask(&["get", "k"]).stdout, "v\n");
+}
+
+/// Starts the agent `a` in namespaces of its own, after a script that gets the path of its data folder as `$0`.
+fn start_in_namespace(dir: &Path, script: &str) -> Agent {
+    let (data, control) = (folder(dir, "a"), folder(dir, "a.sock"));
+    fs::create_dir(&data).expect("our own folder");
+    let mut own = Command::new("unshare");
+    own.args(["--user", "--map-root-user", "--mount", "sh", "-c", &format!(r#"{script} && exec "$@""#), &data]);
+    own.args([env!("CARGO_BIN_EXE_bruit"), "agent", "--name", "a", "--cluster", "test", "--profile", "local"]);
+    own.args(["--bind", "127.0.0.1:0", "--log-format", "json", "--control", &control, "--data-dir", &data]);
+    own.stdin(Stdio::null());
+    Agent::run(own, control)
+}
+
+#[test]
+fn nothing_is_stored_below_a_volume_that_is_gone() {
+    let dir = scratch("folder-unmounted");
+    let mount = r#"mkdir -p "$0.volume" && mount --bind "$0.volume" "$0""#;
+    let mut a = start_in_namespace(&dir, mount);
+    let (pid, data) = (a.pid().to_string(), folder(&dir, "a"));
+    let beside = |script: &str| {
+        let args = ["--target", &pid, "--user", "--mount", "--preserve-credentials", "sh", "-c", script, &data];
+        assert!(Command::new("nsenter").args(args).status().expect("nsenter(1)").success(), "{script}");
+    };
+    assert_eq!(store(&a, &["set", "k", "v"]).code, 0);
+    until("all is stored", || info(&a)["storage"]["current"] == true);
+    beside(r#"umount --lazy "$0""#);
+    a.log("store_failed");
+    until("the cause is named", || said(&a.ask(&["doctor", "--local", "--json"]), "storage").contains("volume"));
+    assert!(files(&data).is_empty());
+    beside(mount);
+    a.log("store_recovered");
+}
+
+#[test]
+fn a_disk_that_hangs_is_a_finding() {
+    use std::io::{BufRead, BufReader};
+
+    // A lease makes each `open` of a file wait, until its holder ends with its input.
+    const LEASE: &str = "import fcntl, os, signal, sys, time
+signal.signal(signal.SIGIO, signal.SIG_IGN)
+file = os.open(sys.argv[1], os.O_RDONLY)
+for _ in range(100):
+    try: fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK); break
+    except BlockingIOError: time.sleep(0.01)
+print(flush=True)
+sys.stdin.read()";
+    let dir = scratch("folder-hangs");
+    let mut a = start(&dir, "a", &[], &["--http", "127.0.0.1:0"]);
+    assert_eq!(store(&a, &["set", "k", "v"]).code, 0);
+    until("all is stored", || info(&a)["storage"]["current"] == true);
+    let mut holder = Command::new("python3");
+    holder.args(["-c", LEASE, &folder(&dir, "a/state-a")]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut holder = holder.spawn().expect("python3");
+    BufReader::new(holder.stdout.take().expect("a pipe")).read_line(&mut String::new()).expect("it has the lease");
+    a.log("store_failed");
+    let doctor = a.ask(&["doctor", "--local", "--json"]);
+    assert!(doctor.code == 4 && said(&doctor, "storage").contains("hangs"), "{doctor:?}");
+    assert!(http::get(&http::address(&a), "/metrics").body.contains("bruit_storage_failing 1"));
+    let unable = store(&a, &["set", "k", "w", "--json"]).json()["held"]["unable"].take();
+    assert_eq!(unable, json!([{"name": "a", "why": "disk_fails"}]));
+    holder.wait().expect("it ends");
+    a.log("store_recovered");
+    assert_eq!(info(&a)["storage"]["failing"], false);
+}

@@ -74,6 +74,12 @@ pub fn notices(shared: &Shared, monitor: &Monitor) {
                 fields
                     .push(("tags", tags.into_iter().map(|(key, value)| (key, Value::from(value))).collect::<Value>()));
             }
+            if let Notice::StoreFailed { os_error: None, .. } = notice {
+                // Only the handle knows a cause that has no error code.
+                let error = cx.handle.storage().and_then(|storage| storage.last_error);
+                sentence =
+                    error.map_or(sentence, |error| format!("the state cannot be stored in the data folder: {error}"));
+            }
             cx.report(notice.severity(), notice.name(), fields, &sentence);
             monitor.note_notice(&notice, &cx.handle);
             shared.advertising.heed(&notice, cx);

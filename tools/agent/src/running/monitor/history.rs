@@ -1,6 +1,7 @@
 //! Remembers the events and samples that later requests for the status and the metrics need.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,8 @@ pub struct Monitor {
     pub(super) missing: Missing,
     pub(super) last_known: LastKnown,
     pub(super) reachability: Reachability,
+    /// The last time at which files of the data folder were found to be deleted.
+    pub(super) files_lost_at: Mutex<Option<Instant>>,
 }
 
 impl Monitor {
@@ -42,6 +45,11 @@ impl Monitor {
     /// Notes a notice of the node.
     pub fn note_notice(&self, notice: &Notice, handle: &Handle) {
         self.reachability.note(notice, handle);
+        if let Notice::StoreFailed { os_error: Some(code), .. } = notice {
+            if io::Error::from_raw_os_error(*code).kind() == io::ErrorKind::NotFound {
+                *locked(&self.files_lost_at) = Some(Instant::now());
+            }
+        }
     }
 }
 

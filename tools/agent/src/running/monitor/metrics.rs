@@ -152,7 +152,7 @@ impl Scrape {
         out.seconds("bruit_storage_stored_timestamp", help, storage.stored_at_ms.unwrap_or(0) as f64 / 1e3)?;
         let help = "Whether the data folder has all changes.";
         out.gauge("bruit_storage_current", help, None, u64::from(storage.current))?;
-        let help = "Whether the last attempt to store the state has failed, as on a full or read-only disk.";
+        let help = "Whether the last attempt to store the state has failed, as on a full, read-only or hanging disk.";
         out.gauge("bruit_storage_failing", help, None, u64::from(storage.failing))?;
         out.gauge("bruit_storage_snapshot", "The size of the last snapshot.", Some(&Unit::Bytes), storage.bytes)?;
         out.counter("bruit_storage_snapshots", "Snapshots that were stored.", None, storage.snapshots)?;

@@ -11,6 +11,7 @@ use crate::protocol::status::{Line, Problem, SeedName, Severity, Status};
 use crate::running::log::recent::Recent;
 use crate::running::network::families;
 use crate::running::state::folds;
+use crate::running::threads::locked;
 
 /// How long a problem is shown after the node has last reported it by a notice. The node repeats the notice while the
 /// cause lasts, at growing intervals.
@@ -82,6 +83,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     of_members(status, &monitor.missing, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
+    of_folder(snapshot, monitor, &mut found);
     of_shared_keys(snapshot, &mut found);
     let is_joining = status.agent.phase == "joining";
     let applies = |line: &Line| match line.event.as_str() {
@@ -317,9 +319,10 @@ fn of_data(status: &Status, found: &mut Found) {
     }
 }
 
-/// Finds the conditions under which shared keys are less safe than usual.
-fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
-    if let Some(storage) = snapshot.storage.as_ref().filter(|storage| storage.failing) {
+/// Finds a data folder that fails, or has lately lost its files.
+fn of_folder(snapshot: &Snapshot, monitor: &Monitor, found: &mut Found) {
+    let Some(storage) = &snapshot.storage else { return };
+    if storage.failing {
         let why = storage.error.as_deref().unwrap_or("the disk refuses writes");
         found.add(
             Severity::Critical,
@@ -328,7 +331,18 @@ fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
             "A restart of all agents may lose the latest writes. Make room, or make the folder writable; the agent \
              tries again by itself",
         );
+    } else if locked(&monitor.files_lost_at).is_some_and(|at| at.elapsed() <= NOTICE_FOR) {
+        found.add(
+            Severity::Warning,
+            "files_lost",
+            format!("Files in {} were deleted or overwritten; this agent has stored its state again", storage.dir),
+            "Find out what has changed the folder, such as a job that cleans up, and exclude the folder from it",
+        );
     }
+}
+
+/// Finds the conditions under which shared keys are less safe than usual.
+fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
     if let Some(member) = &snapshot.fold_waits_for {
         let text = format!("The shared keys need a fold to make room, and it waits for {member}");
         found.add(Severity::Warning, "fold_waits", text, folds::REMEDY);
