@@ -5,7 +5,7 @@
 //!
 //! A program that runs a node of its own gets the control socket, the page and the metrics with [`attach`] or
 //! [`Attach`]. The command `bruit` then works on that program as on an agent; see `examples/attach.rs`.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod allocations;
 pub mod command;

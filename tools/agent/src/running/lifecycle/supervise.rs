@@ -25,11 +25,13 @@ use crate::running::server::gate::Gate;
 use crate::running::server::socket::Sockets;
 use crate::running::server::{self, http};
 use crate::running::state::storage;
+use crate::running::system::heap;
 use crate::running::system::{children, signals, systemd};
 use crate::running::threads::no_thread;
 
 /// Runs the agent until it has left the cluster, is stopped, or cannot go on.
 pub fn run(args: Args) -> Result<(), Failure> {
+    heap::use_one_arena();
     run_with(args, |settings| Log::start(&settings.name, settings.log_format), |_, _| Ok(()))
 }
 

@@ -1,7 +1,8 @@
-//! The agent as a process of the operating system: signals, systemd, and the programs that it starts.
+//! The agent as a process of the operating system: its heap, signals, systemd, and the programs that it starts.
 
 pub mod children;
 pub mod event_program;
+pub mod heap;
 pub mod signals;
 #[cfg(target_os = "linux")]
 pub mod systemd;
