@@ -2,6 +2,7 @@
 //! blocked or fails, as with a paused terminal or a full disk, lines are dropped and counted, but the agent never
 //! waits. Repeated warnings pass a [`Throttle`] first.
 
+mod dropped_writes;
 pub mod recent;
 mod throttle;
 
@@ -100,7 +101,7 @@ impl Log {
         }
         self.recent.note(&timestamp(), level, name, sentence);
         lines.into_iter().for_each(|entry| self.put(entry));
-        if throttle.due() != due {
+        if throttle.due().is_some_and(|next| due.is_none_or(|due| next < due)) {
             // Ignore an error: if the queue is full, the thread is awake.
             let _ = self.queue.try_send(Item::Held);
         }

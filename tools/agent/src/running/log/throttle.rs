@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::dropped_writes::DroppedWrites;
 use crate::protocol::event::Level;
 
 /// The first pause between two lines about one trouble.
@@ -17,9 +18,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// A trouble is over if it has not occurred for this time, and for twice its pause.
 const OVER_AFTER: Duration = Duration::from_secs(60);
 /// The events that report a change, not a condition. They are always logged, so the log shows the present state.
-const CHANGES: [&str; 10] = [
-    "write_dropped",
-    "more_writes_dropped",
+const CHANGES: [&str; 8] = [
     "failed",
     "fence",
     "standing",
@@ -74,9 +73,13 @@ impl Entry {
     }
 }
 
-/// The troubles that have occurred lately, by kind and subject.
+/// Decides which lines are written, and when.
 #[derive(Debug, Default)]
-pub struct Throttle(BTreeMap<String, BTreeMap<String, Trouble>>);
+pub struct Throttle {
+    /// The troubles that have occurred lately, by kind and subject.
+    troubles: BTreeMap<String, BTreeMap<String, Trouble>>,
+    dropped_writes: DroppedWrites,
+}
 
 #[derive(Debug)]
 struct Trouble {
@@ -115,13 +118,16 @@ impl Trouble {
 impl Throttle {
     /// Takes a new line. Returns the lines to write now: none if it is held back.
     pub fn pass(&mut self, entry: Entry, now: Instant) -> Vec<Entry> {
+        if DroppedWrites::takes(&entry) {
+            return self.dropped_writes.pass(entry, now).into_iter().collect();
+        }
         let mut subject = entry.subject();
         let Some((kind, rule)) = entry.kind() else {
             // A suspicion that is held must not appear after the death of its member.
-            let suspicion = self.0.get_mut("suspected").and_then(|troubles| troubles.get_mut(&subject));
+            let suspicion = self.troubles.get_mut("suspected").and_then(|troubles| troubles.get_mut(&subject));
             return suspicion.and_then(|trouble| trouble.release(now)).into_iter().chain([entry]).collect();
         };
-        let troubles = self.0.entry(kind.to_owned()).or_default();
+        let troubles = self.troubles.entry(kind.to_owned()).or_default();
         troubles.retain(|_, trouble| !trouble.is_over(now));
         if troubles.len() >= rule.subjects && !troubles.contains_key(&subject) {
             subject.clear();
@@ -135,14 +141,19 @@ impl Throttle {
 
     /// Returns the time at which the next line that is held may be written.
     pub fn due(&self) -> Option<Instant> {
-        let troubles = self.0.values().flat_map(BTreeMap::values);
-        troubles.filter(|trouble| trouble.held.is_some()).map(|trouble| trouble.next).min()
+        let troubles = self.troubles.values().flat_map(BTreeMap::values);
+        troubles
+            .filter(|trouble| trouble.held.is_some())
+            .map(|trouble| trouble.next)
+            .chain(self.dropped_writes.due())
+            .min()
     }
 
     /// Returns the lines whose pause is over.
     pub fn release(&mut self, now: Instant) -> Vec<Entry> {
-        let troubles = self.0.values_mut().flat_map(BTreeMap::values_mut);
-        troubles.filter(|trouble| trouble.next <= now).filter_map(|trouble| trouble.release(now)).collect()
+        let troubles = self.troubles.values_mut().flat_map(BTreeMap::values_mut);
+        let due = troubles.filter(|trouble| trouble.next <= now).filter_map(|trouble| trouble.release(now));
+        due.chain(self.dropped_writes.release(now)).collect()
     }
 
     /// Returns all lines that are held, because the log ends.
