@@ -4,7 +4,8 @@
 //! A [listing](crate::state), or a page that begins after a gap, shows that versions are missing. The node asks its
 //! sender (the *supplier*), and only one member at a time, so at most one window of datagrams is in flight. The window
 //! grows while most of it arrives, and shrinks when most of it is lost. If requests bring nothing new, the node changes
-//! the supplier, and in the end gives up. The next comparison then finds the gaps again.
+//! the supplier, and in the end gives up. The next comparison then finds the gaps again, or else
+//! [a search](super::forgotten_gaps).
 
 use super::missing_versions::Gaps;
 use super::serve::WINDOW_MAX;

@@ -2,6 +2,7 @@
 
 mod digests;
 pub(crate) mod fetch;
+mod forgotten_gaps;
 mod missing_versions;
 mod send_pages;
 pub(crate) mod serve;

@@ -4,6 +4,7 @@
 
 use core::net::SocketAddr;
 
+use super::forgotten_gaps::GapSearch;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Receiver, Sender};
 use crate::events::Event;
@@ -47,6 +48,7 @@ pub(in crate::state) struct SyncStatus {
     /// The [buckets](crate::state) that differ from those of the last peer that has sent its sums. This node lists
     /// their logs for it.
     pub differing_buckets: StateBuckets,
+    gap_search: GapSearch,
 }
 
 impl SyncStatus {
@@ -62,6 +64,7 @@ impl SyncStatus {
             namesake_witness: None,
             diverged_owner: None,
             differing_buckets: StateBuckets::default(),
+            gap_search: GapSearch::new(now),
         }
     }
 
@@ -109,6 +112,12 @@ impl States {
             self.sync.reset_wait();
             let _no_namesake = self.sync.take_namesake_witness(Some(slot));
             self.on_equal_fingerprint(cx, slot);
+            if self.sync.gap_search.is_due(now) {
+                let (times, gaps) = ((now, cx.params.probe_interval), &mut self.fetching.gaps);
+                if self.sync.gap_search.step(times, &self.store, cx.me.id, slot, gaps) {
+                    self.continue_fetching(cx, members);
+                }
+            }
         } else {
             self.on_other_fingerprint(cx, members, slot, (header.state, header.counter), is_ack);
         }
