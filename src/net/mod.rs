@@ -52,7 +52,7 @@ pub mod seeds;
 mod socket;
 mod system;
 mod values;
-mod view;
+pub(crate) mod view;
 mod wakeups;
 
 pub use builder::Builder;

@@ -60,6 +60,8 @@ pub(super) struct SimDisk {
     changes: Vec<Change>,
     open: Option<usize>,
     pub is_full: bool,
+    /// The index of a file with snapshots that cannot be read.
+    pub unreadable: Option<usize>,
     /// The number of calls that the process can still make before it dies. `None` if it does not die.
     pub calls_left: Option<u32>,
 }
@@ -134,6 +136,9 @@ impl SimDisk {
 
 impl Disk for SimDisk {
     fn read(&mut self, name: &'static str) -> io::Result<Option<Vec<u8>>> {
+        if self.unreadable.is_some_and(|index| SNAPSHOTS[index] == name) {
+            return Err(io::Error::from_raw_os_error(EIO));
+        }
         Ok(self.names.get(name).and_then(|id| self.files.get(id)).map(|file| file.bytes.to_vec()))
     }
 

@@ -63,6 +63,7 @@ impl Interpreter {
             ("disk", ["back-up"]) => self.world().back_up(host),
             ("disk", ["restore"]) => self.world().restore_backup(host).then_some(()).ok_or("no backup, or it runs")?,
             ("disk", ["damage"]) => self.world().damage_folder(host).then_some(()).ok_or("no two files, or it runs")?,
+            ("disk", ["read-error", file @ ("a" | "b")]) => self.world().fail_next_read(host, *file == "b"),
             ("ask-disks", []) => {
                 let refusal = self.stage().ask_disks(host).err();
                 return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());

@@ -15,6 +15,7 @@
 //! traffic A questions EVERY COUNT
 //! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
 //! retag A VALUE (of the tag `version`)   disk A full|free|back-up|restore|damage (`crash A silent` cuts its power)
+//! disk A read-error a|b (its next start cannot read that file, and is tried again)
 //! ask-disks A (whether its last write is stored)   trust-disks A (the checks demand it from those that have said yes)
 //! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)

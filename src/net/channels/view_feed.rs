@@ -25,6 +25,7 @@ use crate::net::wakeups::reader_backoff::sleep_for;
 use crate::node::Node;
 use crate::state::SlotContent;
 use crate::state::store::Store;
+use crate::types::Instant;
 
 /// Whether a key is one by which bruit's tools talk to each other. Views keep them apart, for watches that ask for them.
 pub(crate) fn is_control(key: &[u8]) -> bool {
@@ -79,6 +80,22 @@ impl FeedReader {
     /// Waits until the loop returns the batch.
     pub(crate) fn wait(&self, timeout: Duration) -> Result<Batch, RecvTimeoutError> {
         sleep_for(&self.filled, timeout)
+    }
+}
+
+/// The calls of a reader that runs on the thread of the node, and so neither wakes it nor waits.
+#[cfg(feature = "sim")]
+impl FeedReader {
+    pub(crate) fn ask_directly(&self) {
+        self.requests.last.fetch_add(1, SeqCst);
+    }
+
+    pub(crate) fn lend_directly(&self, batch: Batch) {
+        let _ = self.empty.try_send(batch);
+    }
+
+    pub(crate) fn take_filled(&self) -> Option<Batch> {
+        self.filled.try_recv().ok()
     }
 }
 
@@ -152,7 +169,7 @@ impl FeedWriter {
     }
 
     /// Sends the thread a batch, if there are changes or requests, and if the thread has lent one.
-    pub(crate) fn send(&mut self, shared: &Shared, node: &mut Node) {
+    pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) {
         let request = self.requests.last.load(SeqCst);
         if request == 0 {
             return;
@@ -172,7 +189,7 @@ impl FeedWriter {
         self.requests.lacks_batch.store(true, Relaxed);
         fence(SeqCst);
         let Some(mut batch) = self.unfilled.take().or_else(|| self.empty.try_recv().ok()) else { return };
-        batch.begin(shared.now(), node, request);
+        batch.begin(now(), node, request);
         batch.is_last = self.copy_members(node, &mut batch) && self.copy_keys(node, &mut batch);
         self.requests.lacks_batch.store(!batch.is_last, Relaxed);
         let was_last = core::mem::replace(&mut self.was_last, batch.is_last);

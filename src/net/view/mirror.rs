@@ -56,7 +56,11 @@ impl Mirror {
     pub(super) fn new(shared: &Shared) -> Self {
         let fixed = &shared.fixed;
         let (addr, texts) = (shared.advertised.get(), [fixed.name.as_str().as_bytes(), fixed.zone.as_bytes(), &[]]);
-        let me = MemberRecord { id: fixed.id, boot: fixed.boot, generation: 0, state: State::Alive, addr, texts };
+        Self::of(MemberRecord { id: fixed.id, boot: fixed.boot, generation: 0, state: State::Alive, addr, texts })
+    }
+
+    /// Makes a copy that has only the node itself.
+    pub(super) fn of(me: MemberRecord<&[u8]>) -> Self {
         let mut mirror = Self {
             member_slots: HashMap::new(),
             entry_slots: HashMap::new(),

@@ -8,6 +8,8 @@
 
 mod attributes;
 pub(crate) mod early;
+#[cfg(feature = "sim")]
+pub(crate) mod follower;
 #[cfg(feature = "serde")]
 pub(crate) mod json;
 mod map;

@@ -75,6 +75,8 @@ excuses! {
 
     /// A member holds three times `limits.state_keys`. It must still hold all that it claims to be complete.
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md": "so each one holds up to three times as much",
+    /// A member holds three times `limits.state_keys`, so it cannot close the gap before an attribute.
+    VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md": "A node whose store is full may keep showing older attributes",
     /// Two processes of one name have had the same generation. Members must still agree.
     REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
     /// The owner has gone before its last write of the key reached a survivor.

@@ -46,6 +46,8 @@ mod silence;
 mod stranger;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "net")]
+pub(super) mod views;
 mod watchers;
 
 pub use excuses::Excuse;

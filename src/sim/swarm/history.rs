@@ -24,6 +24,14 @@ const FAST_SALT: u64 = 0x6661_7374;
 const SINGLE_WRITES_SALT: u64 = 0x6f6e_6365 << 32;
 /// The first seed that may have fast suspicion. The traces of lower ones show that nodes without it do not change.
 const FAST_FROM_SEED: u64 = 50;
+/// Gives the scene about attributes random numbers of its own.
+const ATTRIBUTES_SALT: u64 = 0x7669_6577;
+/// One in this many histories has that scene.
+const MISSED_WRITE_ONE_IN: u32 = 4;
+/// Gives read errors random numbers of their own.
+const READ_SALT: u64 = 0x7265_6164;
+/// One in this many restarts from a data folder meets a read error.
+const READ_ERROR_ONE_IN: u32 = 3;
 /// One in this many histories consists of scenes alone.
 const SCENES_ONLY_ONE_IN: u64 = 3;
 /// One in this many histories has scenes about shared keys, unless it tests stricter rules.
@@ -103,6 +111,8 @@ impl History {
         if !is_strict {
             history.draw_single_writes(&mut Rng::from_seed(seed ^ SINGLE_WRITES_SALT));
             history.draw_tiny_limits();
+            history.draw_missed_write(Rng::from_seed(seed ^ ATTRIBUTES_SALT << 32));
+            history.draw_read_errors(&mut Rng::from_seed(seed ^ READ_SALT << 32));
         }
         history.steps.sort_by_key(|(at, _)| *at);
         history
@@ -118,6 +128,26 @@ impl History {
     fn draw_single_writes(&mut self, rng: &mut Rng) {
         for _ in 0..rng.below(4) {
             self.steps.push((self.random_time(rng), Step::Fill(rng.below(self.setting.nodes), 1)));
+        }
+    }
+
+    /// Sometimes ends the history with a scene in which a member misses the write of an attribute.
+    fn draw_missed_write(&mut self, mut rng: Rng) {
+        if rng.below(MISSED_WRITE_ONE_IN) == 0 {
+            let end = self.steps.iter().map(|(at, _)| *at).max().unwrap_or(Span::ZERO);
+            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).missed_write(end));
+        }
+    }
+
+    /// Puts a read error before some of the restarts of hosts with data folders.
+    fn draw_read_errors(&mut self, rng: &mut Rng) {
+        for (at, step) in core::mem::take(&mut self.steps) {
+            if let Step::Act(Act::Restart(host, _)) | Step::Roll(host, _) = step {
+                if self.features.build_of(host).has_folder() && rng.below(READ_ERROR_ONE_IN) == 0 {
+                    self.steps.push((at, Step::ReadError(host, rng.below(2) == 0)));
+                }
+            }
+            self.steps.push((at, step));
         }
     }
 

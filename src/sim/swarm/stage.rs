@@ -57,6 +57,8 @@ impl Stage {
     #[must_use]
     pub fn new(seed: u64, checks: Checks) -> Self {
         let world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
+        #[cfg(feature = "net")]
+        let world = world.with_views();
         Self { world, promises: None, streams: Vec::new(), quiz: None, asked_version: 0 }
     }
 
@@ -177,6 +179,8 @@ impl Stage {
 
     fn judge_quiet(&self, judgements: &mut Judgements) -> Vec<Violation> {
         let mut found = self.world.observer.0.judge_missing(&self.world, judgements);
+        #[cfg(feature = "net")]
+        found.extend(crate::sim::check::views::outdated(&self.world, judgements));
         if self.promises.is_some() {
             found.extend(judge_watchers(&self.world, judgements));
             found.extend(unfolded(&self.world, judgements));

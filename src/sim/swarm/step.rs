@@ -72,6 +72,8 @@ pub enum Step {
     DiskFull(u32, bool),
     /// One of the two snapshots of the host, which is down, is damaged.
     DamageFolder(u32),
+    /// The next start of the host fails to read one of its snapshots: the second one, if the flag is set.
+    ReadError(u32, bool),
     /// The data folder of the host is copied.
     BackUp(u32),
     /// The data folder of the host, which is down, is replaced by its last copy.
@@ -106,6 +108,7 @@ impl Step {
         "power_cut",
         "disk_full",
         "damage_folder",
+        "read_error",
         "back_up",
         "restore_backup",
         "clone_folder",
@@ -139,6 +142,7 @@ impl Step {
             Self::PowerCut => "power_cut",
             Self::DiskFull(..) => "disk_full",
             Self::DamageFolder(_) => "damage_folder",
+            Self::ReadError(..) => "read_error",
             Self::BackUp(_) => "back_up",
             Self::RestoreBackup(_) => "restore_backup",
             Self::CloneFolder(..) => "clone_folder",

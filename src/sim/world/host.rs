@@ -96,6 +96,9 @@ pub(in crate::sim) struct Host {
     /// The program that the next process of this host runs.
     pub build: Build,
     pub storage: Box<Storage>,
+    /// The views of the node, if the world builds them.
+    #[cfg(feature = "net")]
+    pub views: Option<Box<crate::net::view::follower::Follower>>,
     /// The seconds by which the host's wall clock has been moved. No node reads this clock.
     pub wall_offset_s: i64,
     /// The datagrams that wait in the socket because the process is paused, blocked or starved.
@@ -115,6 +118,8 @@ impl Host {
             spec: Box::new(spec),
             build,
             storage: Box::default(),
+            #[cfg(feature = "net")]
+            views: None,
             rumor_loops: None,
             addr,
             process: Process::Down,

@@ -96,6 +96,9 @@ pub struct World<O: ?Sized = ()> {
     pub(super) trace: Xxh3,
     /// The buffer into which nodes write their datagrams.
     pub(super) transmit_buf: Box<[u8]>,
+    /// Whether the nodes that start get views. This needs an observer that follows the changes of members.
+    #[cfg(feature = "net")]
+    pub(super) builds_views: bool,
     /// The observer, which is called for everything that happens in the world.
     // The last field, because only this one may be of a type whose size is not known.
     pub observer: O,
@@ -135,6 +138,8 @@ impl<O: Observer> World<O> {
             tally: Tally::default(),
             shortage: Shortage::default(),
             trace: Xxh3::new(),
+            #[cfg(feature = "net")]
+            builds_views: false,
             transmit_buf: vec![0; MAX_MAX_DATAGRAM].into_boxed_slice(),
         }
     }

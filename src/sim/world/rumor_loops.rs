@@ -135,7 +135,7 @@ impl World<dyn AnyObserver + '_> {
         while let Some((slot, entry)) = first.poll_changed_entry() {
             let record = entry.map(|entry| (entry.member, entry.counter));
             if self.observer.wants_changes() {
-                self.observer.changed(self.now, id, slot, record.as_ref().map(|(member, _)| member));
+                self.note_member(id, slot, entry.as_ref());
             }
             self.observe_call(id, || others.copy_member(local, slot, record.as_ref()));
         }

@@ -6,6 +6,7 @@ use super::World;
 use super::host::{Clock, Host, Process};
 use super::rumor_loops::RumorLoops;
 use super::storage::Storage;
+use crate::members::table::MemberEntry;
 use crate::node::{Input, Node};
 use crate::sim::addresses::{AddressOwner, address};
 use crate::sim::observe::AnyObserver;
@@ -81,6 +82,10 @@ impl World<dyn AnyObserver + '_> {
         if build.has_folder() {
             self.observer.folder(self.now, id, FolderEvent::Opened);
         }
+        #[cfg(feature = "net")]
+        if self.builds_views {
+            host.views = Some(Box::new(crate::net::view::follower::Follower::new(&node)));
+        }
         host.node = Some(node);
         host.addr = addr;
         host.process = Process::Up;
@@ -137,8 +142,12 @@ impl World<dyn AnyObserver + '_> {
         let now = self.now;
         if self.observer.wants_changes() {
             while let Some((slot, entry)) = node.poll_changed_entry() {
-                self.observer.changed(now, id, slot, entry.as_ref().map(|entry| &entry.member));
+                self.note_member(id, slot, entry.as_ref());
             }
+        }
+        #[cfg(feature = "net")]
+        if let Some(views) = &mut self.hosts[at].views {
+            views.follow(local, &mut node);
         }
         self.observer.stepped(now, id, &node);
         self.take_parts(id, &mut node, local);
@@ -148,6 +157,15 @@ impl World<dyn AnyObserver + '_> {
             self.schedule_next_timer(id);
         }
         result
+    }
+
+    /// Passes a change of a node's member table to the observer, and to the node's views.
+    pub(in crate::sim) fn note_member(&mut self, id: HostId, slot: u32, entry: Option<&MemberEntry<'_>>) {
+        self.observer.changed(self.now, id, slot, entry.map(|entry| &entry.member));
+        #[cfg(feature = "net")]
+        if let Some(views) = &mut self.hosts[id.index()].views {
+            views.note_member(slot, entry);
+        }
     }
 
     /// Takes all datagrams, events and notices from a node, or from one of its event loops.

@@ -4,7 +4,7 @@
 use core::net::SocketAddr;
 
 use super::World;
-use crate::folder::Folder;
+use crate::folder::{Folder, FolderError};
 use crate::node::{Node, SnapshotPart};
 use crate::sim::disk::SimDisk;
 use crate::sim::observe::AnyObserver;
@@ -29,6 +29,8 @@ pub(crate) struct Storage {
     backup: Option<SimDisk>,
     /// Whether a file has been damaged. This happens only once, so that the other one is always whole.
     was_damaged: bool,
+    /// The index of the file that the next start cannot read.
+    read_error: Option<usize>,
 }
 
 /// The folder of a running process.
@@ -56,6 +58,12 @@ impl<O: Observer> World<O> {
     /// Lets the disk of a host refuse all further data, or take data again.
     pub fn set_disk_full(&mut self, host: HostId, is_full: bool) {
         self.hosts[host.index()].storage.disk().is_full = is_full;
+    }
+
+    /// Lets the next start of a host fail to read the first or the second of its snapshots. If the process then refuses
+    /// the folder, it is started again at once.
+    pub fn fail_next_read(&mut self, host: HostId, is_second: bool) {
+        self.hosts[host.index()].storage.read_error = Some(is_second.into());
     }
 
     /// Copies the data folder of a host, also while its process runs.
@@ -111,12 +119,19 @@ impl<O: Observer> World<O> {
 }
 
 impl World<dyn AnyObserver + '_> {
-    /// Lets a new node read the data folder of its host. Panics if it refuses the folder.
+    /// Lets a new node read the data folder of its host. Panics if it refuses a folder that can be read.
     pub(in crate::sim) fn open_folder(&mut self, id: HostId, node: &mut Node, local: Instant) {
         let wall_ms = self.wall_clock_ms(id);
         let storage = &mut self.hosts[id.index()].storage;
-        let opened = Folder::open(core::mem::take(&mut storage.idle), node, local, wall_ms);
-        let folder = opened.unwrap_or_else(|error| panic!("the data folder of host {} is refused: {error}", id.0));
+        let disk = core::mem::take(&mut storage.idle);
+        let mut at_first = disk.clone();
+        at_first.unreadable = storage.read_error.take();
+        let opened = match Folder::open(at_first, node, local, wall_ms) {
+            Err(FolderError::Io(_)) => Folder::open(disk, node, local, wall_ms),
+            opened => opened,
+        };
+        let mut folder = opened.unwrap_or_else(|error| panic!("the data folder of host {} is refused: {error}", id.0));
+        folder.disk_mut().unreadable = None;
         storage.open = Some(OpenFolder { folder, parts: Vec::new(), written_at: self.now });
     }
 

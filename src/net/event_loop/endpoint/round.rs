@@ -161,7 +161,7 @@ impl Endpoint {
             self.tap.report_lost_items(tap);
         }
         self.publish_members();
-        self.views.send(&self.shared, &mut self.node);
+        self.views.send(|| self.shared.now(), &mut self.node);
         let now = self.shared.now();
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);

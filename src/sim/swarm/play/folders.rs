@@ -44,6 +44,12 @@ impl Player<'_> {
         Some(())
     }
 
+    pub(super) fn fail_next_read(&mut self, number: u32, is_second: bool) -> Option<()> {
+        self.stage.world.fail_next_read(self.host_with_folder(number)?, is_second);
+        self.script.push_command(&format!("disk n{number} read-error {}", if is_second { "b" } else { "a" }));
+        Some(())
+    }
+
     pub(super) fn start_clone(&mut self, number: u32, of: u32) -> Option<()> {
         self.host_with_folder(of).filter(|_| !self.retired.contains(&of))?;
         self.start_like(number, self.hosts.get(&of)?.named, Some(of));

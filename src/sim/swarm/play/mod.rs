@@ -398,6 +398,7 @@ impl<'a> Player<'a> {
             Step::PowerCut => self.cut_power(),
             Step::DiskFull(number, is_full) => self.set_disk_full(number, is_full),
             Step::DamageFolder(number) => self.damage_folder(number),
+            Step::ReadError(number, is_second) => self.fail_next_read(number, is_second),
             Step::BackUp(number) => self.back_up(number),
             Step::RestoreBackup(number) => self.restore_backup(number),
             Step::CloneFolder(number, of) => self.start_clone(number, of),

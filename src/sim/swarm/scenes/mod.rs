@@ -1,6 +1,7 @@
 //! Draws scenes: short series of steps that belong together, such as a rolling restart, or the loss of a site and its
 //! removal. Single random steps would hardly ever form such a series.
 
+mod attributes;
 mod folders;
 mod keys;
 mod returns;

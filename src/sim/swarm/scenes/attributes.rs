@@ -1,0 +1,41 @@
+//! Draws scenes about attributes, which views must follow.
+
+use super::Scenes;
+use crate::sim::swarm::act::{Act, Deed};
+use crate::sim::swarm::step::Step;
+use crate::types::{Class, Span};
+
+impl Scenes<'_> {
+    /// Lets a member miss a write of an attribute, and get later writes while it is paused or its requests are lost. The
+    /// scene begins after `end`, so that no other write repairs anything.
+    pub fn missed_write(mut self, end: Span) -> Vec<(Span, Step)> {
+        let (owner, reader) = (self.member(), self.member());
+        self.at = end;
+        self.wait(2);
+        self.write_attribute(owner, 0, Deed::Ephemeral(7));
+        self.wait(2);
+        self.add(Act::Partition(1 << (reader % 64)));
+        let missed = self.one_of(&[Deed::Remove, Deed::Remove, Deed::Ephemeral(14), Deed::Lease(14, Span::secs(2))]);
+        self.write_attribute(owner, 0, missed);
+        self.wait(2);
+        self.add(Act::Heal);
+        if self.rng.below(4) == 0 {
+            self.add(Act::Pause(reader));
+        } else {
+            (0..self.plan.nodes).filter(|to| *to != reader).for_each(|to| self.add(Act::Cut(reader, to)));
+        }
+        self.write_attribute(owner, 1, Deed::Ephemeral(21));
+        self.wait(1);
+        self.write_attribute(owner, 0, Deed::Ephemeral(28));
+        let intervals = self.one_of(&[2, 5, 12]);
+        self.wait(intervals);
+        self.add(Act::Resume(reader));
+        self.add(Act::Heal);
+        self.steps
+    }
+
+    fn write_attribute(&mut self, owner: u32, key: u8, deed: Deed) {
+        let class = self.one_of(&[Class::Urgent, Class::Urgent, Class::Normal]);
+        self.add(Act::Write(owner, class, deed, key, 1));
+    }
+}
