@@ -271,6 +271,11 @@ impl Step<'_> {
         matches!(self.op, Op::Total(_) | Op::Add(_))
     }
 
+    /// Whether the write adds to a counter that the cluster does not have.
+    pub const fn is_new_counter(&self) -> bool {
+        self.is_new_key && self.is_addition()
+    }
+
     /// Returns the request for this write at the time `now`.
     pub fn request(&self, now: u64) -> Set {
         let (key, key_hex) = payload_fields(self.entry.key.clone());

@@ -25,11 +25,17 @@ const NO_ROOM: &str = "no room for another key";
 /// The pause before such a write is sent again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
+/// The hint for an import that adds to counters which the cluster lacks.
+const NEW_LABEL: &str = "note: if this import recovers a cluster, that cluster needs a new label (--cluster). With the \
+                         former one, any old data folder that returns doubles the counters";
+
 /// Write the shared keys of a file of JSON lines, such as one from `bruit export`
 ///
 /// Each line is a key, such as {"key":"color","value":"red"} or {"key":"hits","rule":"counter","value":36} or
 /// {"key":"who","elements":["a","b"]}. The whole file is checked before anything is written. Only differences are
 /// written, so a second import writes nothing. Other keys stay as they are.
+///
+/// To recover a cluster from an export, give it a new label first. Otherwise an old data folder can double the counters.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("timeout", |arg| arg.default_value("30s").help("How long to wait until the agent is ready, for room, and for the members")))]
 pub struct Args {
@@ -90,6 +96,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let (dry_run, keys, writes) = (args.dry_run, file.entries.len(), plan.steps.len());
     let report = Report { schema: 1, dry_run, keys, counts: plan.counts, writes, held };
     if args.json { output::print_json(&report) } else { output::print(&text(&report)) }?;
+    if plan.steps.iter().any(Step::is_new_counter) {
+        eprintln!("{NEW_LABEL}");
+    }
     args.holding.judge(report.held.as_ref(), "the import", "bruit views")
 }
 
