@@ -8,7 +8,7 @@
 . "$(dirname "$0")/prometheus-setup.sh"
 released=${2:-}
 if [ -z "${ENGINE_FOLDER:-}" ] && { [ ! -f "$released" ] || [ ! -x "$released" ]; }; then
-    echo "usage: $0 BRUIT RELEASED_BRUIT, with the paths of the present program and of the last released one" >&2
+    echo "usage: $0 BRUIT RELEASED_BRUIT, with the paths of the present program and that of commit 0b3c6fcf" >&2
     exit 2
 fi
 prepare() { install "$released" "$1/bin/bruit-released"; }

@@ -205,6 +205,21 @@ def upgrade(stack, folder, released, label):
         replace(nth, released)
 
 
+def share_folder(stack, folder, released, label):
+    """A released agent and the present one take turns at one data folder, and each keeps the other out."""
+    data = ["--data-dir", f"{folder}/{label}.data"]
+    for nth, (program, other) in enumerate([(released, PRESENT), (PRESENT, released), (released, PRESENT)], 1):
+        agent = Agent(stack, folder, program, label, *data)
+        agent.ask("wait", "--members", "1", "--timeout", f"{PATIENCE}s")
+        write_all_rules(agent, nth)
+        assert values(agent) == expected(nth), (program, values(agent))
+        second = [other, "agent", "--name", label, "--bind", "127.0.0.1:0", "--control", f"{agent.control}2", *data]
+        refusal = subprocess.run(second, capture_output=True, text=True, env=ENVIRONMENT, timeout=PATIENCE).stderr
+        assert "in use" in refusal, (other, refusal)
+        agent.ask("leave")
+        agent.child.wait(PATIENCE)
+
+
 def compare(released, present):
     """The present agent answers the released client, and its answers have all that the released agent's have."""
     for question in QUESTIONS:
@@ -284,6 +299,9 @@ with tempfile.TemporaryDirectory() as folder:
     for nth, program in enumerate(RELEASED):
         with contextlib.ExitStack() as stack:
             upgrade(stack, folder, program, f"upgrade{nth}-")
+    for nth, program in enumerate(program for program in RELEASED if "agent --data-dir" in USAGE[program]):
+        with contextlib.ExitStack() as stack:
+            share_folder(stack, folder, program, f"folder{nth}")
     for nth, program in enumerate(program for program in RELEASED if "keygen" in USAGE[program]):
         with contextlib.ExitStack() as stack:
             key_file = f"{folder}/{nth}.key"

@@ -53,6 +53,32 @@ fn the_first_format_is_imported_whole_and_once() {
     assert_eq!(exported(&b), lasting);
 }
 
+/// An agent of that commit has written the folder and the export, after a fold. Never change these files.
+#[test]
+fn the_folder_and_the_export_of_aecdbd24_open_whole() {
+    let (dir, sample) =
+        (scratch("export-released"), Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/aecdbd24"));
+    let export = fs::read_to_string(sample.join("export.jsonl")).expect("it is committed");
+    let keys: Vec<&str> = export.lines().skip(1).collect();
+    let config = dir.join("limits.toml");
+    fs::write(&config, "[limits]\nstate_value = 16000").expect("a file");
+    let config = ["--config", config.to_str().expect("a plain path")];
+    fs::create_dir(dir.join("a")).expect("our own folder");
+    for file in ["state-a", "state-b"] {
+        fs::copy(sample.join(file), dir.join("a").join(file)).expect("it is committed");
+    }
+    let a = crate::data_folder::start(&dir, "a", &[], &[&config[..], &["--tag", "role=db"]].concat());
+    assert_eq!(exported(&a), keys);
+    assert!(a.ask(&["keys"]).stdout.contains("rack"), "a durable attribute of a former member");
+    assert_eq!(a.ask(&["tags"]).stdout, "role=db\nstate=draining\n");
+
+    let empty = Agent::start_with(&dir, "empty", &[], &config);
+    let out = import(&empty, &export, &[]);
+    assert!(out.json()["created"] == keys.len() && out.stderr.contains("new label"), "{out:?}");
+    assert_eq!(exported(&empty), keys);
+    assert_eq!(import(&empty, &export, &[]).stderr, "", "no counter is new");
+}
+
 #[test]
 fn an_import_writes_the_differences() {
     let dir = scratch("export-differences");
