@@ -87,6 +87,7 @@ impl Interpreter {
                 self.stage().add_traffic(host, load, span(every)?, number(count)?);
             }
             ("fill", [first, count]) => _ = self.stage().fill(host, number(first)?, number(count)?),
+            ("tally", [count]) => _ = self.stage().tally(host, number(count)?),
             _ => return Err("a word is missing".to_owned()),
         }
         Ok(vec![])

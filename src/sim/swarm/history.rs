@@ -14,7 +14,7 @@ use super::step::Step;
 use crate::config::{Config, Limits, Profile};
 use crate::sim::{Latency, Link};
 use crate::types::{Rng, Span};
-use crate::wire::Mode;
+use crate::wire::{Mode, NEWEST_PROTOCOL};
 
 /// Makes the random numbers of a history differ from those of its plan.
 const SALT: u64 = 0x0068_6973_746f_7279;
@@ -36,6 +36,10 @@ const READ_ERROR_ONE_IN: u32 = 3;
 const SCENES_ONLY_ONE_IN: u64 = 3;
 /// One in this many histories has scenes about shared keys, unless it tests stricter rules.
 const KEY_SCENES_ONE_IN: u32 = 2;
+/// Gives the choice of histories about small sides random numbers of its own.
+const SIDES_SALT: u64 = 0x7369_6465;
+/// Among the histories that consist of scenes, one in this many is about the small side of a long partition.
+const SMALL_SIDES_ONE_IN: u32 = 6;
 /// One in this many histories has questions.
 const QUESTIONS_ONE_IN: u32 = 4;
 /// The value of `limits.state_keys` with which a few restarts of writers fill most of a store.
@@ -72,6 +76,9 @@ impl History {
     pub fn draw(seed: u64, size: Size) -> Self {
         let mut rng = Rng::from_seed(seed ^ SALT);
         let is_scenes_only = seed % SCENES_ONLY_ONE_IN == 0;
+        if is_scenes_only && Rng::from_seed(seed ^ SIDES_SALT << 32).below(SMALL_SIDES_ONE_IN) == 0 {
+            return Self::of_small_sides(rng, seed, size);
+        }
         let mut plan = if is_scenes_only { healthy_cluster(&mut rng, seed, size) } else { Plan::draw(seed, size) };
         let is_strict = !is_scenes_only && (plan.is_undisturbed() || plan.is_orderly());
         let mut key_rng = Rng::from_seed(!seed);
@@ -149,6 +156,24 @@ impl History {
             }
             self.steps.push((at, step));
         }
+    }
+
+    /// Draws a history whose only faults are long absences of fewer than half of the members, so that nothing else can
+    /// explain a lost write.
+    fn of_small_sides(mut rng: Rng, seed: u64, size: Size) -> Self {
+        let mut plan = healthy_cluster(&mut rng, seed, size);
+        plan.config.down_retention = Duration::from_secs(15);
+        plan.limits.state_keys = CROWDED_KEYS;
+        let mut features = Features { is_crowded: true, ..Features::draw(&mut rng, &plan, true) };
+        // No member folds while an older one is up.
+        features.builds.iter_mut().for_each(|build| *build = build.with_protocol(NEWEST_PROTOCOL));
+        features.draw_folders(&mut rng);
+        features.seeds = one_of(&mut rng, &[None, Some(1), Some(2)]);
+        let mut scenes = Scenes::new(rng, &plan, &features);
+        scenes.draw_small_sides();
+        let (mut steps, buried) = scenes.finish();
+        steps.sort_by_key(|(at, _)| *at);
+        Self { setting: Plan { buried, ..plan }, features, steps }
     }
 
     /// Sometimes lets a few nodes ask questions while the other steps happen, and for a while after them.

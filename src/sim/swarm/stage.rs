@@ -105,6 +105,24 @@ impl Stage {
         accepted
     }
 
+    /// Lets a node add 1 to each of the first `count` *tallies*: counters that get no other writes, so that they fall only
+    /// if a write is lost. Returns how many additions the node has accepted.
+    ///
+    /// # Panics
+    /// If the process does not run.
+    pub fn tally(&mut self, host: HostId, count: u32) -> u32 {
+        let (wall_ms, mut accepted) = (self.world.wall_clock_ms(host), 0);
+        for key in (0..count).map(|n| format!("tally{n}")) {
+            let (op, rule) = (SharedOp::Add(1), Some(MergeRule::Counter));
+            let write = SharedWrite { key: key.as_bytes(), op, rule, class: Class::Normal, wall_ms };
+            if self.world.erased().command(host, Input::WriteShared(write)).is_ok() {
+                self.promises.iter_mut().for_each(|promises| promises.note_tally(&key));
+                accepted += 1;
+            }
+        }
+        accepted
+    }
+
     /// Lets a node ask all members whether its last write, which must be one of a shared key, is on their disks.
     ///
     /// # Errors
@@ -181,7 +199,8 @@ impl Stage {
         let mut found = self.world.observer.0.judge_missing(&self.world, judgements);
         #[cfg(feature = "net")]
         found.extend(crate::sim::check::views::outdated(&self.world, judgements));
-        if self.promises.is_some() {
+        if let Some(promises) = &self.promises {
+            found.extend(promises.unsettled(&self.world));
             found.extend(judge_watchers(&self.world, judgements));
             found.extend(unfolded(&self.world, judgements));
         }

@@ -29,6 +29,8 @@ pub enum Step {
     Traffic(u32, Load, Span, u32),
     /// The node writes this many new shared keys.
     Fill(u32, u32),
+    /// The node adds 1 to this many counters, which get no other writes.
+    Tally(u32, u32),
     /// The node writes a shared key, with a value from which the oracle can tell whether the write counts.
     Share(u32, Share),
     /// The route between the node and all members of a zone fails.
@@ -87,6 +89,7 @@ impl Step {
     pub const NAMES: &'static [&'static str] = &[
         "traffic",
         "fill",
+        "tally",
         "share",
         "bad_route",
         "split_zones",
@@ -121,6 +124,7 @@ impl Step {
             Self::Act(act) => act.name(),
             Self::Traffic(..) => "traffic",
             Self::Fill(..) => "fill",
+            Self::Tally(..) => "tally",
             Self::Share(..) => "share",
             Self::BadRoute(..) => "bad_route",
             Self::SplitZones(..) => "split_zones",

@@ -7,6 +7,7 @@ mod fences;
 mod keys;
 mod members;
 mod seats;
+mod sides;
 
 use core::fmt;
 
@@ -18,6 +19,7 @@ use crate::types::{Instant, Span};
 use conditions::Conditions;
 use fences::Fences;
 use keys::Keys;
+use sides::Sides;
 
 /// A world whose nodes are checked, and whose counters are summed.
 pub type CheckedWorld = World<(Checks, Coverage)>;
@@ -77,6 +79,8 @@ promises! {
     /// A question is handled at most once by each member, and ends in time with a right answer or a true reason for each.
     /// In a calm cluster, all handlers answer.
     Questions = "questions" as ExactlyOnce,
+    /// A side of a partition with fewer than half of the members makes the other side lose no write.
+    LargerSideKeeps = "larger_side_keeps" as Replicas,
 }
 
 impl Promise {
@@ -151,6 +155,7 @@ pub(crate) struct Promises {
     conditions: Conditions,
     keys: Keys,
     fences: Fences,
+    sides: Sides,
     next_look: Instant,
 }
 
@@ -163,6 +168,16 @@ impl Promises {
     /// Notes a shared key that is written only once.
     pub fn note_written(&mut self, at: Instant, writer: HostId, key: &str) {
         self.keys.note_written(at, writer, key);
+    }
+
+    /// Notes a counter to which nodes only add 1.
+    pub fn note_tally(&mut self, key: &str) {
+        self.sides.note_tally(key);
+    }
+
+    /// Returns the violations of the promises that are judged once all members agree.
+    pub fn unsettled(&self, world: &CheckedWorld) -> Vec<Violation> {
+        self.sides.fallen(world, &self.conditions)
     }
 
     /// Returns whether some keys that were written only once have not reached all members yet, although they must.
@@ -219,6 +234,7 @@ impl Promises {
         let mut verdicts = Verdicts::default();
         members::look(world, &self.conditions, &mut verdicts);
         self.keys.look(world, &self.conditions, &mut verdicts);
+        self.sides.look(world, &self.conditions, &mut verdicts);
         self.fences.look(world, &self.conditions, &mut verdicts);
         if let Some(since) = self.conditions.together_since {
             let members: Vec<HostId> = self.conditions.members(world).map(|(host, _)| host).collect();

@@ -377,6 +377,7 @@ impl<'a> Player<'a> {
             Step::Act(act) => self.act(act),
             Step::Traffic(number, load, every, count) => self.add_traffic(number, load, every, count),
             Step::Fill(number, count) => self.fill(number, count),
+            Step::Tally(number, count) => self.tally(number, count),
             Step::Share(number, share) => self.share(number, &share),
             Step::BadRoute(number, zone, ways) => self.spoil_route(number, zone, ways),
             Step::SplitZones(from, to, ways) => self.split_zones(from, to, ways),

@@ -49,6 +49,12 @@ impl Player<'_> {
         Some(())
     }
 
+    pub(super) fn tally(&mut self, number: u32, count: u32) -> Option<()> {
+        let accepted = self.stage.tally(self.host_if(number, &[ProcessState::Up])?, count);
+        self.script.push_command(&format!("tally n{number} {count}"));
+        (accepted > 0).then_some(())
+    }
+
     /// Waits until so many members say that the last write of a host is on their disks, or gives up.
     fn await_disks(&mut self, number: u32, host: HostId, count: usize) {
         self.stage.ask_disks(host).expect("a node that has just written is a member");

@@ -5,6 +5,7 @@ mod attributes;
 mod folders;
 mod keys;
 mod returns;
+mod small_sides;
 
 use std::collections::BTreeSet;
 

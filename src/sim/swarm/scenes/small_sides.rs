@@ -1,0 +1,64 @@
+//! Draws long absences of single hosts and small sides, with stores so full that a side would like to fold.
+
+use super::{CALM_INTERVALS, Scenes};
+use crate::sim::Death;
+use crate::sim::swarm::{Act, Step};
+use crate::types::{MergeRule, Span};
+
+/// The time in which a node that is alone declares all others dead, in probe intervals.
+const ALONE_AFTER_INTERVALS: u32 = 45;
+
+impl Scenes<'_> {
+    /// Fills the stores, and cuts off fewer than half of the members, once or twice.
+    pub fn draw_small_sides(&mut self) {
+        self.shared_keys = vec![(MergeRule::Counter, 0), (self.one_of(MergeRule::ALL), 1)];
+        self.wait(CALM_INTERVALS + self.ttl_intervals() * 3);
+        let writer = self.member();
+        let tallies = self.plan.limits.state_keys * self.one_of(&[4, 6, 6]) / 8;
+        self.add(Step::Tally(writer, tallies));
+        for _ in 0..self.one_of(&[1, 1, 2]) {
+            self.wait(CALM_INTERVALS);
+            self.small_side(writer);
+            self.wait(CALM_INTERVALS * 2);
+        }
+    }
+
+    /// Cuts off a side without `writer`, beyond all retentions. It is idle or writes, may restart, and may get a new member.
+    fn small_side(&mut self, writer: u32) {
+        let mut others: Vec<u32> = self.members.iter().copied().filter(|host| *host != writer).collect();
+        let most = (self.members.len() as u32 - 1) / 2;
+        let size = self.one_of(&[1, 1, most.min(2), most]);
+        let small: Vec<u32> =
+            (0..size).map(|_| others.swap_remove(self.rng.below(others.len() as u32) as usize)).collect();
+        others.push(writer);
+        // New hosts are on the side that is not named.
+        self.add(Act::Partition(others.iter().fold(0, |side, host| side | 1 << (host % 64))));
+        let is_idle = self.rng.below(2) == 0;
+        for wait in [ALONE_AFTER_INTERVALS, CALM_INTERVALS] {
+            let host = self.one_of(&small);
+            match self.rng.below(8) {
+                0 | 1 => small.iter().for_each(|host| self.add(Step::Roll(*host, false))),
+                2 => {
+                    self.add(Act::Crash(host, Death::Silent));
+                    self.add(Act::Restart(host, None));
+                }
+                3 => {
+                    if let Some(new) = self.new_host() {
+                        self.add(Act::Join(new));
+                    }
+                }
+                _ => {}
+            }
+            self.wait(wait);
+            if !is_idle {
+                self.write_among(&small, 3);
+            }
+            self.at =
+                self.at + Span::from(self.plan.config.down_retention) + self.features.down_after.unwrap_or_default();
+            self.add(Step::Tally(writer, 1));
+            self.write_among(&others, 2);
+        }
+        self.wait(3);
+        self.add(Act::Heal);
+    }
+}
