@@ -129,7 +129,7 @@ pub use config::{
     Identity, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule, RumorStart, SeenVoters, Sends,
     Standing, Voters, VotersError, ZoneLink, ZoneLinks,
 };
-pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef};
+pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef, Stranded};
 pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
 pub use members::{MemberView, TagKey, Tags, TagsError, ZoneTraffic, ZoneView};
 pub use node::{Handover, Input, Node, SnapshotPart, SnapshotStatus, Transmit, extensions};

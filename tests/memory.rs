@@ -161,8 +161,8 @@ fn questions_take_their_declared_memory() {
 
 #[test]
 fn members_cost_132_bytes_plus_texts() {
-    // Up to 1,024 members, each also adds 56 bytes to the list of absent processes.
-    for (members, most) in [(1_000, 132.0 + 56.0), (10_000, 132.0), (100_000, 132.0)] {
+    // Up to 1,024 members, each also adds 40 bytes to the list of absent processes.
+    for (members, most) in [(1_000, 132.0 + 40.0), (10_000, 132.0), (100_000, 132.0)] {
         // Compare two tables with the same total room for text: one has half as many slots, but twice the text for each
         // slot. The difference is the cost of the slots.
         // The number of suspicions follows the size in steps, so it is fixed here.

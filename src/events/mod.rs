@@ -6,6 +6,7 @@ mod notice;
 mod refusals;
 mod rumor_ref;
 mod state_ref;
+mod stranded;
 
 pub use event::{Event, MemberRef};
 pub use key::Key;
@@ -13,3 +14,4 @@ pub use notice::Notice;
 pub use refusals::{Capacity, JoinRefusal};
 pub use rumor_ref::RumorRef;
 pub use state_ref::StateRef;
+pub use stranded::Stranded;

@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 
 use super::event::MemberRef;
 use super::key::Key;
+use super::stranded::Stranded;
 #[cfg(feature = "net")]
 use crate::config::Params;
 use crate::seal::KeyId;
@@ -239,6 +240,10 @@ pub enum Notice {
         /// The beginning of the resolver's message.
         reason: Name,
     },
+    /// This node is [stranded](crate::Node::stranded): it has seen half of its cluster or less for some probe intervals.
+    Stranded(Stranded),
+    /// This node sees a majority of its cluster again, after [`Notice::Stranded`]. This notice is not repeated.
+    StrandingEnded,
 }
 
 /// Defines the name of each notice, and the list of all names.
@@ -303,6 +308,8 @@ impl Notice {
             Self::StoreFailed { .. } => "store_failed",
             Self::StoreRecovered { .. } => "store_recovered",
             Self::FileDamaged { .. } => "file_damaged",
+            Self::Stranded(_) => "stranded",
+            Self::StrandingEnded => "stranding_ended",
         }
     }
 }

@@ -172,7 +172,7 @@ impl Fences {
 
     /// Whether a leader may count this node's [`Seating`] as a Paxos promise or acceptance.
     ///
-    /// Promises are not stored on disk, so a restarted process must first catch up with a majority. And this node's
+    /// A promise may not have reached the disk, so a restarted process must first catch up with a majority. And this node's
     /// votes that a member holds no fence must have expired before new voters could give that member one.
     pub(super) fn is_binding(&self, now: Instant) -> bool {
         let is_free = !self.seating.has_proposal() || !self.given_votes.is_bound_by_a_release(now);

@@ -58,6 +58,12 @@ impl Fences {
         self.former_count.map_or(self.electorate.seen(), |(seen, _)| seen)
     }
 
+    /// Removes all voters that the member table has forgotten, but that still count.
+    pub(crate) fn remove_forgotten_voters(&mut self, cx: &mut Context, members: &Members) {
+        self.electorate.remove_forgotten(members);
+        self.recount(cx, members);
+    }
+
     /// Removes a voter that the member table has forgotten, but that still counts. Returns whether there was one.
     pub(crate) fn remove_voter(&mut self, id: NodeId) -> bool {
         self.electorate.remove(id)

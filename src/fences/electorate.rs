@@ -133,6 +133,26 @@ impl Electorate {
         voter.map(|voter| voter.is_gone = true).is_some()
     }
 
+    /// Notes that the operator has removed all voters that the member table has forgotten.
+    pub fn remove_forgotten(&mut self, members: &Members) {
+        for voter in &mut self.remembered {
+            voter.is_gone |= members.table.find(voter.id).is_none();
+        }
+    }
+
+    /// Returns the voters that count even if the member table has forgotten them, and whether each is gone.
+    pub fn remembered(&self) -> impl Iterator<Item = (NodeId, bool)> + '_ {
+        self.remembered.iter().map(|voter| (voter.id, voter.is_gone))
+    }
+
+    /// Adds a voter from a snapshot, if there is room.
+    pub fn remember(&mut self, id: NodeId, is_gone: bool) {
+        self.remembered.retain(|voter| voter.id != id);
+        if self.remembered.len() < self.remembered.capacity() {
+            self.remembered.push(Remembered { id, is_gone });
+        }
+    }
+
     /// Whether the voter has left or was removed, as far as this node remembers.
     pub fn is_gone(&self, id: NodeId) -> bool {
         self.remembered.iter().any(|voter| voter.id == id && voter.is_gone)

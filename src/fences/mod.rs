@@ -13,6 +13,7 @@
 //! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
 //! - `given`: the votes that this node has given to others.
 //! - `poll`: the votes that this node has received.
+//! - `stored`: the seats in a snapshot.
 
 mod agreement;
 mod choice;
@@ -22,6 +23,7 @@ mod given;
 pub(crate) mod messages;
 mod poll;
 pub(crate) mod seating;
+pub(crate) mod stored;
 
 use crate::bounded::{MemberSlot, SetQueue};
 use crate::config::{Params, SeenVoters, Standing};

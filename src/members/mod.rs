@@ -57,6 +57,7 @@ use repair::greetings::Greetings;
 use sealing::Sealer;
 use suspicion::health::Health;
 use suspicion::records::Suspicions;
+use table::missing::MissingMembers;
 use table::{Changes, Fingerprint, ForgottenMembers, PastInstances, Roster, Table};
 use updates::apply::ClusterTiming;
 use updates::eager_push::PushGraph;
@@ -75,6 +76,8 @@ const PROFILE_SENDS_MIN: u32 = 3;
 pub(crate) struct Members {
     pub fingerprint: Fingerprint,
     absences: Absences,
+    /// The members that are not up, but still count towards the size of the cluster.
+    pub missing: MissingMembers,
     /// Probe rounds begin at multiples of this duration, or at any time if it is zero. The nodes of one event loop can
     /// thus share wake-ups, each of which costs as much as the work of several nodes.
     pub probe_grid: Span,
@@ -170,6 +173,7 @@ impl Members {
             forgotten: ForgottenMembers::new(limits.book as usize),
             recall: Recall::default(),
             absences: Absences::new(limits),
+            missing: MissingMembers::new(),
             greetings: Greetings::default(),
             past_instances: PastInstances::default(),
             join: Joining::new(limits.seeds as usize, secret, now),
@@ -228,6 +232,8 @@ impl Members {
                 .all(|slot| self.gossip.get(slot).is_none() || self.table.at(slot).is_some())
         );
         for (slot, member) in members().filter(|(slot, _)| *slot != LOCAL_SLOT) {
+            let is_missing = self.missing.all().any(|departure| departure.id == member.id);
+            assert!(!is_missing || !self.is_reachable(slot), "{slot:?} is up and missing");
             assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
@@ -256,6 +262,7 @@ impl Members {
             + ForgottenMembers::memory_bytes(limits.book as usize)
             + JoinTargets::memory_bytes(limits.seeds as usize)
             + Absences::memory_bytes(limits)
+            + MissingMembers::MEMORY_BYTES
             + Repair::memory_bytes()
             + Refusals::memory_bytes(params)
             + PushGraph::memory_bytes()

@@ -4,7 +4,7 @@ use super::Node;
 use crate::members::LOCAL_SLOT;
 use crate::members::table::MembershipChange;
 use crate::members::updates::queue::Form;
-use crate::state::MemberRequests;
+use crate::state::{EVERY_MISSING_MEMBER, MemberRequests};
 
 impl Node {
     /// Reports the membership changes to the other components. Usually there are none.
@@ -38,6 +38,7 @@ impl Node {
                     self.states.emit_owner_changed(&mut self.cx, id, Some(generation));
                     self.states.on_owner_up(&self.members, slot);
                     self.states.on_member_change(&mut self.cx, &self.members, Some(slot));
+                    self.tell_if_stranded(slot);
                     if !was_up {
                         self.states.ask_newcomer_for_ages(&mut self.cx);
                         self.averaging.neighbour_up(&mut self.cx, &self.members, slot);
@@ -82,7 +83,13 @@ impl Node {
             return;
         }
         let MemberRequests { raise_above, finish_joining, removed } = core::mem::take(&mut self.states.requests);
-        removed.into_iter().for_each(|id| self.members.give_up_absent(&self.cx, id));
+        for id in removed {
+            if id == EVERY_MISSING_MEMBER {
+                self.give_up_missing();
+            } else {
+                self.members.give_up_absent(&self.cx, id);
+            }
+        }
         if let Some(generation) = raise_above {
             self.members.raise_above_generation(&mut self.cx, generation);
         }

@@ -16,6 +16,7 @@ use zerocopy::{Immutable, IntoBytes};
 
 use super::Node;
 use crate::context::{Extension, QueuedExtension, Sender};
+use crate::members::messages::departures;
 use crate::types::DropReason;
 use crate::wire::{Body, Kind, RawExtension, Sections, Writer};
 
@@ -133,7 +134,9 @@ extensions! {
         };
     /// Asks a member to confirm a proposed checkpoint: a compaction of the shared keys into one entry for each key.
     FoldRequest(&'a fold_request::RawFoldRequest) = (fold_request::CODE, "fold_request")
-        => node.states.on_fold_request(&mut node.cx, &node.members, sender, body),
+        => if node.minority().is_none() {
+            node.states.on_fold_request(&mut node.cx, &node.members, sender, body);
+        },
         fold_request::Asking => if let Some(request) = node.states.fold_request() {
             write_record(writer, code, request);
         };
@@ -161,6 +164,10 @@ extensions! {
     QuestionStatus(&'a question_status::RawStatus) = (question_status::CODE, "question_status")
         => node.questions.on_status(&mut node.cx, &node.members, sender, body),
         question_status::RawStatus => write_record(writer, code, content);
+    /// Lists members that the sender misses, or that it knows to be gone.
+    Departures(departures::Departures<'a>) = (departures::CODE, "departures")
+        => node.members.on_departures(&mut node.cx, sender, body),
+        departures::OwnDepartures => node.members.write_departures(content, writer);
 }
 
 /// Writes a section with one record into an empty datagram.

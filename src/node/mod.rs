@@ -37,6 +37,7 @@ use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Refusal, Rng, Topic
 use lifecycle::handover::Handing;
 use lifecycle::readiness::Readiness;
 use lifecycle::rumor_handover::RumorHandover;
+use lifecycle::stranding::Stranding;
 use snapshots::Snapshots;
 use transmit::recent::RecentReceivers;
 
@@ -153,6 +154,7 @@ pub struct Node {
     fences: Option<Box<Fences>>,
     questions: Questions,
     readiness: Readiness,
+    stranding: Stranding,
     /// The last attempt to make sure that another member holds this node's keys before it stops, if there was one.
     handing: Option<Handing>,
     /// The same for the rumors that this node has published.
@@ -209,6 +211,7 @@ impl Node {
             cx,
             access,
             readiness: Readiness::default(),
+            stranding: Stranding::default(),
             handing: None,
             rumor_handover: None,
             snapshots: None,

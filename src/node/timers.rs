@@ -2,7 +2,6 @@
 
 use super::Node;
 use crate::bounded::MemberSlot;
-use crate::config::Standing;
 use crate::context::Timer;
 use crate::fences::Fences;
 use crate::types::{Instant, Span};
@@ -48,7 +47,7 @@ impl Node {
             Timer::RumorHandover => self.continue_rumor_handover(),
             Timer::Recall => self.on_recall_timer(),
             Timer::Fold => {
-                let has_majority = self.seen_voters().is_none_or(|seen| seen.standing() == Standing::Majority);
+                let has_majority = self.minority().is_none();
                 self.states.on_fold_timer(&mut self.cx, &self.members, has_majority);
             }
             Timer::Join => self.on_join_timer(),
@@ -60,7 +59,7 @@ impl Node {
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             Timer::StateAges => self.states.on_state_ages_timer(&mut self.cx, &self.members),
             Timer::AgeCheck => {
-                let is_stranded = self.is_stranded();
+                let is_stranded = self.minority().is_some();
                 self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);
             }
             Timer::StateWalk => {
@@ -117,6 +116,7 @@ impl Node {
         self.members.review_reachability(&mut self.cx);
         self.members.probe_next(&mut self.cx, &mut self.rumors.unmeasured);
         self.members.try_other_key(&mut self.cx);
+        self.review_stranding();
     }
 
     /// Sends hellos to the next of the former members that this node has read from its snapshot on disk.

@@ -47,10 +47,16 @@ pub(crate) enum Kind {
     Pledges = 10,
     /// The wall clock in milliseconds. It is the last record.
     End = 11,
+    /// The number of missing members, and the members that are missing or gone, as in the section `departures`.
+    Missing = 160,
+    /// The seats of the voters, as in the section `seating`.
+    Seating = 161,
+    /// The voters that count even if the member table lacks them.
+    Voters = 162,
 }
 
 impl Kind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 14] = [
         Self::Begin,
         Self::Member,
         Self::Clock,
@@ -62,6 +68,9 @@ impl Kind {
         Self::Tags,
         Self::Pledges,
         Self::End,
+        Self::Missing,
+        Self::Seating,
+        Self::Voters,
     ];
 }
 
@@ -133,9 +142,14 @@ const _: () = {
 
 /// Appends a record whose body consists of these parts.
 pub(crate) fn put(out: &mut Vec<u8>, kind: Kind, parts: &[&[u8]]) {
+    put_with(out, kind, |out| parts.iter().for_each(|part| out.extend_from_slice(part)));
+}
+
+/// Appends a record whose body `write` appends.
+pub(crate) fn put_with(out: &mut Vec<u8>, kind: Kind, write: impl FnOnce(&mut Vec<u8>)) {
     let begin = out.len();
     out.extend_from_slice(&[kind as u8, 0, 0, 0, 0]);
-    parts.iter().for_each(|part| out.extend_from_slice(part));
+    write(out);
     close(out, begin);
 }
 

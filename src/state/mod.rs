@@ -30,6 +30,7 @@ mod spread;
 pub(crate) mod store;
 mod surveys;
 
+pub(crate) use checkpoints::EVERY_MISSING_MEMBER;
 pub use checkpoints::Folding;
 pub use keys::read::StateView;
 #[cfg(feature = "net")]

@@ -54,9 +54,11 @@ impl Notice {
     #[must_use]
     pub const fn severity(&self) -> Severity {
         match self {
-            Self::TagsChanged | Self::Fence { valid: true } | Self::Released(_) | Self::StoreRecovered { .. } => {
-                Severity::Info
-            }
+            Self::TagsChanged
+            | Self::Fence { valid: true }
+            | Self::Released(_)
+            | Self::StoreRecovered { .. }
+            | Self::StrandingEnded => Severity::Info,
             Self::UnsafeBootId { .. } | Self::WriteDropped { .. } | Self::MoreWritesDropped { .. } => Severity::Error,
             Self::NoSeedAnswers { .. }
             | Self::OtherCluster { .. }
@@ -75,6 +77,7 @@ impl Notice {
             | Self::NotPinned { .. }
             | Self::StateIncomplete { .. }
             | Self::FoldWaits { .. }
+            | Self::Stranded(_)
             | Self::NotAdmitted { .. }
             | Self::SeedUnresolved { .. }
             | Self::StoreFailed { .. }
@@ -292,6 +295,12 @@ impl fmt::Display for Notice {
                      remove it if it is gone for good"
                 )
             }
+            Self::Stranded(stranded) => write!(
+                f,
+                "this node is stranded: it sees {stranded}, so its keys may be old, and it does not fold them; start the \
+                 others or repair the network, or remove the missing members if they are gone for good"
+            ),
+            Self::StrandingEnded => f.write_str("this node is no longer stranded: it sees a majority of its cluster"),
             Self::StateIncomplete { waited } => write!(
                 f,
                 "ready after {} s, although no member has confirmed that this node holds all keys; check its limits and \

@@ -74,6 +74,10 @@ impl Interpreter {
                 let refusal = self.world().remove_zone(host, zone).err();
                 return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
             }
+            ("remove-missing", []) => {
+                let refusal = self.world().remove_missing(host).err();
+                return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
+            }
             ("drift", [ppm]) => self.world().set_clock_rate(host, ppm.parse().map_err(|_| "how many millionths?")?),
             ("traffic", ["questions", every, count]) => {
                 self.stage().add_traffic(host, Load::Questions, span(every)?, number(count)?);

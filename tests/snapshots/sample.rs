@@ -138,6 +138,9 @@ fn check(dir: &Path, names: &[&'static str]) {
     assert_eq!(["rack", "load", "removed"].map(|key| attribute(node, now, "n1", key)), [Some("7".into()), None, None]);
     assert_eq!(node.me().tags().collect::<Vec<_>>(), [("role", "db"), ("state", "draining")]);
 
+    net.run_for(Span::millis(500));
+    assert_eq!(net.node(0).stranded().map(|stranded| (stranded.up, stranded.of)), Some((1, 3)));
+
     // The other hosts have neither seeds nor keys. Only the stored addresses lead to them.
     net.start(1);
     net.start(2);

@@ -95,14 +95,15 @@ fn members_that_cannot_store_never_count() {
 }
 
 #[test]
-fn a_restored_node_that_is_alone_misses_its_members_for_a_while() {
+fn a_restored_node_that_is_alone_misses_its_members_until_they_are_removed() {
     let mut net = Net::cluster(3);
     (0..3).for_each(|host| net.crash(host));
     net.start(0);
     net.run_until("ready", Span::secs(5), |net| net.node(0).is_ready());
     survey(&mut net, "v");
-    net.run_for(Span::secs(100));
+    net.run_for(Span::secs(1_000));
     assert_eq!(held_of(&mut net), (1, 3));
-    net.run_for(Span::secs(20));
+    let now = net.now;
+    net.node(0).remove_missing(now).expect("it is a member");
     assert_eq!(held_of(&mut net), (1, 1));
 }

@@ -9,15 +9,15 @@ use bruit::{Config, Limits, MergeRule, Notice, Params, Phase, Profile, Refusal, 
 use super::shared::{all_see, op, seen, set, with};
 use super::support::{Cluster, Watch, converged, params};
 
-const KEYS: u32 = 32;
-const RETENTION: Span = Span::secs(60);
+pub(super) const KEYS: u32 = 32;
+pub(super) const RETENTION: Span = Span::secs(60);
 
-fn small() -> Params {
+pub(super) fn small() -> Params {
     let config = Config { down_retention: Duration::from_secs(60), ..Config::new(Profile::Lan) };
     params(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: KEYS, ..Limits::for_members(64) })
 }
 
-fn cluster_of(seed: u64, specs: &[Spec]) -> (Cluster, Vec<HostId>) {
+pub(super) fn cluster_of(seed: u64, specs: &[Spec]) -> (Cluster, Vec<HostId>) {
     let mut world = World::watched(seed, Bounds { hosts: 400, ..Bounds::default() }, Watch::default());
     world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
     let hosts = world.form(specs).expect("good specs");
@@ -25,16 +25,16 @@ fn cluster_of(seed: u64, specs: &[Spec]) -> (Cluster, Vec<HostId>) {
     (world, hosts)
 }
 
-fn cluster(seed: u64, members: u32) -> (Cluster, Vec<HostId>) {
+pub(super) fn cluster(seed: u64, members: u32) -> (Cluster, Vec<HostId>) {
     cluster_of(seed, &(0..members).map(|n| Spec::new(&format!("n{n}"), small())).collect::<Vec<_>>())
 }
 
-fn add(world: &mut Cluster, host: HostId, key: &str, amount: i64) {
+pub(super) fn add(world: &mut Cluster, host: HostId, key: &str, amount: i64) {
     world.write_shared(host, op(key, SharedOp::Add(amount))).expect("there is room");
 }
 
 /// Restarts a member at its address, after each of `times` additions of 1 to the key `n`. Each leaves two entries.
-fn add_and_restart(world: &mut Cluster, host: HostId, seed: HostId, times: u32) {
+pub(super) fn add_and_restart(world: &mut Cluster, host: HostId, seed: HostId, times: u32) {
     for _ in 0..times {
         add(world, host, "n", 1);
         world.run_for(Span::millis(600));
@@ -42,19 +42,19 @@ fn add_and_restart(world: &mut Cluster, host: HostId, seed: HostId, times: u32) 
     }
 }
 
-fn restart(world: &mut Cluster, host: HostId, seed: HostId) {
+pub(super) fn restart(world: &mut Cluster, host: HostId, seed: HostId) {
     world.crash(host, Death::Refusing);
     world.restart(host, None, &[world.addr(seed)]).expect("the same spec");
     let is_member = |world: &Cluster| world.node(host).is_some_and(|node| node.phase() == Phase::Joined);
     world.run_until(Span::secs(10), is_member).expect("it joins");
 }
 
-fn checkpoints(world: &Cluster, host: HostId) -> u64 {
+pub(super) fn checkpoints(world: &Cluster, host: HostId) -> u64 {
     world.node(host).expect("it runs").folding().checkpoints
 }
 
 /// Returns the keys that these hosts have reported as dropped, without repetitions.
-fn dropped(world: &Cluster, hosts: &[HostId]) -> Vec<String> {
+pub(super) fn dropped(world: &Cluster, hosts: &[HostId]) -> Vec<String> {
     let notices = hosts.iter().flat_map(|host| world.notices(*host));
     let keys =
         notices.filter_map(
@@ -63,7 +63,7 @@ fn dropped(world: &Cluster, hosts: &[HostId]) -> Vec<String> {
     keys.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
 }
 
-fn heal(world: &mut Cluster, hosts: &[HostId]) {
+pub(super) fn heal(world: &mut Cluster, hosts: &[HostId]) {
     world.network.heal();
     world
         .run_until(Span::secs(120), |world| hosts.iter().all(|host| world.up_at(*host) == hosts.len()))
@@ -210,6 +210,7 @@ fn of_two_rival_checkpoints_one_wins_whole() {
     add_and_restart(&mut world, hosts[1], hosts[0], 5);
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
     world.run_for(RETENTION * 2);
+    [0, 2].into_iter().for_each(|side| world.remove_missing(hosts[side]).expect("it is a member"));
     add_and_restart(&mut world, hosts[1], hosts[0], 40);
     add_and_restart(&mut world, hosts[3], hosts[2], 12);
     world.run_for(Span::secs(10));

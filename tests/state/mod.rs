@@ -21,6 +21,7 @@ mod returns;
 mod shared;
 mod split_ring;
 mod spread;
+mod stranded;
 pub mod support;
 mod survey;
 mod wrong_clocks;

@@ -34,7 +34,7 @@ const BINDING: u8 = 4;
 /// The fixed part of the section, in front of the ids.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
-struct RawSeating {
+pub(in crate::fences) struct RawSeating {
     epoch: U64,
     promised: U64,
     proposed: U64,
@@ -54,13 +54,10 @@ pub struct SeatingSection<'a> {
     proposal: &'a [U64],
 }
 
-impl SeatingSection<'_> {
-    /// Adds a list of voters and its Paxos state to a datagram. `left` names voters that have left. Returns whether
-    /// there was room.
-    #[must_use]
-    pub fn write(writer: &mut Writer<'_>, seating: &Seating, left: &[NodeId], asks: bool, is_binding: bool) -> bool {
+impl RawSeating {
+    pub(in crate::fences) fn new(seating: &Seating, left: &[NodeId], asks: bool, is_binding: bool) -> Self {
         let left = seating.proposal.iter().rev().fold(0, |bits, id| bits << 1 | u32::from(left.contains(id)));
-        let head = RawSeating {
+        Self {
             epoch: seating.epoch.into(),
             promised: seating.promised.into(),
             proposed: seating.proposed.into(),
@@ -68,7 +65,16 @@ impl SeatingSection<'_> {
             flags: (VOID * u8::from(seating.is_void)) | (ASKS * u8::from(asks)) | (BINDING * u8::from(is_binding)),
             zero: [0; 2],
             left: left.into(),
-        };
+        }
+    }
+}
+
+impl SeatingSection<'_> {
+    /// Adds a list of voters and its Paxos state to a datagram. `left` names voters that have left. Returns whether
+    /// there was room.
+    #[must_use]
+    pub fn write(writer: &mut Writer<'_>, seating: &Seating, left: &[NodeId], asks: bool, is_binding: bool) -> bool {
+        let head = RawSeating::new(seating, left, asks, is_binding);
         let len = (seating.seats.len() + seating.proposal.len()) * size_of::<U64>();
         let Some(room) = writer.push_long_extension(CODE, &head, len) else { return false };
         for (bytes, id) in room.chunks_exact_mut(size_of::<U64>()).zip(seating.seats.iter().chain(&seating.proposal)) {

@@ -19,8 +19,6 @@ const GREETED_MAX: usize = 8;
 /// A node restored from a snapshot sends hellos to its former members. After each has had one, this many more rounds
 /// follow at the shortest interval. The interval then doubles up to `revive_interval`.
 const EAGER_ROUNDS: u32 = 10;
-/// A node restored from a snapshot, and still alone, reports members as missing for this many `revive_interval`s.
-const MISSED_FOR: u32 = 60;
 
 /// The last known state of a member, with its code in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -218,11 +216,5 @@ impl Members {
     /// Whether this node was restored from a snapshot, and has found all members in it that it expects back.
     pub(crate) fn has_met_all_recalled(&self) -> bool {
         self.recall.is_restored && self.recall.missed() == 0
-    }
-
-    /// Returns the number of expected members that are missing, if this restored node is alone and has joined recently.
-    pub(crate) fn missed_while_alone(&self, cx: &Context) -> u32 {
-        let is_recent = |at: Instant| cx.now().since(at) < cx.params.revive_interval * MISSED_FOR;
-        if self.up_count() == 1 && self.recall.joined_at.is_some_and(is_recent) { self.recall.missed() } else { 0 }
     }
 }

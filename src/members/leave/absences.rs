@@ -7,14 +7,16 @@
 use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
+use zerocopy::IntoBytes;
 
 use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::MembershipChange;
+use crate::members::table::missing::Departure;
 use crate::types::{BootId, Instant, NodeId};
-use crate::wire::State;
+use crate::wire::{RawAddr, State, shared_hash};
 
 /// The maximum number of processes outside the member table that are tracked because they may hold unseen writes.
 const ABSENCES_MAX: usize = 1_024;
@@ -24,9 +26,14 @@ const ABSENCES_MAX: usize = 1_024;
 pub(in crate::members) struct Absence {
     id: NodeId,
     since: Instant,
-    /// The boot id and address of the missing process, if known. Then the wait for it ends only when this instance, or
-    /// another at this address, comes up.
-    process: Option<(BootId, SocketAddr)>,
+    /// The boot id and the [hash of the address](hash_of) of the missing process, if known. Then the wait for it ends only
+    /// when this instance, or another at this address, comes up.
+    process: Option<(BootId, u64)>,
+}
+
+/// Returns a hash of an address. Addresses are only compared here, and the hash takes a quarter of their memory.
+fn hash_of(addr: SocketAddr) -> u64 {
+    shared_hash(RawAddr::new(addr).as_bytes()).as_u64()
 }
 
 /// The processes outside the member table that are not up, but may still run and hold writes that no member has.
@@ -62,6 +69,7 @@ impl Members {
         since: Instant,
         process: Option<(BootId, SocketAddr)>,
     ) {
+        let process = process.map(|(boot, addr)| (boot, hash_of(addr)));
         let Absences { list, unlisted, .. } = &mut self.absences;
         list.retain(|absence| cx.now() < absence.since + cx.params.down_retention);
         let is_up = self.table.find(id).is_some_and(|slot| process.is_none() && self.table.get(slot).state.is_up());
@@ -89,7 +97,9 @@ impl Members {
         let (member, mut earliest) = (self.table.get(slot), None::<Instant>);
         self.absences.list.retain(|absence| {
             let is_back = absence.id == member.id
-                && absence.process.is_none_or(|(boot, addr)| boot == member.boot || addr == self.table.addr(slot));
+                && absence
+                    .process
+                    .is_none_or(|(boot, addr)| boot == member.boot || addr == hash_of(self.table.addr(slot)));
             if is_back {
                 earliest = Some(earliest.map_or(absence.since, |earliest| earliest.min(absence.since)));
             }
@@ -110,11 +120,45 @@ impl Members {
     /// Stops waiting for a member that an operator has removed, also if the table still holds it as dead.
     pub(crate) fn give_up_absent(&mut self, cx: &Context, id: NodeId) {
         self.end_absence_of_name(id, None);
+        self.missing.remove(cx.now(), id);
         self.absences.unlisted.take_if(|(unlisted, _)| *unlisted == id);
         if self.absences.removed.is_full() {
             self.absences.removed.remove(0);
         }
         self.absences.removed.push((id, cx.now()));
+    }
+
+    /// Stops waiting for all processes outside the member table, and counting missing members: an operator has removed them.
+    pub(crate) fn give_up_all_absent(&mut self) {
+        self.absences.list.clear();
+        self.absences.unlisted = None;
+        self.missing.remove_all();
+    }
+
+    /// Updates the missing members after the entry at `slot` has changed.
+    pub(in crate::members) fn note_presence(&mut self, cx: &Context, slot: MemberSlot, was_reachable: bool) {
+        let member = self.table.get(slot);
+        let departure = match member.state {
+            State::Left => Departure::left(member.id, member.incarnation),
+            State::Alive | State::Suspect | State::Dead => Departure::missing(member.id, member.incarnation),
+        };
+        match (was_reachable, self.is_reachable(slot)) {
+            (false, true) => self.missing.note_up(departure.id),
+            (true, false) => self.missing.note_down(cx.now(), departure),
+            (false, false) => self.missing.note_still_down(cx.now(), departure),
+            (true, true) => {}
+        }
+    }
+
+    /// Writes off the missing members that a majority has outlived.
+    pub(crate) fn call_roll(&mut self, cx: &Context) {
+        let up = self.reachable_count();
+        let Self { missing, table, roster, zones, .. } = self;
+        let heard_after = |at: Instant| {
+            let is_heard = |slot: &&MemberSlot| table.get(**slot).heard_at > at && !zones.is_unreachable(**slot);
+            1 + roster.up().iter().filter(is_heard).count() as u32
+        };
+        missing.call_roll((cx.now(), cx.params.down_retention), up, heard_after, |id| table.find(id).is_some());
     }
 
     /// Returns the processes that have been absent for less than `down_retention`, each with the time at which it went.
@@ -155,7 +199,7 @@ impl Members {
             self.absences
                 .list
                 .iter()
-                .any(|absence| absence.id == id && absence.process.is_some_and(|(_, addr)| addr == joiner))
+                .any(|absence| absence.id == id && absence.process.is_some_and(|(_, addr)| addr == hash_of(joiner)))
         };
         self.absent(cx).any(|(id, _)| !is_joiner(id))
     }

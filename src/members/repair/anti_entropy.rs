@@ -216,13 +216,16 @@ impl Members {
     /// This happens when a cluster starts or a partition heals. Some updates may then be sent for the last time before
     /// all members can receive them. The comparisons find those that this node lacks.
     pub(in crate::members) fn note_new_generation(&mut self, cx: &mut Context) {
-        let now = cx.now();
         self.repair.new_generations += 1;
         if self.repair.new_generations > SURGE_MIN.max(self.up_count() / SURGE_SHARE) && cx.phase() == Phase::Joined {
-            self.repair.calm_comparisons = CALM_COMPARISONS;
-            let soon = now + self.settle_time() / 2;
-            cx.arm_earlier(Timer::CatchUp, soon);
+            self.compare_tables_soon(cx);
         }
+    }
+
+    /// Compares the member table with those of a few peers, without waiting for a lasting difference.
+    pub(crate) fn compare_tables_soon(&mut self, cx: &mut Context) {
+        self.repair.calm_comparisons = CALM_COMPARISONS;
+        cx.arm_earlier(Timer::CatchUp, cx.now() + self.settle_time() / 2);
     }
 
     /// Compares the member table with a random peer's. Repeats while many members join or restart, and a few times

@@ -9,6 +9,7 @@ mod copies;
 mod fingerprint;
 mod forgotten;
 mod member;
+pub(crate) mod missing;
 mod own_entry;
 mod past_instances;
 mod ring;

@@ -9,6 +9,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::{Capacity, Event, MemberRef};
 use crate::members::Members;
+use crate::members::table::missing::Departure;
 use crate::members::table::{LOCAL_SLOT, MembershipChange, Table};
 use crate::members::zones::reach::Route;
 use crate::types::{Incarnation, Instant, NodeId, Phase, Span};
@@ -131,6 +132,7 @@ impl Members {
                 cx.counters.claims_unknown_subject += 1;
                 if claim.state == State::Left {
                     self.end_absence_of_name(claim.subject, None);
+                    self.missing.learn(cx.now(), Departure::left(claim.subject, claim.incarnation));
                 }
                 self.want_profile(cx, claim, source);
             }
@@ -463,12 +465,13 @@ impl Members {
 
     /// Lists a member as up, and updates everything that depends on this.
     pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let was_up = self.roster.is_up(slot);
+        let (was_up, was_reachable) = (self.roster.is_up(slot), self.is_reachable(slot));
         let table = &self.table;
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
         self.graph.note_change(self.table.get(slot).id, was_up, true);
         self.update_zone(cx, slot, true);
+        self.note_presence(cx, slot, was_reachable);
         self.changes.note(MembershipChange::Up { slot, was_up });
         self.end_absences(slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
@@ -480,13 +483,14 @@ impl Members {
     pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         self.table.get_mut(slot).settles_or_down_at = now;
-        let was_up = self.roster.is_up(slot);
+        let (was_up, was_reachable) = (self.roster.is_up(slot), self.is_reachable(slot));
         let table = &self.table;
         self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
         let id = self.table.get(slot).id;
         self.graph.note_change(id, was_up, false);
         self.update_zone(cx, slot, false);
+        self.note_presence(cx, slot, was_reachable);
         self.changes.note(MembershipChange::Down(id));
         self.arm_forget(cx);
     }

@@ -42,6 +42,7 @@ impl Members {
     pub(crate) fn report_reach(&mut self, cx: &mut Context, slot: MemberSlot) -> MembershipChange {
         let (member, is_back) = (self.member_ref(cx, slot), self.is_unreachable(slot));
         self.zones.set_unreachable(slot, !is_back);
+        self.note_presence(cx, slot, !is_back);
         self.note_changed(slot);
         if !is_back {
             cx.emit(Event::Failed(member));

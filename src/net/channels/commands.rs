@@ -30,6 +30,7 @@ pub(crate) enum Request {
     Leave,
     Remove(NodeId),
     RemoveZone(ArrayString<{ u8::MAX as usize }>),
+    RemoveMissing,
     Subscribe(Option<Topic>, Order),
     Unsubscribe(Option<Topic>),
     Reread(RumorId),

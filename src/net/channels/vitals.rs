@@ -4,6 +4,7 @@ use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 
 use crate::config::SeenVoters;
+use crate::events::Stranded;
 use crate::net::system::Calls;
 use crate::net::values::stats::IoMode;
 use crate::node::Node;
@@ -17,6 +18,8 @@ pub(crate) struct Vitals {
     round_at: AtomicU64,
     fence_deadline: AtomicU64,
     pub voters: VoterCount,
+    /// [`Node::stranded`]: `of` in the upper half, then `up`, and `counts_voters` in the lowest bit. 0 for `None`.
+    stranded: AtomicU64,
     fingerprint: AtomicU64,
     state_fingerprint: AtomicU64,
     health: AtomicU32,
@@ -56,7 +59,18 @@ impl Vitals {
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.voters.store(node);
+        self.store_stranded(node);
         self.round_at.store(now.as_nanos(), Release);
+    }
+
+    pub(crate) fn store_stranded(&self, node: &Node) {
+        let word = |it: Stranded| u64::from(it.of) << 32 | u64::from(it.up) << 1 | u64::from(it.counts_voters);
+        self.stranded.store(node.stranded().map_or(0, word), Relaxed);
+    }
+
+    pub(crate) fn stranded(&self) -> Option<Stranded> {
+        let word = self.stranded.load(Relaxed);
+        (word != 0).then_some(Stranded { up: word as u32 >> 1, of: (word >> 32) as u32, counts_voters: word & 1 == 1 })
     }
 
     pub(crate) fn store_keys(&self, node: &Node) {

@@ -125,4 +125,19 @@ impl Handle {
         let zone = zone.try_into().map_err(|_| CommandError::Refused(crate::Refusal::UnknownMember))?;
         self.command(Request::RemoveZone(zone))
     }
+
+    /// Returns `Some` if the node sees half of its cluster or less; see [`Node::stranded`](crate::Node::stranded).
+    #[must_use]
+    pub fn stranded(&self) -> Option<crate::Stranded> {
+        self.0.shared.vitals.stranded()
+    }
+
+    /// Accepts the smaller cluster: removes all members that are not up. Call this only if they are gone for good.
+    ///
+    /// # Errors
+    /// As for [`Node::remove_missing`](crate::Node::remove_missing), and when the event loop does not accept or answer the
+    /// request.
+    pub fn remove_missing(&self) -> Result<(), CommandError> {
+        self.command(Request::RemoveMissing)
+    }
 }

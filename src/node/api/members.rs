@@ -145,7 +145,8 @@ impl Node {
     }
 
     /// Removes a dead member on the operator's command. This works even if the member table has forgotten it, as long
-    /// as it is still a [listed voter](Node::seated_voters) or blocks the [compaction of shared keys](Node::folding).
+    /// as it is still a [listed voter](Node::seated_voters), is [missing](Node::stranded), or blocks the
+    /// [compaction of shared keys](Node::folding).
     pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
         let is_awaited =
             self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
@@ -153,7 +154,8 @@ impl Node {
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
         // Even if the member is up, another instance with its name may block the compaction of shared keys.
         let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
-        if is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
+        let is_missing = is_forgotten && self.members.missing.named().any(|missing| missing.id == id);
+        if is_missing || is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
             self.members.give_up_absent(&self.cx, id);
             result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));
         }

@@ -6,3 +6,4 @@ mod join;
 pub(crate) mod readiness;
 mod rejoin;
 pub(crate) mod rumor_handover;
+pub(super) mod stranding;

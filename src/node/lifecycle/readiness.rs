@@ -91,10 +91,6 @@ impl Node {
         }
     }
 
-    pub(in crate::node) fn is_stranded(&self) -> bool {
-        self.members.missed_while_alone(&self.cx) > 0
-    }
-
     /// Whether this node holds an entry that is older than its seed's process. Only such an entry proves that the seed
     /// belongs to an existing cluster. `until` is the end of the seed's own wait for that cluster.
     fn has_older_state(&self, until: Instant) -> bool {
@@ -156,6 +152,8 @@ impl Node {
         self.note_being_sought();
         if matches!(self.readiness.stage, Stage::Founded { .. }) && self.witness_slot().is_none() {
             self.readiness.witness = Some(id);
+            // This node must know the size of its cluster before that member stops, also if the others are cut off.
+            self.members.compare_tables_soon(&mut self.cx);
         }
     }
 

@@ -6,6 +6,7 @@ use crate::bounded::MemberSlot;
 use crate::context::Sender;
 use crate::events::{Event, JoinRefusal};
 use crate::members::join::progress::JoinStep;
+use crate::members::table::missing::Departure;
 use crate::node::Node;
 use crate::types::{Incarnation, Phase};
 use crate::wire::{Hello, SeedStatus};
@@ -80,7 +81,10 @@ impl Node {
         let now = self.cx.now();
         self.states.on_owner_forgotten(now, self.cx.me.id);
         for slot in self.members.table.used_slots(MemberSlot::FIRST.next()) {
-            if self.members.table.at(slot).is_some() {
+            if let Some(member) = self.members.table.at(slot) {
+                if self.members.is_reachable(slot) {
+                    self.members.missing.note_down(now, Departure::missing(member.id, member.incarnation));
+                }
                 self.members.free_slot(&mut self.cx, slot);
                 self.report_changes();
             }

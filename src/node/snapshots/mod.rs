@@ -3,6 +3,7 @@
 //! `src/snapshot` defines the records. `src/state/disk` copies the replicated state, and `src/members/join/recall.rs`
 //! the members.
 
+mod majority;
 mod restore;
 pub(crate) mod write;
 
@@ -11,6 +12,7 @@ use arrayvec::ArrayVec;
 use super::Node;
 use crate::config::PROFILE_BYTES_MAX;
 use crate::events::Notice;
+use crate::fences::stored::StoredMark;
 use crate::members::table::encode_tags;
 use crate::members::{LOCAL_SLOT, TagsError};
 use crate::seal::KeyId;
@@ -61,6 +63,9 @@ struct Facts {
     generation: u32,
     clusters: (ClusterKey, Option<ClusterKey>),
     key: Option<KeyId>,
+    /// The number of changes of the missing members.
+    missing: u64,
+    voters: Option<StoredMark>,
 }
 
 /// The progress of the present snapshot.
@@ -163,6 +168,8 @@ impl Node {
             generation: self.members.table.get(LOCAL_SLOT).incarnation.generation(),
             clusters: (self.cx.me.cluster, self.cx.me.also_accepted),
             key: self.members.sender_key_id(),
+            missing: self.members.missing.changes(),
+            voters: self.fences.as_ref().map(|fences| fences.stored_mark()),
         }
     }
 
@@ -185,8 +192,9 @@ impl Node {
             // A node that has never been a member would only replace the snapshot from which it was restored.
             return None;
         }
-        let is_new_generation = snapshots.stored_facts.is_none_or(|stored| stored.generation != facts.generation);
-        if self.states.is_snapshot_awaited() || is_new_generation && snapshots.failures == 0 {
+        let urgent = |facts: Facts| (facts.generation, facts.voters.map(|voters| voters.epoch));
+        let is_urgent = snapshots.stored_facts.map(urgent) != Some(urgent(facts));
+        if self.states.is_snapshot_awaited() || is_urgent && snapshots.failures == 0 {
             Some(snapshots.urgent_at)
         } else {
             (snapshots.stored_facts != Some(facts) || self.states.has_unstored()).then_some(snapshots.next_at)

@@ -2,16 +2,17 @@
 
 use zerocopy::little_endian::U64;
 
-use crate::members::join::recall::{Known, Presence};
+use super::majority::member_of;
+use crate::members::join::recall::Presence;
 use crate::members::table::encode_tags;
 use crate::members::{LOCAL_SLOT, Tags, TagsError};
 use crate::node::Node;
 use crate::seal::KeyId;
 use crate::snapshot as format;
-use crate::snapshot::{Kind, RawBegin, RawMember, RawOwn, Record, RestoreError};
+use crate::snapshot::{Kind, RawBegin, RawOwn, Record, RestoreError};
 use crate::state::disk::snapshot_pages::PageFault;
 use crate::state::messages::fold_notes::RawFoldNotes;
-use crate::types::{BootId, Incarnation, Instant, Name, NodeId, Phase, Span};
+use crate::types::{Incarnation, Instant, Name, Phase, Span};
 use crate::wire::StatePage;
 
 /// The records that occur once in a snapshot.
@@ -38,6 +39,7 @@ impl<'a> Frame<'a> {
                 Kind::Pledges => pledges = record.body,
                 Kind::End => wall_ms = record.fields::<U64>()?.get(),
                 Kind::Member | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
+                Kind::Missing | Kind::Seating | Kind::Voters => {}
             }
             Ok(())
         })?;
@@ -51,17 +53,6 @@ impl<'a> Frame<'a> {
 fn page_of<'a>(record: &Record<'a>) -> Result<StatePage<'a>, RestoreError> {
     let page = record.body.split_first().and_then(|(count, body)| StatePage::checked(*count, body));
     page.ok_or(record.malformed())
-}
-
-fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
-    let raw: RawMember = record.fields()?;
-    Ok(Known {
-        id: NodeId::from_u64(raw.id.get()),
-        incarnation: Incarnation::from_u64(raw.incarnation.get()),
-        boot: BootId::from_u64(raw.boot.get()),
-        addr: raw.addr.get().ok_or(record.malformed())?,
-        presence: *Presence::ALL.get(usize::from(raw.presence)).ok_or(record.malformed())?,
-    })
 }
 
 impl Node {
@@ -86,6 +77,7 @@ impl Node {
         self.keep_snapshots();
         self.restore_tags(&frame)?;
         self.restore_own(&frame.own);
+        self.restore_majority(snapshot)?;
         self.members.begin_recall(&self.cx);
         // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
@@ -183,6 +175,9 @@ impl Node {
                 | Kind::ConfiguredTags
                 | Kind::Tags
                 | Kind::Pledges
+                | Kind::Missing
+                | Kind::Seating
+                | Kind::Voters
                 | Kind::End => {}
             }
             Ok(())

@@ -16,7 +16,7 @@ use crate::types::{Instant, NAME_MAX};
 use crate::wire::{RawAddr, RawStatePage, STATE_ENTRY_MAX};
 
 /// The upper bound on the length of the records at the beginning and at the end of a snapshot.
-const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512;
+const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512 + super::majority::RECORDS_LEN_MAX;
 /// If a snapshot grows beyond this multiple of the size of the node's data, keys change faster than they are copied.
 /// The caller is then [asked](SnapshotPart::is_behind) to take the rest at once.
 const BEHIND_FACTOR: u64 = 2;
@@ -198,6 +198,7 @@ impl Node {
         put(out, Kind::ConfiguredTags, &[&snapshots.configured_tags]);
         put(out, Kind::Tags, &[self.members.table.texts(LOCAL_SLOT).2]);
         put(out, Kind::Pledges, &[notes.as_bytes()]);
+        self.write_majority(out);
         put(out, Kind::End, &[&wall_ms.to_le_bytes()]);
         self.states.end_copy();
     }

@@ -139,10 +139,22 @@ excuses! {
 
     /// No more than half of the declared voters run.
     FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md": "and a majority of declared voters",
+    /// Half of all members that there have been no longer run.
+    FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md": "Time does not end this state",
     /// A member of an older protocol version runs.
     FOLD_WITH_OLDER_MEMBER = "fold_with_older_member" for "room" in "keys.md": "and nothing is folded",
     /// The history ends before `down_retention` does.
     FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md": "It waits for a member that has failed less than",
+
+    /// An operator has removed members, and a partition has followed or gone on.
+    SMALLER_SIDE_REMOVES = "smaller_side_removes" for "larger_side_keeps" in "partitions.md":
+        "an operator has removed members that still run",
+    /// New members have made the smaller side larger than the other.
+    SMALLER_SIDE_GROWS = "smaller_side_grows" for "larger_side_keeps" in "partitions.md":
+        "new members have made it the larger side",
+    /// No process or data folder on the smaller side has known the cluster.
+    SMALLER_SIDE_FORGETS = "smaller_side_forgets" for "larger_side_keeps" in "partitions.md":
+        "have restarted at once without data folders",
 
     /// A member of an older protocol version has run, which joins whoever answers at an address.
     OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "rules.md":

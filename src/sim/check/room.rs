@@ -1,7 +1,7 @@
 //! Checks that a store recovers its room: once all faults are repaired and absent members are forgotten, a fold that is
 //! needed succeeds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::excuses::{Excuse, Judgements, first_of};
 use super::{Check, Violation, violations};
@@ -20,9 +20,23 @@ pub(crate) fn unfolded<O: Observer>(world: &World<O>, judgements: &mut Judgement
         return Vec::new();
     }
     let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
+    let is_stranded = may_be_stranded(world) && members.iter().any(|(_, node)| node.stranded().is_some());
     let excuse = members.iter().find_map(|(_, node)| obstacle(node, &members));
+    let excuse = excuse.or(is_stranded.then_some(Excuse::FOLD_WHILE_STRANDED));
     let judge = |(host, node): &(HostId, &Node)| Some((*host, judgements.judge("room", wrong(node), excuse)?));
     violations([(Check::Capacity, members.iter().filter_map(judge).collect())], world.now())
+}
+
+/// Returns whether half of all names that have ever voted are no members now. Without declared voters, all names count.
+fn may_be_stranded<O: Observer>(world: &World<O>) -> bool {
+    let votes = |host: &HostId| {
+        let spec = &world.hosts[host.index()].spec;
+        let tags = spec.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        spec.params.voters.as_ref().is_none_or(|voters| voters.include(tags))
+    };
+    let is_member = |host: &HostId| world.node(*host).is_some_and(|node| node.phase() == Phase::Joined);
+    let names: BTreeSet<_> = world.hosts().filter(votes).map(|host| world.id(host)).collect();
+    world.hosts().filter(votes).filter(is_member).count() * 2 <= names.len()
 }
 
 /// Returns the reason for which a node cannot fold for long, if there is one.
@@ -40,6 +54,9 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
 }
 
 fn wrong(node: &Node) -> Option<String> {
+    if let Some(stranded) = node.stranded() {
+        return Some(format!("is still stranded with {stranded}"));
+    }
     if let Some(member) = node.folding().waits_for {
         return Some(format!("still waits for {member:?} to fold"));
     }

@@ -200,7 +200,7 @@ impl Stage {
         #[cfg(feature = "net")]
         found.extend(crate::sim::check::views::outdated(&self.world, judgements));
         if let Some(promises) = &self.promises {
-            found.extend(promises.unsettled(&self.world));
+            found.extend(promises.unsettled(&self.world, judgements));
             found.extend(judge_watchers(&self.world, judgements));
             found.extend(unfolded(&self.world, judgements));
         }

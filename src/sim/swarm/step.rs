@@ -43,6 +43,8 @@ pub enum Step {
     LoseZone(u8, Death),
     /// The node removes a zone that it cannot reach. Processes of that zone that are down stay down.
     RemoveZone(u32, u8),
+    /// The node, which is stranded, removes all members that it misses.
+    RemoveMissing(u32),
     /// One step of a rolling restart, as in the manual: if all nodes are ready, this one leaves and starts again, and the
     /// history waits until it is ready. If the flag is set, the host is upgraded to the newest protocol version.
     Roll(u32, bool),
@@ -96,6 +98,7 @@ impl Step {
         "cut_off_zone",
         "lose_zone",
         "remove_zone",
+        "remove_missing",
         "roll",
         "add_voter",
         "remove_voter",
@@ -131,6 +134,7 @@ impl Step {
             Self::CutOffZone(_) => "cut_off_zone",
             Self::LoseZone(..) => "lose_zone",
             Self::RemoveZone(..) => "remove_zone",
+            Self::RemoveMissing(_) => "remove_missing",
             Self::Roll(..) => "roll",
             Self::AddVoter(_) => "add_voter",
             Self::RemoveVoter(_) => "remove_voter",

@@ -383,6 +383,17 @@ impl<O: Observer> World<O> {
         self.erased().command(host, Input::Tick).map(|()| removed)
     }
 
+    /// Lets a node accept the smaller cluster; see [`Node::remove_missing`].
+    ///
+    /// # Errors
+    /// If the node refuses.
+    pub fn remove_missing(&mut self, host: HostId) -> Result<(), Refusal> {
+        let host_now = self.hosts[host.index()].clock_time(self.now);
+        self.hosts[host.index()].node.as_mut().ok_or(Refusal::NotRunning)?.remove_missing(host_now)?;
+        self.observer.removed();
+        self.erased().command(host, Input::Tick)
+    }
+
     /// Lets a node publish a rumor.
     ///
     /// # Errors

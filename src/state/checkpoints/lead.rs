@@ -95,13 +95,18 @@ impl States {
     }
 
     /// Begins to lead a compaction if the store needs one, or takes the next step as its leader. `has_majority` is
-    /// `false` if the cluster has declared voters, and no majority of them is up.
+    /// `false` if this node is [stranded](crate::Node::stranded).
     pub(crate) fn on_fold_timer(&mut self, cx: &mut Context, members: &Members, has_majority: bool) {
-        let leading = self.folds.leading.take().filter(|_| self.older_member(members).is_none());
-        let leading = if cx.is_member() { leading.or_else(|| self.begin_to_lead(cx, members)) } else { None };
-        let Some(mut leading) = leading else { return };
+        let leading = self.folds.leading.take();
+        if !cx.is_member() {
+            return;
+        }
+        if !has_majority || self.older_member(members).is_some() {
+            return self.report_obstacle(cx, members);
+        }
+        let Some(mut leading) = leading.or_else(|| self.begin_to_lead(cx, members)) else { return };
         if leading.next_slot.is_none() {
-            let is_confirmed = self.count_votes(cx, members, &mut leading) && has_majority && self.is_pledge_stored();
+            let is_confirmed = self.count_votes(cx, members, &mut leading) && self.is_pledge_stored();
             let is_due = is_confirmed || cx.now().since(leading.digests_at) >= members.settle_time() / 2;
             let versions = if is_due { self.versions_digest(leading.proposal.era()) } else { Some(leading.versions) };
             if is_confirmed && versions == Some(leading.versions) {
@@ -125,13 +130,25 @@ impl States {
     }
 
     fn begin_to_lead(&mut self, cx: &mut Context, members: &Members) -> Option<Leading> {
-        let era = self.era_to_fold(cx, members);
-        let older = era.and_then(|_| self.older_member(members));
-        if let Some(member) = older.filter(|_| older != self.folds.status.waits_for) {
+        self.folds.status.waits_for = None;
+        let era = self.era_to_fold(cx, members)?;
+        self.propose(cx, members, era)
+    }
+
+    /// Names a member for which a fold waits, if one is needed although this node may not lead it.
+    fn report_obstacle(&mut self, cx: &mut Context, members: &Members) {
+        let is_needed = self.era_to_fold(cx, members).is_some();
+        let waits_for = if is_needed { self.obstacle(cx, members) } else { None };
+        if let Some(member) = waits_for.filter(|member| Some(*member) != self.folds.status.waits_for) {
             notify_wait(cx, members, member);
         }
-        self.folds.status.waits_for = older;
-        self.propose(cx, members, era.filter(|_| older.is_none())?)
+        self.folds.status.waits_for = waits_for;
+    }
+
+    /// Returns a member that is older, absent or missing. With voters, the return of a missing member need not help.
+    fn obstacle(&mut self, cx: &Context, members: &Members) -> Option<NodeId> {
+        let missing = if cx.params.voters.is_none() { members.missing.named().next() } else { None };
+        self.older_member(members).or(members.absent_before(cx, cx.now())).or(missing.map(|missing| missing.id))
     }
 
     /// Proposes a new checkpoint, and discards all votes. If the logs to fold have gaps, sets the timer to try again.

@@ -27,6 +27,8 @@ mod removed;
 mod room;
 mod vote;
 
+pub(crate) use removed::EVERY_MISSING_MEMBER;
+
 use super::States;
 use super::disk::Ticket;
 use super::encoding::{Checkpoint, Fate};

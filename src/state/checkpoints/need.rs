@@ -64,7 +64,7 @@ impl States {
         let Need { stored, has_changed, has_refused } = self.folds.need;
         let is_due = has_changed || has_refused || stored.saturating_mul(2) >= self.store.len() / GAIN_PART;
         let may_gain = self.store.has_shared_keys() && (has_refused || self.is_short_of_room(&cx.params.limits));
-        if is_due && may_gain && !cx.is_armed(Timer::Fold) {
+        if is_due && (may_gain || self.folds.status.waits_for.is_some()) && !cx.is_armed(Timer::Fold) {
             cx.arm(Timer::Fold, cx.now() + self.wait_before_leading(cx, members));
         }
     }

@@ -14,6 +14,8 @@ use crate::wire::Nature;
 /// The key of the announcement is this prefix, followed by the id of the member.
 const PREFIX: &[u8; 8] = b"\0removed";
 const TTL: Span = Span::secs(30);
+/// The id in the announcement that all missing members were removed.
+pub(crate) const EVERY_MISSING_MEMBER: NodeId = NodeId::from_u64(0);
 
 impl States {
     /// Writes the entry that says that a member was removed.

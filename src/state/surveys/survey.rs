@@ -377,7 +377,7 @@ impl States {
         let SurveyRequest { owner, generation, version, sent: asked, .. } = request;
         let others = surveyed_slots(members).filter(|slot| self.has_confirmed(*slot, version)).count();
         let held = others + usize::from(self.own_status(&request) == Status::Confirmed);
-        let of = members.reachable_count() + members.missed_while_alone(cx);
+        let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
         debug_assert!(held as u32 <= of);
         // If the timer is not armed, the survey has ended, and this node asks no member any more.
         let running = (held as u32) < of && cx.is_armed(Timer::Survey);

@@ -42,6 +42,12 @@ impl Endpoint {
                 self.publish_members();
                 return removed.map(drop).map_err(CommandError::Refused);
             }
+            Request::RemoveMissing => {
+                let removed = self.node.remove_missing(now);
+                self.publish_members();
+                self.shared.vitals.store_stranded(&self.node);
+                return removed.map_err(CommandError::Refused);
+            }
             Request::Subscribe(topic, order) => Input::Subscribe { topic: *topic, order: *order },
             Request::Unsubscribe(topic) => Input::Unsubscribe { topic: *topic },
             Request::SetAddr(addr) => {

@@ -12,7 +12,7 @@ mod sides;
 use core::fmt;
 
 use super::disturbance::Disturbance;
-use super::{Check, Checks, Excuse, Violation};
+use super::{Check, Checks, Excuse, Judgements, Violation};
 use crate::events::{Key, MemberRef};
 use crate::sim::{Coverage, FolderEvent, HostId, World};
 use crate::types::{Instant, Span};
@@ -176,8 +176,8 @@ impl Promises {
     }
 
     /// Returns the violations of the promises that are judged once all members agree.
-    pub fn unsettled(&self, world: &CheckedWorld) -> Vec<Violation> {
-        self.sides.fallen(world, &self.conditions)
+    pub fn unsettled(&self, world: &CheckedWorld, judgements: &mut Judgements) -> Vec<Violation> {
+        self.sides.fallen(world, &self.conditions, judgements)
     }
 
     /// Returns whether some keys that were written only once have not reached all members yet, although they must.

@@ -11,8 +11,6 @@ use crate::types::{BootId, Instant, Span};
 
 /// The voters have agreed on seats, and told all members, after this many times `fence_ttl` without a fault.
 const SEATED_AFTER_TTLS: u32 = 4;
-/// Whether a data folder holds the seats.
-const FOLDERS_HOLD_SEATS: bool = false;
 
 /// The knowledge of seats that the hosts must have.
 #[derive(Debug, Default)]
@@ -73,7 +71,7 @@ impl Seats {
     /// have left or were removed.
     pub fn are_known_at(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
         let (Some(known), Some(instance)) = (self.known.get(&host), conditions.instance(host)) else { return false };
-        let has_folder = FOLDERS_HOLD_SEATS && world.build(host).has_folder() && !self.spoiled.contains(&host);
+        let has_folder = world.build(host).has_folder() && !self.spoiled.contains(&host);
         let ended =
             conditions.instances.iter().filter(|one| one.ended_at >= Some(known.at) && is_voter(world, one.host));
         let ended: BTreeSet<HostId> = ended.map(|one| one.host).collect();

@@ -11,6 +11,7 @@ use super::{CheckedWorld, Promise, Verdicts};
 use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::Violation;
+use crate::sim::check::excuses::{Excuse, Judgements, first_of};
 use crate::state::SharedValue;
 use crate::types::Instant;
 
@@ -25,8 +26,10 @@ pub(super) struct Sides {
     partition: Option<Partition>,
     /// The last time at which a partition was seen.
     parted_at: Option<Instant>,
-    /// Whether something else has happened by which the manual permits the loss of a write.
+    /// Whether the history has had faults with which it is not clear which side is the larger one.
     is_void: bool,
+    /// The first fault by which the manual permits the smaller side to fold.
+    excuse: Option<Excuse>,
 }
 
 /// A partition of a calm cluster into two sides.
@@ -48,8 +51,7 @@ impl Sides {
         if self.floors.is_empty() || self.is_void {
             return;
         }
-        self.is_void =
-            conditions.has_namesakes || conditions.older.since(Instant::ZERO) || world.observer.0.has_removed;
+        self.is_void = conditions.has_namesakes || conditions.older.since(Instant::ZERO);
         if conditions.cut_from.is_empty() {
             self.partition = None;
             return;
@@ -58,8 +60,22 @@ impl Sides {
             self.partition = self.new_partition(world, conditions);
         }
         self.parted_at = Some(world.now());
-        self.is_void |= !self.partition.as_ref().is_some_and(|partition| partition.is_uneven(world, conditions));
-        let (Some(Partition { larger, .. }), false) = (&self.partition, self.is_void) else { return };
+        let Some((partition, smaller)) =
+            self.partition.as_ref().and_then(|it| Some((it, it.smaller(world, conditions)?)))
+        else {
+            self.is_void = true;
+            return;
+        };
+        let larger = &partition.larger;
+        let has_grown = weight(world, &smaller) > weight(world, larger);
+        self.excuse = self.excuse.or(first_of([
+            (Excuse::SMALLER_SIDE_REMOVES, world.observer.0.has_removed),
+            (Excuse::SMALLER_SIDE_GROWS, has_grown),
+            (
+                Excuse::SMALLER_SIDE_FORGETS,
+                !smaller.iter().any(|host| partition.is_remembered_at(world, conditions, *host)),
+            ),
+        ]));
         let holders = || conditions.members(world).filter(|(host, _)| larger.contains(host));
         for (key, floor) in &mut self.floors {
             *floor = holders().map(|(_, node)| tally(node, key)).min().unwrap_or(0).max(*floor);
@@ -85,9 +101,9 @@ impl Sides {
         Some(Partition { began_at, larger })
     }
 
-    /// Returns a violation for each member at which a tally is lower than the larger side had it. The result is valid once
+    /// Returns a violation if a tally is lower at a member than the larger side had it. The result is valid once
     /// all members agree.
-    pub fn fallen(&self, world: &CheckedWorld, conditions: &Conditions) -> Vec<Violation> {
+    pub fn fallen(&self, world: &CheckedWorld, conditions: &Conditions, judgements: &mut Judgements) -> Vec<Violation> {
         if self.is_void {
             return Vec::new();
         }
@@ -96,28 +112,26 @@ impl Sides {
             let what = format!("holds {} as {key}, but the larger side of a partition had {floor}", tally(node, key));
             Some(Promise::LargerSideKeeps.broken(world.now(), host, what))
         };
-        conditions.members(world).filter_map(fallen).collect()
+        judgements.unless(conditions.members(world).find_map(fallen), self.excuse).into_iter().collect()
     }
 }
 
 impl Partition {
-    /// Returns whether there are still two sides, of which the other one is smaller and can know that. It cannot if all
-    /// its processes have started without a data folder: they are a new cluster.
-    fn is_uneven(&self, world: &CheckedWorld, conditions: &Conditions) -> bool {
-        let Some(first) = self.larger.first() else { return false };
-        let smaller: BTreeSet<HostId> = world.hosts().filter(|host| is_cut(conditions, *first, *host)).collect();
+    /// Returns the hosts on the other side than the larger one, if there are still just two sides.
+    fn smaller(&self, world: &CheckedWorld, conditions: &Conditions) -> Option<BTreeSet<HostId>> {
+        let first = *self.larger.first()?;
+        let smaller: BTreeSet<HostId> = world.hosts().filter(|host| is_cut(conditions, first, *host)).collect();
         let is_clean = |a: &HostId| world.hosts().all(|b| is_cut(conditions, *a, b) != smaller.contains(&b));
-        let remembers = |host: &HostId| {
-            let interval = world.hosts[host.index()].spec.params.probe_interval;
-            let joined_at = conditions.instance(*host).and_then(|one| one.joined_at);
-            let was_member = conditions.instances.iter().any(|one| one.host == *host && one.started_at < self.began_at);
-            was_member && world.build(*host).has_folder()
-                || joined_at.is_some_and(|at| world.now().since(at) > interval * INFORMED_AFTER_INTERVALS)
-        };
-        smaller.iter().all(is_clean)
-            && smaller.is_disjoint(&self.larger)
-            && weight(world, &smaller) < weight(world, &self.larger)
-            && smaller.iter().any(remembers)
+        (smaller.iter().all(is_clean) && smaller.is_disjoint(&self.larger)).then_some(smaller)
+    }
+
+    /// Returns whether a host can know the other side: by its data folder, or by a process that has been a member for a while.
+    fn is_remembered_at(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
+        let interval = world.hosts[host.index()].spec.params.probe_interval;
+        let joined_at = conditions.instance(host).and_then(|one| one.joined_at);
+        let was_member = conditions.instances.iter().any(|one| one.host == host && one.started_at < self.began_at);
+        was_member && world.build(host).has_folder()
+            || joined_at.is_some_and(|at| world.now().since(at) > interval * INFORMED_AFTER_INTERVALS)
     }
 }
 

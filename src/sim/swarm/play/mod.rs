@@ -384,6 +384,7 @@ impl<'a> Player<'a> {
             Step::CutOffZone(zone) => self.cut_off_zone(zone),
             Step::LoseZone(zone, death) => self.lose_zone(zone, death),
             Step::RemoveZone(by, zone) => self.remove_zone(by, zone),
+            Step::RemoveMissing(by) => self.remove_missing(by),
             Step::Roll(number, upgrades) => self.roll(number, upgrades),
             Step::AddVoter(number) => self.add_voter(number),
             Step::RemoveVoter(number) => self.remove_voter(number),

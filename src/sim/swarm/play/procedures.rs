@@ -81,6 +81,14 @@ impl Player<'_> {
         Some(())
     }
 
+    pub(super) fn remove_missing(&mut self, by: u32) -> Option<()> {
+        let host = self.host_if(by, &[ProcessState::Up])?;
+        self.stage.world.node(host)?.stranded()?;
+        self.stage.world.remove_missing(host).ok()?;
+        self.script.push_command(&format!("remove-missing n{by}"));
+        Some(())
+    }
+
     pub(super) fn found(&mut self, number: u32) -> Option<()> {
         self.apart.insert(number);
         self.start(number, number);

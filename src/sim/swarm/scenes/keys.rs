@@ -55,6 +55,10 @@ impl Scenes<'_> {
         self.add(Act::Partition(side));
         self.write_among(&self.members.clone(), 3);
         self.stay_away();
+        // Both sides fold only if an operator takes the smaller one for the whole cluster.
+        if random >> 63 == 1 {
+            sides.0.first().into_iter().chain(sides.1.first()).for_each(|host| self.add(Step::RemoveMissing(*host)));
+        }
         let began = self.at;
         let ends = [sides.0, sides.1].map(|side| {
             self.at = began;

@@ -2,6 +2,7 @@
 
 use super::{CALM_INTERVALS, Scenes};
 use crate::sim::Death;
+use crate::sim::swarm::plan::SEEDS;
 use crate::sim::swarm::{Act, Step};
 use crate::types::{MergeRule, Span};
 
@@ -21,6 +22,28 @@ impl Scenes<'_> {
             self.small_side(writer);
             self.wait(CALM_INTERVALS * 2);
         }
+        if self.rng.below(4) == 0 {
+            self.most_fail_for_good();
+        }
+    }
+
+    /// Crashes all hosts but the seed nodes and the voters. An operator accepts the smaller cluster, which goes on writing.
+    fn most_fail_for_good(&mut self) {
+        for host in self.members.clone() {
+            if host >= SEEDS && !self.voters.contains(&host) {
+                self.add(Act::Crash(host, Death::Refusing));
+                self.bury(host);
+            }
+        }
+        let wait = self.one_of(&[CALM_INTERVALS, ALONE_AFTER_INTERVALS * 2]);
+        self.wait(wait);
+        let by = self.member();
+        self.add(Step::RemoveMissing(by));
+        for _ in 0..6 {
+            let host = self.member();
+            self.write_among(&[host], 2);
+            self.add(Step::Roll(host, false));
+        }
     }
 
     /// Cuts off a side without `writer`, beyond all retentions. It is idle or writes, may restart, and may get a new member.
@@ -35,12 +58,12 @@ impl Scenes<'_> {
         self.add(Act::Partition(others.iter().fold(0, |side, host| side | 1 << (host % 64))));
         let is_idle = self.rng.below(2) == 0;
         for wait in [ALONE_AFTER_INTERVALS, CALM_INTERVALS] {
-            let host = self.one_of(&small);
             match self.rng.below(8) {
                 0 | 1 => small.iter().for_each(|host| self.add(Step::Roll(*host, false))),
                 2 => {
-                    self.add(Act::Crash(host, Death::Silent));
-                    self.add(Act::Restart(host, None));
+                    let crashed = self.one_of(&[&small[..1], &small[..]]);
+                    crashed.iter().for_each(|host| self.add(Act::Crash(*host, Death::Silent)));
+                    crashed.iter().for_each(|host| self.add(Act::Restart(*host, None)));
                 }
                 3 => {
                     if let Some(new) = self.new_host() {

@@ -1,0 +1,140 @@
+//! Decides whether this node is *stranded*: it sees half of its cluster or less, so the rest may be running without it.
+//!
+//! There is one rule. With declared voters it counts them (`src/fences/electorate.rs`), and otherwise all members that are
+//! up or missing (`src/members/table/missing.rs`).
+
+use crate::bounded::MemberSlot;
+use crate::events::{Notice, Stranded};
+use crate::members::leave::removal::may_remove;
+use crate::node::Node;
+use crate::node::extensions::ExtensionKind;
+use crate::state::EVERY_MISSING_MEMBER;
+use crate::types::{Instant, Phase, Refusal};
+use crate::wire::State;
+
+/// A node reports that it is stranded after this many probe intervals, so that members can start together in silence.
+const REPORTED_AFTER: u32 = 3;
+/// The report is repeated after this many probe intervals.
+const REPORTED_EVERY: u32 = 600;
+/// The longest pause between two messages about the missing members, in probe intervals.
+const TOLD_EVERY: u32 = 32;
+
+/// What this node has told its program and other members about being stranded.
+#[derive(Debug, Default)]
+pub(crate) struct Stranding {
+    /// The number of probe intervals for which the node has been stranded.
+    rounds: u32,
+    /// The number of probe intervals since the missing members changed, and their count of changes.
+    calm_rounds: u32,
+    changes: u64,
+    /// The earliest time at which another member that comes up is told at once.
+    greets_from: Instant,
+}
+
+impl Node {
+    /// Returns `Some` if this node is *stranded*: it sees half of the members of its cluster or fewer. The others have
+    /// failed, or run on the other side of a partition.
+    ///
+    /// A stranded node is ready, reads and writes as usual, but its keys may be old. It takes no part in a
+    /// [fold](Node::folding), which could drop writes of the other side, so it refuses writes once its store is full.
+    /// Time does not end this state, nor does a restart from a [snapshot](Node::keep_snapshots). It ends when enough members
+    /// are back or new, or with [`Node::remove_missing`].
+    ///
+    /// With declared voters, a node is stranded while its [standing](crate::SeenVoters::standing) is the minority. A node
+    /// without voters, shared keys and snapshots has nothing to lose, and returns `None` once it has forgotten the dead.
+    #[must_use]
+    pub fn stranded(&self) -> Option<Stranded> {
+        let is_recent = self.cx.now() < self.members.missing.latest_at() + self.cx.params.down_retention;
+        let matters =
+            is_recent || self.fences.is_some() || self.snapshots.is_some() || self.states.store.has_shared_keys();
+        if matters && self.cx.phase() == Phase::Joined { self.minority() } else { None }
+    }
+
+    /// Accepts the smaller cluster: removes all members that are dead, in an unreachable zone, or forgotten but still
+    /// missing. This holds for all members that this node reaches.
+    ///
+    /// Call this only if they are gone for good: if they still run, a fold may drop writes of either side. With declared
+    /// voters, this node stays [stranded](Node::stranded) until their number is [lowered](Node::set_voters) too.
+    ///
+    /// # Errors
+    /// If this node is no member, or has no room at all for the entry that informs the others.
+    pub fn remove_missing(&mut self, now: Instant) -> Result<(), Refusal> {
+        self.set_now(now);
+        may_remove(self.cx.phase())?;
+        self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;
+        for slot in self.members.table.used_slots(MemberSlot::FIRST) {
+            if self.members.table.at(slot).is_some() && self.members.shown_state(slot) == State::Dead {
+                self.members.remove(&mut self.cx, slot);
+                self.report_changes();
+            }
+        }
+        self.give_up_missing();
+        Ok(())
+    }
+
+    /// Stops counting and awaiting all members that are not up, because an operator has removed them.
+    pub(in crate::node) fn give_up_missing(&mut self) {
+        self.members.give_up_all_absent();
+        self.with_fences(|fences, cx, members| fences.remove_forgotten_voters(cx, members));
+    }
+
+    /// Returns the numbers if this node sees no majority of its cluster.
+    pub(in crate::node) fn minority(&self) -> Option<Stranded> {
+        let (up, of) = match self.seen_voters() {
+            Some(seen) => (seen.up, seen.declared.max(seen.known)),
+            None => {
+                let up = self.members.reachable_count();
+                (up, up.saturating_add(self.members.missing.count()))
+            }
+        };
+        (up <= of / 2).then_some(Stranded { up, of, counts_voters: self.fences.is_some() })
+    }
+
+    /// Writes off missing members, and tells the program and a member if this node is stranded. Runs in each probe interval.
+    pub(in crate::node) fn review_stranding(&mut self) {
+        self.members.call_roll(&self.cx);
+        let (stranded, changes) = (self.stranded(), self.members.missing.changes());
+        let rounds = if stranded.is_some() { self.stranding.rounds.saturating_add(1) } else { 0 };
+        let rounds_before = core::mem::replace(&mut self.stranding.rounds, rounds);
+        match stranded {
+            Some(stranded) if rounds % REPORTED_EVERY == REPORTED_AFTER => self.cx.notify(Notice::Stranded(stranded)),
+            None if rounds_before >= REPORTED_AFTER && self.minority().is_none() => {
+                self.cx.notify(Notice::StrandingEnded)
+            }
+            Some(_) | None => {}
+        }
+        let has_changed = core::mem::replace(&mut self.stranding.changes, changes) != changes;
+        if rounds_before > 0 && (has_changed || rounds == 0) {
+            // A fold may be possible now, or wait for another member.
+            self.states.on_member_change(&mut self.cx, &self.members, None);
+        }
+        let calm_rounds = if has_changed { 1 } else { self.stranding.calm_rounds.wrapping_add(1) };
+        self.stranding.calm_rounds = calm_rounds;
+        if (calm_rounds.is_power_of_two() || calm_rounds % TOLD_EVERY == 0) && self.spreads_missing() {
+            let (members, mut peer) = (&self.members, [MemberSlot::NONE]);
+            if members.roster.sample_all(&mut self.cx.rng, &mut peer, |slot| members.is_reachable(slot)) == 1 {
+                members.send_missing(&mut self.cx, peer[0]);
+            }
+        }
+    }
+
+    /// Tells a member that has come up which members are missing. It may be the only one left after the next restart.
+    pub(in crate::node) fn tell_if_stranded(&mut self, slot: MemberSlot) {
+        if !self.spreads_missing() {
+            return;
+        }
+        self.stranding.calm_rounds = 0;
+        if self.cx.now() >= self.stranding.greets_from {
+            self.stranding.greets_from = self.cx.now() + self.cx.params.gossip_interval;
+            self.members.send_missing(&mut self.cx, slot);
+        }
+    }
+
+    /// Whether the missing members make this node stranded. Voters have their seats to tell the same.
+    fn spreads_missing(&self) -> bool {
+        self.cx.phase() == Phase::Joined
+            && self.fences.is_none()
+            && self.knows(ExtensionKind::Departures)
+            && self.minority().is_some()
+    }
+}

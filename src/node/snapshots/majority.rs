@@ -1,0 +1,93 @@
+//! Stores and restores the data from which a node knows a majority of its cluster: the missing members, and the voters.
+//!
+//! Their records are optional, so earlier versions skip them. Without them, the members of the snapshot give the number.
+
+use zerocopy::little_endian::U32;
+use zerocopy::{FromBytes, IntoBytes};
+
+use crate::fences::Fences;
+use crate::members::join::recall::{Known, Presence};
+use crate::members::messages::departures::RawDeparture;
+use crate::members::table::missing::{Departure, NAMED_MAX};
+use crate::node::Node;
+use crate::snapshot as format;
+use crate::snapshot::{Kind, RECORD_HEAD, RawMember, Record, RestoreError, put_with};
+use crate::types::{BootId, Incarnation, NodeId};
+
+/// The most bytes that [`Node::write_majority`] appends.
+pub(super) const RECORDS_LEN_MAX: usize =
+    3 * RECORD_HEAD + size_of::<U32>() + NAMED_MAX * size_of::<RawDeparture>() + Fences::STORED_LEN_MAX;
+
+pub(super) fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
+    let raw: RawMember = record.fields()?;
+    Ok(Known {
+        id: NodeId::from_u64(raw.id.get()),
+        incarnation: Incarnation::from_u64(raw.incarnation.get()),
+        boot: BootId::from_u64(raw.boot.get()),
+        addr: raw.addr.get().ok_or(record.malformed())?,
+        presence: *Presence::ALL.get(usize::from(raw.presence)).ok_or(record.malformed())?,
+    })
+}
+
+impl Node {
+    pub(super) fn write_majority(&self, out: &mut Vec<u8>) {
+        let missing = &self.members.missing;
+        // After a restart, the members that are up now are missing too.
+        let count = missing.count().saturating_add(self.members.reachable_count() - 1);
+        put_with(out, Kind::Missing, |out| {
+            out.extend_from_slice(&count.to_le_bytes());
+            missing.all().for_each(|departure| out.extend_from_slice(RawDeparture::new(departure).as_bytes()));
+        });
+        if let Some(fences) = &self.fences {
+            put_with(out, Kind::Seating, |out| fences.store_seating(out));
+            put_with(out, Kind::Voters, |out| fences.store_voters(out));
+        }
+    }
+
+    pub(super) fn restore_majority(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
+        let mut has_voters = false;
+        format::read(snapshot, |record| {
+            has_voters |= record.kind == Kind::Voters;
+            Ok(())
+        })?;
+        format::read(snapshot, |record| {
+            let restored = match (record.kind, &mut self.fences) {
+                (Kind::Member, _) => {
+                    self.count_stored_member(member_of(&record)?, has_voters);
+                    Some(())
+                }
+                (Kind::Missing, _) => self.restore_missing(record.body),
+                (Kind::Seating, Some(fences)) => fences.restore_seating(&mut self.cx, &self.members, record.body),
+                (Kind::Voters, Some(fences)) => fences.restore_voters(record.body),
+                _ => Some(()),
+            };
+            restored.ok_or(record.malformed())
+        })?;
+        self.count_voters();
+        Ok(())
+    }
+
+    fn count_stored_member(&mut self, Known { id, incarnation, presence, .. }: Known, has_voters: bool) {
+        match presence {
+            Presence::Up | Presence::Dead => self.count_stored(Departure::missing(id, incarnation)),
+            Presence::Left => self.count_stored(Departure::left(id, incarnation)),
+            Presence::Forgotten => {}
+        }
+        if let (Some(fences), Presence::Up, false) = (&mut self.fences, presence, has_voters) {
+            fences.restore_member(id);
+        }
+    }
+
+    fn restore_missing(&mut self, body: &[u8]) -> Option<()> {
+        let (count, rest) = U32::ref_from_prefix(body).ok()?;
+        <[RawDeparture]>::ref_from_bytes(rest).ok()?.iter().for_each(|raw| self.count_stored(raw.get()));
+        self.members.missing.restore_count(count.get());
+        Some(())
+    }
+
+    fn count_stored(&mut self, departure: Departure) {
+        if departure.id != self.cx.me.id {
+            self.members.missing.note_down(self.cx.now(), departure);
+        }
+    }
+}
