@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::event::member;
 use super::state::spelling;
+use super::view::Stranded;
 
 /// Returns the fields of a notice without its name.
 pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
@@ -24,7 +25,10 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             ("members", (*members).into()),
         ],
         Notice::AddressChanged { from, to } => vec![("from", from.to_string().into()), ("to", to.to_string().into())],
-        Notice::TagsChanged => Vec::new(),
+        Notice::TagsChanged | Notice::StrandingEnded => Vec::new(),
+        Notice::Stranded(it) => {
+            vec![("up", it.up.into()), ("of", it.of.into()), ("counts_voters", it.counts_voters.into())]
+        }
         Notice::SettingTooSmall { setting, ours, needed, member, name } => vec![
             ("setting", (*setting).into()),
             ("ours", (*ours).into()),
@@ -121,6 +125,10 @@ pub fn sentence(notice: &Notice) -> String {
         Notice::Unreachable { addr, .. } => format!(
             "members cannot reach this node at {addr}, the address that it advertises; let UDP through to it, or give \
              another address with --advertise"
+        ),
+        Notice::Stranded(stranded) => format!(
+            "this agent is stranded: it sees {stranded}, so its keys may be old, and it does not fold them. {}",
+            Stranded::from(*stranded).remedy()
         ),
         other => other.to_string(),
     }

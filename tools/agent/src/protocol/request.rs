@@ -128,6 +128,8 @@ pub enum Request {
         /// The name of the zone.
         zone: String,
     },
+    /// Remove all members that are not up, so that a stranded agent accepts the smaller cluster.
+    RemoveMissing {},
     /// Change the agent's own tags, and return all of them.
     Tags {
         /// The tags to add or to change.
@@ -257,6 +259,7 @@ mod tests {
             (Request::Leave { timeout_ms: None, delay_ms: None }, r#"{"cmd":"leave"}"#),
             (Request::Remove { node: "a".into() }, r#"{"cmd":"remove","node":"a"}"#),
             (Request::RemoveZone { zone: "a".into() }, r#"{"cmd":"remove_zone","zone":"a"}"#),
+            (Request::RemoveMissing {}, r#"{"cmd":"remove_missing"}"#),
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),
             (

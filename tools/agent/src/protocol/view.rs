@@ -245,6 +245,45 @@ pub struct Info {
     /// The folding of shared keys. Null while the event loop does not answer, and in answers from earlier builds.
     #[serde(default)]
     pub folding: Option<Folding>,
+    /// How much of its cluster the agent sees, if that is half of it or less. Otherwise null.
+    #[serde(default)]
+    pub stranded: Option<Stranded>,
+}
+
+/// How much of its cluster a stranded agent sees.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Stranded {
+    /// The number of members that are up, including the agent.
+    pub up: u32,
+    /// The number of members that are up or missing.
+    pub of: u32,
+    /// Whether both numbers count only the declared voters.
+    pub counts_voters: bool,
+}
+
+impl From<bruit::Stranded> for Stranded {
+    fn from(bruit::Stranded { up, of, counts_voters, .. }: bruit::Stranded) -> Self {
+        Self { up, of, counts_voters }
+    }
+}
+
+impl Stranded {
+    /// Returns the numbers, for example `1 of 5 members`.
+    #[must_use]
+    pub fn seen(&self) -> String {
+        format!("{} of {} {}", self.up, self.of, if self.counts_voters { "voters" } else { "members" })
+    }
+
+    /// Returns what an operator can do.
+    #[must_use]
+    pub const fn remedy(&self) -> &'static str {
+        if self.counts_voters {
+            "Start the other voters, or repair the network to them. If they are gone for good, run `bruit remove --missing`, \
+             and lower `voters` at every agent"
+        } else {
+            "Start the other members, or repair the network to them. If they are gone for good, run `bruit remove --missing`"
+        }
+    }
 }
 
 /// The folding of shared keys, which replaces old writes by a checkpoint.
@@ -520,6 +559,17 @@ pub struct RemovedZone {
     pub zone: String,
     /// The names of the removed members, without those that had left already.
     pub removed: Vec<String>,
+}
+
+/// The answer to `bruit remove --missing --json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RemovedMissing {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// The number of members that are up.
+    pub members: u32,
+    /// Null, unless the agent is still stranded because too many voters are declared.
+    pub stranded: Option<Stranded>,
 }
 
 /// The answer to `bruit tags --json`.

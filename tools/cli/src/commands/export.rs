@@ -35,9 +35,15 @@ pub struct Args {
 pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let progress = Line::new("export");
-    held::ready(&mut client, args.timeout, &progress)?;
+    let info = held::ready(&mut client, args.timeout, &progress)?;
     let held = held::read(&mut client, &progress)?;
     drop(progress);
+    if let Some(stranded) = info.stranded {
+        eprintln!(
+            "warning: the agent is stranded: it sees {}, so this export may lack writes; if the others run, export there",
+            stranded.seen()
+        );
+    }
     let Some(path) = args.file.as_deref().filter(|path| *path != Path::new("-")) else {
         return Ok(export(&mut BufWriter::new(io::stdout().lock()), &held)?);
     };

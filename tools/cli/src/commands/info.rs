@@ -22,10 +22,15 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 }
 
 fn standing(doc: &Info) -> String {
-    match (&doc.standing, doc.voters) {
+    let standing = match (&doc.standing, doc.voters) {
         (Some(standing), Some(voters)) => format!("{standing} ({} of {} voters up)", voters.up, voters.declared),
         (Some(standing), None) => standing.clone(),
         (None, _) => "-".to_owned(),
+    };
+    match doc.stranded {
+        Some(stranded) if stranded.counts_voters => format!("{standing}; stranded"),
+        Some(stranded) => format!("stranded ({} up; no voters are declared)", stranded.seen()),
+        None => standing,
     }
 }
 

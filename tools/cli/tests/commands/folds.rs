@@ -36,6 +36,10 @@ fn a_fold_names_the_absent_member_and_a_dropped_write() {
     let mut writes = (0..16).map(|key| a.ask(&["set", &format!("more-{key}"), "x", "--mine"]));
     let refused = writes.find(|out| out.code != 0).expect("the store is full");
     assert!(refused.stderr.contains("the fold that would make room waits for gone"), "{refused:?}");
+    assert!(
+        refused.stderr.contains("stranded with 1 of 2") && refused.stderr.contains("remove --missing"),
+        "{refused:?}"
+    );
     for key in 0..16 {
         a.ask(&["unset", &format!("more-{key}"), "--mine"]);
     }

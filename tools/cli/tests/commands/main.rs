@@ -45,6 +45,7 @@ mod sim;
 mod soak;
 mod standing;
 mod state;
+mod stranded;
 mod support;
 mod swarm;
 mod tags;

@@ -89,6 +89,7 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Join { .. }
         | Request::Remove { .. }
         | Request::RemoveZone { .. }
+        | Request::RemoveMissing {}
         | Request::Tags { .. }
         | Request::Reload {}
         | Request::SetAttributes(_)

@@ -18,10 +18,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// A trouble is over if it has not occurred for this time, and for twice its pause.
 const OVER_AFTER: Duration = Duration::from_secs(60);
 /// The events that report a change, not a condition. They are always logged, so the log shows the present state.
-const CHANGES: [&str; 8] = [
+const CHANGES: [&str; 10] = [
     "failed",
     "fence",
     "standing",
+    "stranded",
+    "stranding_ended",
     "zone_unreachable",
     "zone_reachable",
     "zone_detour",

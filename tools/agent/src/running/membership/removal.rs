@@ -1,4 +1,4 @@
-//! Answers `bruit remove`: removes one member, or all members of a lost zone.
+//! Answers `bruit remove`: removes one member, all members of a lost zone, or all that are missing.
 
 use bruit::net::{CommandError, Handle, Member};
 use bruit::wire::State;
@@ -6,7 +6,7 @@ use bruit::{NodeId, Refusal};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
-use crate::protocol::view::{Removed, RemovedZone};
+use crate::protocol::view::{Removed, RemovedMissing, RemovedZone};
 use crate::running::convert::refused;
 
 /// Removes a member that is dead or in an unreachable zone, so that all members treat it as if it had left. `node` is the
@@ -17,7 +17,7 @@ pub fn member(handle: &Handle, node: &str) -> Result<Removed, Failure> {
     let found =
         members.iter().find(|m| m.name.as_str() == node).or_else(|| members.iter().find(|m| Some(m.id) == by_id));
     let Some(member) = found else {
-        // A dead voter keeps its seat, and a fold waits for an absent member, although the member table lacks them.
+        // A dead voter keeps its seat, and a missing member counts or blocks a fold, although the member table lacks them.
         let mut ids = bruit::Name::new(node).map(|name| name.id()).into_iter().chain(by_id);
         if let Some(id) = ids.find(|id| handle.remove(*id).is_ok()) {
             return Ok(Removed { schema: 1, removed: node.to_owned(), id: id.to_string() });
@@ -52,6 +52,13 @@ pub fn zone(handle: &Handle, zone: &str) -> Result<RemovedZone, Failure> {
         Err(CommandError::Refused(Refusal::StillAlive)) => Err(still_answers(handle, zone, &members)),
         Err(error) => Err(refused(error)),
     }
+}
+
+/// Removes all members that are not up.
+pub fn missing(handle: &Handle) -> Result<RemovedMissing, Failure> {
+    handle.remove_missing().map_err(refused)?;
+    let members = handle.members().iter().filter(|member| member.state.is_up()).count() as u32;
+    Ok(RemovedMissing { schema: 1, members, stranded: handle.stranded().map(Into::into) })
 }
 
 /// Returns the reason why a zone with these members cannot be removed.

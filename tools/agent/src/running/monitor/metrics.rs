@@ -125,6 +125,8 @@ impl Scrape {
         out.gauge("bruit_older_members", help, None, self.snapshot.older.len() as u64)?;
         let waits = u64::from(self.snapshot.fold_waits_for.is_some());
         out.gauge("bruit_fold_waits", "Whether a fold of the shared keys waits for a member.", None, waits)?;
+        let stranded = u64::from(self.snapshot.stranded.is_some());
+        out.gauge("bruit_stranded", "Whether the agent sees half of its cluster or less.", None, stranded)?;
         let conflicts = self.snapshot.conflicts.len() as u64;
         out.gauge("bruit_conflicts", "Shared keys that are in conflict now, up to 32.", None, conflicts)
     }

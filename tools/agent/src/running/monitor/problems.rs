@@ -8,6 +8,7 @@ use bruit_terminal::output::{count, micros, named};
 use super::history::{Missing, Monitor};
 use super::snapshot::Snapshot;
 use crate::protocol::status::{Line, Problem, SeedName, Severity, Status};
+use crate::protocol::view::Stranded;
 use crate::running::log::recent::Recent;
 use crate::running::network::families;
 use crate::running::state::folds;
@@ -80,6 +81,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     }
     of_agent(status, &snapshot.seeds, obstacle.map(|(_, remedy)| *remedy), &mut found);
     of_seeds(&status.seed_names, Severity::Warning, &mut found);
+    of_standing(snapshot, &mut found);
     of_members(status, &monitor.missing, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
@@ -178,7 +180,7 @@ fn of_agent(status: &Status, seeds: &[String], obstacle: Option<&str>, found: &m
             Severity::Critical,
             "minority",
             format!("This agent is in the minority: it sees {} of {of} voters", voters.up),
-            "Check the failed voters, and the network to them",
+            Stranded { up: voters.up, of, counts_voters: true }.remedy(),
         );
     }
     if agent.fence.is_some_and(|fence| !fence.valid) {
@@ -196,6 +198,14 @@ fn of_agent(status: &Status, seeds: &[String], obstacle: Option<&str>, found: &m
             format!("This agent gets too few answers in time (health score {})", agent.health),
             "Check the load of its host, and its network",
         );
+    }
+}
+
+/// Finds that the agent is stranded. With voters, this is the problem `minority`.
+fn of_standing(snapshot: &Snapshot, found: &mut Found) {
+    if let Some(stranded) = snapshot.stranded.filter(|stranded| !stranded.counts_voters) {
+        let text = format!("This agent is stranded: it sees {}, so its keys may be old", stranded.seen());
+        found.add(Severity::Critical, "stranded", text, stranded.remedy());
     }
 }
 
@@ -345,7 +355,7 @@ fn of_folder(snapshot: &Snapshot, monitor: &Monitor, found: &mut Found) {
 fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
     if let Some(member) = &snapshot.fold_waits_for {
         let text = format!("The shared keys need a fold to make room, and it waits for {member}");
-        found.add(Severity::Warning, "fold_waits", text, folds::REMEDY);
+        found.add(Severity::Warning, "fold_waits", text, snapshot.stranded.map_or(folds::REMEDY, |it| it.remedy()));
     }
     if !snapshot.older.is_empty() {
         let (have, older) = (have(&snapshot.older), named(&snapshot.older));

@@ -8,7 +8,7 @@ use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
 use bruit::{NodeId, SeenVoters};
 
 use super::keys_in_conflict::KeysInConflict;
-use crate::protocol::view::Storage;
+use crate::protocol::view::{Storage, Stranded};
 use crate::running::convert;
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
@@ -47,6 +47,8 @@ pub struct Snapshot {
     pub storage: Option<Storage>,
     /// The member for which a fold of the shared keys waits.
     pub fold_waits_for: Option<String>,
+    /// How much of its cluster the agent sees, if that is half of it or less.
+    pub stranded: Option<Stranded>,
     /// The seeds, as they were given.
     pub seeds: Vec<String>,
 }
@@ -74,6 +76,7 @@ impl Snapshot {
             older: convert::older_members(handle),
             storage: storage::described(handle),
             fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
+            stranded: handle.stranded().map(Into::into),
             seeds: shared.seeds.list().iter().map(ToString::to_string).collect(),
             stats: handle.stats(),
             missing_key: handle.missing_key(),

@@ -185,7 +185,7 @@ fn carry_out(replica: &Replica, write: &SharedWrite<'_>, ttl: Option<Span>, besi
     }
 }
 
-/// Explains why the node has refused a write. If it lacks room, names the member for which a fold waits.
+/// Explains why the node has refused a write. If it lacks room, says why no fold makes any.
 fn refused(replica: &Replica, error: CommandError, has_ttl: bool) -> Failure {
     match error {
         CommandError::Refused(Refusal::OtherRule { rule }) if has_ttl && !rule.replaces() => {
@@ -193,12 +193,7 @@ fn refused(replica: &Replica, error: CommandError, has_ttl: bool) -> Failure {
             Failure::new(Code::Failed, cause).advise(TTL_ADVICE)
         }
         CommandError::Refused(Refusal::StateFull { .. }) => {
-            let no = convert::refused(error);
-            let Some(member) = folds::described(&replica.handle).and_then(|folding| folding.waits_for) else {
-                return no;
-            };
-            Failure::new(no.code, format_args!("{no}; the fold that would make room waits for {member}"))
-                .advise(folds::REMEDY)
+            folds::explain_full(&replica.handle, convert::refused(error))
         }
         other => convert::refused(other),
     }

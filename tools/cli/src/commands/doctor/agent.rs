@@ -40,7 +40,7 @@ pub fn checks(status: &Status) -> Vec<Check> {
         ("name", &["name_conflict"], with_node(format!("no other agent is known to be called {}", agent.name))),
         (
             "members",
-            &["zone_unreachable", "zone_detour", "failed", "missing", "suspected", "unknown_zone"],
+            &["stranded", "zone_unreachable", "zone_detour", "failed", "missing", "suspected", "unknown_zone"],
             with_node(format!("{alive} up, none has failed within the last hour")),
         ),
         ("voters", &["minority", "no_fence"], voters),

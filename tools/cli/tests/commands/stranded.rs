@@ -1,0 +1,32 @@
+//! Tests that an agent which sees half of its cluster or less says so, until the smaller cluster is accepted.
+
+use crate::doctor::said;
+use crate::http;
+use crate::support::{Agent, TIMEOUT, scratch, until};
+
+#[test]
+fn an_agent_that_restarts_alone_says_so() {
+    let dir = scratch("stranded");
+    let (folder, backup) = (dir.join("data"), dir.join("backup"));
+    let options = ["--data-dir", folder.to_str().expect("a plain path"), "--http", "127.0.0.1:0"];
+    let a = Agent::start_with(&dir, "a", &[], &options);
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &[]);
+    a.wait(&["--members", "2"]);
+    assert_eq!(a.ask(&["set", "mode", "old", "--wait", "50%", "--stored", "--timeout", TIMEOUT]).code, 0);
+    drop((a, b));
+
+    let mut a = Agent::start_with(&dir, "a", &[], &options);
+    let has_metric = |agent: &Agent, line: &str| http::get(&http::address(agent), "/metrics").body.contains(line);
+    assert_eq!(a.log("stranded")["of"], 2);
+    assert!(a.ask(&["info"]).stdout.contains("stranded (1 of 2 members up") && has_metric(&a, "bruit_stranded 1"));
+    assert!(said(&a.ask(&["doctor", "--local", "--json"]), "members").contains("stranded"));
+    let export = a.ask(&["export", backup.to_str().expect("a plain path"), "--timeout", TIMEOUT]);
+    assert!(export.code == 0 && export.stderr.contains("stranded"), "{export:?}");
+    assert_eq!(a.ask(&["set", "mode", "new", "--wait", "100%", "--timeout", "300ms"]).code, 4);
+
+    assert_eq!(a.ask(&["remove", "--missing"]).stdout, "removed all missing members; the cluster has 1 member\n");
+    a.log("stranding_ended");
+    until("nothing says so", || a.ask(&["info", "--json"]).json()["stranded"].is_null());
+    assert!(has_metric(&a, "bruit_stranded 0"));
+    assert_eq!(a.ask(&["set", "mode", "new", "--wait", "100%", "--timeout", TIMEOUT]).code, 0);
+}
