@@ -47,7 +47,9 @@ fn text(bytes: &[u8]) -> String {
 fn set_text<'a>(elements: impl Iterator<Item = &'a [u8]>) -> String {
     let mut elements: Vec<String> = elements.map(text).collect();
     elements.sort_unstable();
-    elements.concat()
+    // A node repeats an element that several members have added.
+    elements.dedup();
+    elements.join(",")
 }
 
 fn shown(view: &View) -> Facts {
