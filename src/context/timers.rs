@@ -117,6 +117,8 @@ pub(crate) enum Timer {
     StateCheck,
     /// Send hellos to the next members that were listed in the restored snapshot.
     Recall,
+    /// Repeat the hello to another instance that others hold under this node's name, or stop waiting for its answer.
+    Contest,
     /// Check whether the logs of shared keys must be compacted into a checkpoint (a fold), or continue leading a fold.
     Fold,
     /// Repeat sections of questions that got no response, and end the questions whose deadline has come.
@@ -154,7 +156,7 @@ macro_rules! fixed_timers {
 
 fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
-    Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence
+    Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
     RumorHandover AgeCheck
 }

@@ -77,7 +77,8 @@ pub enum Event {
         incarnation: Incarnation,
     },
     /// Two processes run under this node's name. A member keeps the name against a node that is still joining.
-    /// Otherwise the process that has been running longer keeps it.
+    /// Of two members, one that has [replaced](crate::Notice::Replaced) the other keeps it, and otherwise the one that
+    /// has been in touch with its cluster for longer.
     NameConflict {
         /// The name that both processes use.
         name: Name,

@@ -230,6 +230,12 @@ pub enum Notice {
         /// The address of the member.
         by: SocketAddr,
     },
+    /// Another process has taken this node's name while this node was paused or cut off, and keeps it. This node has
+    /// stopped being a member, and joins again only when the name is free.
+    Replaced {
+        /// The address of the other process.
+        by: SocketAddr,
+    },
     /// The name of a seed (`Builder::seed_name`) has no usable address. The node keeps looking it up. A lookup that
     /// fails for the same reason as the one before is not reported.
     SeedUnresolved {
@@ -304,6 +310,7 @@ impl Notice {
             Self::MoreWritesDropped { .. } => "more_writes_dropped",
             Self::FoldWaits { .. } => "fold_waits",
             Self::NotAdmitted { .. } => "not_admitted",
+            Self::Replaced { .. } => "replaced",
             Self::SeedUnresolved { .. } => "seed_unresolved",
             Self::StoreFailed { .. } => "store_failed",
             Self::StoreRecovered { .. } => "store_recovered",

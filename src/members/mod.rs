@@ -176,7 +176,7 @@ impl Members {
             missing: MissingMembers::new(),
             greetings: Greetings::default(),
             past_instances: PastInstances::default(),
-            join: Joining::new(limits.seeds as usize, secret, now),
+            join: Joining::new(params, secret, now),
             unopened: Unopened::default(),
             reachability: ReachabilityChecks::new(now),
             farewell: Farewell::default(),

@@ -46,6 +46,7 @@ impl Node {
             Timer::StateCheck => self.on_state_check_timer(),
             Timer::RumorHandover => self.continue_rumor_handover(),
             Timer::Recall => self.on_recall_timer(),
+            Timer::Contest => self.members.on_contest_timer(&mut self.cx),
             Timer::Fold => {
                 let has_majority = self.minority().is_none();
                 self.states.on_fold_timer(&mut self.cx, &self.members, has_majority);

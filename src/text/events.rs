@@ -79,6 +79,7 @@ impl Notice {
             | Self::FoldWaits { .. }
             | Self::Stranded(_)
             | Self::NotAdmitted { .. }
+            | Self::Replaced { .. }
             | Self::SeedUnresolved { .. }
             | Self::StoreFailed { .. }
             | Self::FileDamaged { .. }
@@ -123,10 +124,10 @@ impl fmt::Display for Event {
                 write!(f, "this node was removed although it runs, and goes on with incarnation {incarnation}")
             }
             Self::NameConflict { name, theirs, kept: true, .. } => {
-                write!(f, "the node at {theirs} is also called {name}; this node is older and keeps the name")
+                write!(f, "the node at {theirs} is also called {name}; this node keeps the name")
             }
             Self::NameConflict { name, theirs, kept: false, .. } => {
-                write!(f, "the node at {theirs} is also called {name}, and is older; give this node another name")
+                write!(f, "the node at {theirs} is also called {name}, and keeps the name; give this node another name")
             }
             Self::TableFilling { capacity, used, max } => {
                 write!(f, "{used} of {max} {} are in use; raise limits.{capacity}", content(*capacity))
@@ -283,6 +284,11 @@ impl fmt::Display for Notice {
                 f,
                 "the program at {by} does not admit this node; compare its rule with the name, address and tags of this \
                  node, and restart this node"
+            ),
+            Self::Replaced { by } => write!(
+                f,
+                "the node at {by} has taken this node's name while this node was paused or cut off; stop this node, or \
+                 give it another name"
             ),
             Self::SeedUnresolved { host, port, reason } => {
                 write!(f, "cannot resolve the seed {host}:{port}: {reason}; check the name and this host's resolver")

@@ -20,7 +20,7 @@ fn cluster(world: &mut World, prefix: &str, is_sealed: bool) -> Vec<HostId> {
 }
 
 /// Checks that each of these nodes sees exactly the running instances of them up.
-fn assert_only_each_other(world: &World, hosts: &[HostId], case: &str) {
+pub fn assert_only_each_other(world: &World, hosts: &[HostId], case: &str) {
     let mut expected: Vec<_> = hosts.iter().map(|host| boot(world, *host)).collect();
     expected.sort();
     for host in hosts {

@@ -47,7 +47,7 @@ impl Members {
     }
 
     /// Passes the answer to a hello (a cookie) to the code that sent the hello, found by its nonce. Returns whether the
-    /// answer comes from an address in the list of join targets.
+    /// answer comes from a join target, or from a member that searches for a lost one.
     pub(crate) fn note_cookie(&mut self, cx: &mut Context, sender: Sender, cookie: Cookie) -> bool {
         let (now, id) = (cx.now(), sender.id);
         if self.reachability.note_cookie(sender, &cookie) {
@@ -64,7 +64,11 @@ impl Members {
         if self.admission.take_answer(&cookie, sender.addr, cx.params.limits.members) {
             return false;
         }
+        let awaited_seeds = self.awaits_seeds(cx);
         let Some(target) = self.join.targets.by_nonce(cookie.nonce) else {
+            if self.is_from_searcher(cx, &sender, &cookie) {
+                return true;
+            }
             cx.counters.late_answers += 1;
             return false;
         };
@@ -81,13 +85,19 @@ impl Members {
             SeedStatus::Joining => true,
             SeedStatus::Full | SeedStatus::Taken => false,
         };
+        self.recall.note_answer(&sender, target.addr, &cookie);
+        if awaited_seeds && self.recall.is_confirmed() && cookie.status == SeedStatus::Joining {
+            self.greet_recalled(cx);
+        }
         true
     }
 
     /// Ends the joining, and makes this node alive in its own table.
     pub(crate) fn take_incarnation(&mut self, cx: &mut Context, incarnation: Incarnation) {
         self.join.step = JoinStep::HELLOS;
-        self.join.namesake = None;
+        if let Some((_, boot)) = self.join.namesake.take() {
+            self.join.seniority.replace_silent(cx.now(), boot.short(), incarnation.generation() - 1);
+        }
         cx.disarm(Timer::Join);
         self.join.targets.retain(|target| target.kind == TargetKind::Seed);
         let member = self.table.get_mut(LOCAL_SLOT);

@@ -282,6 +282,7 @@ impl Members {
         self.note_held(cx, held.incarnation);
         if held.boot != Held::NO_BOOT {
             self.join.predecessors.note(cx, held.boot.short());
+            self.join.seniority.replace_gone(cx.now(), held.boot.short(), held.incarnation.generation());
         }
         let elsewhere = held.addr.filter(|addr| held.state.is_up() && *addr != self.table.addr(LOCAL_SLOT));
         if let Some(addr) = elsewhere.filter(|_| held.boot != cx.me.boot) {
@@ -304,7 +305,7 @@ impl Members {
 
 impl Hello {
     /// Whether the sender of this hello wins a name conflict against the sender of `other`. A member beats a joining
-    /// node. Then the longer uptime wins, which needs no synchronized clocks, and then the smaller boot id.
+    /// node. Then the higher uptime or [rank](super::seniority) wins, and then the smaller boot id.
     pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
         let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
         rank(self, boot) > rank(other, other_boot)

@@ -16,7 +16,7 @@ use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
 const PREDECESSORS_MAX: usize = 4;
 
 /// The short boot ids of this node's *predecessors*: earlier instances with its name in its cluster, oldest first.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Predecessors(ArrayVec<u16, PREDECESSORS_MAX>);
 
 impl Predecessors {
@@ -28,6 +28,16 @@ impl Predecessors {
     /// Whether no other instance is known to have had this node's name.
     pub(crate) const fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns the short boot ids.
+    pub(super) fn iter(&self) -> impl Iterator<Item = u16> {
+        self.0.iter().copied()
+    }
+
+    /// Removes the instances that `others` has.
+    pub(super) fn remove_all(&mut self, others: &Self) {
+        self.0.retain(|boot| !others.contains(*boot));
     }
 
     /// Returns the short boot ids of the last instances, followed by `own`.

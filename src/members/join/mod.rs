@@ -14,6 +14,8 @@ mod pages;
 pub(crate) mod progress;
 pub(crate) mod recall;
 mod seeds;
+mod seeds_first;
+pub(crate) mod seniority;
 pub(crate) mod targets;
 pub(crate) mod unopened;
 mod walk;

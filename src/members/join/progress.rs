@@ -4,9 +4,11 @@ use core::net::SocketAddr;
 
 use super::cookie::CookieIssuer;
 use super::introductions::Predecessors;
-use super::other_clusters::Successors;
+use super::name_conflicts::Contest;
+use super::seniority::Seniority;
 use super::targets::JoinTargets;
 use super::walk_progress::MemberListWalk;
+use crate::config::Params;
 use crate::types::{BootId, Incarnation, Instant};
 
 /// The data for joining, for letting others join, and for resolving name conflicts.
@@ -33,7 +35,8 @@ pub(crate) struct Joining {
     /// The time from which on all members should know that this node is a member.
     pub known_from: Instant,
     pub predecessors: Predecessors,
-    pub successors: Successors,
+    pub seniority: Seniority,
+    pub contest: Option<Contest>,
 }
 
 impl Joining {
@@ -61,9 +64,9 @@ impl Joining {
         }
     }
 
-    pub(crate) fn new(targets: usize, secret: (u64, u64), now: Instant) -> Self {
+    pub(crate) fn new(params: &Params, secret: (u64, u64), now: Instant) -> Self {
         Self {
-            targets: JoinTargets::new(targets),
+            targets: JoinTargets::new(params.limits.seeds as usize),
             cookies: CookieIssuer::new(secret),
             step: JoinStep::HELLOS,
             highest_held: None,
@@ -75,7 +78,8 @@ impl Joining {
             reported_conflict: None,
             cluster_has_state: false,
             predecessors: Predecessors::default(),
-            successors: Successors::default(),
+            seniority: Seniority::new(params, now),
+            contest: None,
         }
     }
 }

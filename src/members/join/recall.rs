@@ -1,18 +1,20 @@
 //! Rejoins the cluster through the *recalled* members: those listed in the snapshot from which this node was restored.
 //!
-//! The node sends hellos to their addresses in turn, during and after its join, until each is in its table. These
-//! hellos claim membership, so that a node of another cluster at such an address does not mistake it for a fellow
-//! joiner. [`super::other_clusters`] checks the answers. Members that never answer become forgotten members.
+//! Unless its [seeds lead elsewhere](super::seeds_first), the node sends hellos to their addresses in turn, during and
+//! after its join, until each is in its table. These hellos claim membership, so that a node of another cluster at such
+//! an address does not mistake it for a fellow joiner. [`super::other_clusters`] checks the answers. Members that never
+//! answer become forgotten members.
 
 use core::net::SocketAddr;
 
+use super::introductions::Predecessors;
 use super::targets::TargetKind;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Timer};
+use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
-use crate::members::table::{ForgottenMember, LOCAL_SLOT};
+use crate::members::table::{ForgottenMember, LOCAL_SLOT, Table};
 use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
-use crate::wire::State;
+use crate::wire::{Cookie, State};
 
 /// The maximum number of addresses that get a hello in one round.
 const GREETED_MAX: usize = 8;
@@ -80,12 +82,48 @@ pub(crate) struct Recall {
     pub may_found: bool,
     /// Whether this node was restored from a snapshot.
     is_restored: bool,
+    /// The earlier instances of this node that the snapshot lists.
+    instances: Predecessors,
+    /// Whether a node that has answered a hello has shown that it belongs to the cluster of the snapshot.
+    is_confirmed: bool,
 }
 
 impl Recall {
     /// Returns a member of the restored snapshot that is not in the table yet.
     pub fn get(&self, id: NodeId) -> Option<&Known> {
         self.missing.binary_search_by_key(&id, |known| known.id).ok().map(|at| &self.missing[at])
+    }
+
+    /// Whether a member of the snapshot that is not in the table yet has this address.
+    pub(super) fn has_addr(&self, addr: SocketAddr) -> bool {
+        self.missing.iter().any(|known| known.addr == addr)
+    }
+
+    /// Whether a node that has answered a hello has shown that it belongs to the cluster of the snapshot.
+    pub(super) const fn is_confirmed(&self) -> bool {
+        self.is_confirmed
+    }
+
+    /// Notes the answer to a hello that was sent to `addr`. Its sender belongs to the cluster of the snapshot by the
+    /// rule of [`super::other_clusters`].
+    pub(super) fn note_answer(&mut self, sender: &Sender, addr: SocketAddr, cookie: &Cookie) {
+        let is_sender = |known: &Known| known.boot == sender.boot || known.addr == addr && cookie.members <= 1;
+        self.is_confirmed |= cookie.held.is_some_and(|held| self.instances.contains(held.boot.short()))
+            || self.get(sender.id).is_some_and(is_sender);
+    }
+
+    /// Whether this node is joining for the first time since it was restored, and neither an answer nor a process in
+    /// `table` has shown that it is in the cluster of the snapshot.
+    pub(super) fn is_in_doubt(&self, table: &Table) -> bool {
+        let is_met = |known: &Known| table.find(known.id).is_some_and(|slot| table.get(slot).boot == known.boot);
+        self.is_restored && self.joined_at.is_none() && !self.is_confirmed && !self.missing.iter().any(is_met)
+    }
+
+    /// Forgets the members of the snapshot, and removes its instances of this node from `predecessors`.
+    pub(super) fn abandon(&mut self, predecessors: &mut Predecessors) {
+        predecessors.remove_all(&self.instances);
+        self.missing.clear();
+        self.is_restored = false;
     }
 
     /// Returns the number of members that were up or dead in the restored snapshot, and are not in the table yet.
@@ -135,7 +173,9 @@ impl Members {
     /// Allocates the room for the members of a snapshot.
     pub(crate) fn begin_recall(&mut self, cx: &Context) {
         let missing = Vec::with_capacity((cx.params.limits.members + cx.params.limits.book) as usize);
-        self.recall = Recall { missing, may_found: true, is_restored: true, ..Recall::default() };
+        let instances = self.join.predecessors.clone();
+        instances.iter().for_each(|boot| self.join.seniority.replace_gone(cx.now(), boot, 0));
+        self.recall = Recall { missing, instances, may_found: true, is_restored: true, ..Recall::default() };
     }
 
     /// Adds a member from a snapshot, if there is room. A subset is enough, since any member leads to the others.
@@ -169,6 +209,10 @@ impl Members {
         if !self.recall.is_restored {
             return;
         }
+        if self.awaits_seeds(cx) {
+            cx.arm(Timer::Recall, cx.now() + cx.params.hello_interval);
+            return;
+        }
         let (now, params) = (cx.now(), &cx.params);
         let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize);
         let late_rounds =
@@ -178,6 +222,7 @@ impl Members {
         let is_over = joined_at.is_some_and(|at| now.since(at) >= params.down_retention);
         let Self { recall, table, forgotten, join, .. } = self;
         recall.missing.retain(|&Known { id, incarnation, boot, addr, presence }| {
+            recall.is_confirmed |= table.find(id).is_some_and(|slot| table.get(slot).boot == boot);
             let is_met = table.find(id).is_some() || forgotten.get(id).is_some();
             let is_given_up = is_over || joined_at.is_some() && !presence.is_awaited();
             if is_given_up && !is_met {

@@ -437,18 +437,22 @@ impl Members {
         self.repeat_refutation(cx);
     }
 
-    /// Takes a generation above that of another instance with this node's name. Also sends a hello to find out whether
-    /// that instance is alive.
+    /// Takes a generation above that of another instance with this node's name. If that instance may be alive, first
+    /// finds out which of the two keeps the name.
     fn raise_above_claim(&mut self, cx: &mut Context, claim: &Claim, instance: Option<(BootId, SocketAddr)>) {
         let own = self.table.get(LOCAL_SLOT).incarnation;
         if !claim.incarnation.plausible_after(own) {
             cx.note_implausible_claim();
             return;
         }
-        let Some(next) = claim.incarnation.next_life() else { return };
-        if let Some((boot, addr)) = instance.filter(|_| claim.state.is_up()) {
-            self.challenge_namesake(cx, boot, addr);
+        if self.contest(cx, claim, instance) {
+            self.begin_generation_above(cx, claim);
         }
+    }
+
+    /// Refutes a claim about another instance with this node's name.
+    pub(in crate::members) fn begin_generation_above(&mut self, cx: &mut Context, claim: &Claim) {
+        let Some(next) = claim.incarnation.next_life() else { return };
         self.raise_incarnation(cx, next, claim.state);
         cx.emit(Event::SelfRefuted { incarnation: next });
     }

@@ -475,7 +475,6 @@ impl Members {
         self.changes.note(MembershipChange::Up { slot, was_up });
         self.end_absences(slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
-        self.join.successors.forget(self.table.get(slot).id);
         self.arm_forget(cx);
     }
 

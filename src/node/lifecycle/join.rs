@@ -72,6 +72,10 @@ impl Node {
     /// Answers a hello (the first message of a join) with a cookie, whose status says whether the sender can join here.
     pub(in crate::node) fn on_hello(&mut self, sender: Sender, hello: Hello) -> Result<(), DropReason> {
         self.note_greeting(sender, &hello);
+        let is_stranger = sender.slot.is_none() && sender.id != self.cx.me.id;
+        if is_stranger && hello.is_search() && !self.members.answers_search(&self.cx, &sender) {
+            return self.members.question_searcher(&mut self.cx, &sender);
+        }
         let missing = self.members.missing_capacity_for(sender);
         let status = match self.cx.phase() {
             _ if sender.id == self.cx.me.id => match self.on_hello_of_namesake(sender, &hello) {
@@ -106,7 +110,7 @@ impl Node {
             self.members.reachability.note_observed_addr(self.members.table.addr(LOCAL_SLOT), cookie.observed);
         }
         if id == self.cx.me.id {
-            self.on_answer_of_namesake(sender, cookie.status);
+            self.on_answer_of_namesake(sender, &cookie);
             return;
         }
         self.members.note_held_by(&mut self.cx, &cookie);
@@ -143,6 +147,7 @@ impl Node {
             return;
         };
         debug_assert!(incarnation > held, "no other instance of this name may seem newer");
+        self.members.forget_cluster_if_moved();
         self.members.set_phase(&mut self.cx, Phase::Joined);
         let seed = self.witness_slot();
         self.rumors.begin_receiving_rumors(&mut self.cx, &self.members, seed);

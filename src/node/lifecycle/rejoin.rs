@@ -4,21 +4,23 @@ use core::net::SocketAddr;
 
 use crate::bounded::MemberSlot;
 use crate::context::Sender;
-use crate::events::{Event, JoinRefusal};
+use crate::events::{Event, JoinRefusal, Notice};
 use crate::members::join::progress::JoinStep;
+use crate::members::join::seniority::SUCCESSOR_RANK;
 use crate::members::table::missing::Departure;
 use crate::node::Node;
-use crate::types::{Incarnation, Phase};
-use crate::wire::{Hello, SeedStatus};
+use crate::types::Phase;
+use crate::wire::{Cookie, Hello, SeedStatus};
 
 impl Node {
     /// Handles a hello from a live node with this node's own name, and decides which of the two keeps it. Returns the
     /// status to answer with, or `None` for no answer.
     pub(super) fn on_hello_of_namesake(&mut self, sender: Sender, hello: &Hello) -> Option<SeedStatus> {
-        if hello.joined && hello.incarnation == Incarnation::default() {
+        if hello.is_search() {
             return None;
         }
-        let own = self.members.own_hello(&self.cx, hello.nonce);
+        let uptime_ms = self.members.rank_against(&self.cx, sender.boot);
+        let own = Hello { uptime_ms, joined: self.cx.phase() == Phase::Joined, ..*hello };
         let keeps_name = own.outranks(self.cx.me.boot.as_u64(), hello, sender.boot.as_u64());
         let status = match self.cx.phase() {
             Phase::Joined | Phase::Joining if keeps_name => SeedStatus::Taken,
@@ -26,10 +28,11 @@ impl Node {
             Phase::Joined | Phase::Joining => SeedStatus::Joining,
             Phase::Idle | Phase::Leaving | Phase::Left => return None,
         };
-        let is_first = self.members.report_conflict(&mut self.cx, sender, keeps_name);
-        if !keeps_name {
-            self.give_up_name(sender.addr, is_first);
+        if !keeps_name && self.members.appeal(&mut self.cx, sender) {
+            return None;
         }
+        let is_newer = hello.uptime_ms >= SUCCESSOR_RANK || self.is_clearly_older(hello.uptime_ms);
+        self.end_conflict(sender, keeps_name, is_newer);
         Some(status)
     }
 
@@ -37,16 +40,36 @@ impl Node {
     ///
     /// A hello carries the uptime at the time of sending. So two nodes that started almost together may each claim to
     /// be older, and keep the name. The smaller boot id then wins.
-    pub(super) fn on_answer_of_namesake(&mut self, sender: Sender, status: SeedStatus) {
+    pub(super) fn on_answer_of_namesake(&mut self, sender: Sender, cookie: &Cookie) {
         let both_keep_name = self.members.join.reported_conflict == Some((sender.boot, true));
-        let keeps_name = match status {
+        let keeps_name = match cookie.status {
             SeedStatus::Taken => both_keep_name && self.cx.me.boot < sender.boot,
             SeedStatus::Joining | SeedStatus::Joined | SeedStatus::Full => true,
         };
-        let is_first = self.members.report_conflict(&mut self.cx, sender, keeps_name);
-        if !keeps_name {
-            self.give_up_name(sender.addr, is_first);
+        if cookie.status != SeedStatus::Taken || !self.members.appeal(&mut self.cx, sender) {
+            self.end_conflict(sender, keeps_name, self.is_clearly_older(cookie.uptime_ms));
         }
+    }
+
+    /// Whether this node has run for longer than a process with this uptime, by more than a datagram can travel.
+    fn is_clearly_older(&self, uptime_ms: u64) -> bool {
+        self.cx.uptime().as_millis() > uptime_ms.saturating_add(self.cx.params.ack_ceiling.as_millis())
+    }
+
+    /// Reports the result of a name conflict, and acts on it. `is_newer` says whether the other process has got the name
+    /// after this one.
+    fn end_conflict(&mut self, sender: Sender, keeps_name: bool, is_newer: bool) {
+        let is_first = self.members.report_conflict(&mut self.cx, sender, keeps_name);
+        if keeps_name {
+            self.members.win_contest(&mut self.cx, sender.boot.short());
+            return;
+        }
+        // A node that has replaced the other one loses only if it was replaced in turn.
+        let is_replaced = is_newer || self.members.rank_against(&self.cx, sender.boot) >= SUCCESSOR_RANK;
+        if is_replaced && self.cx.phase() == Phase::Joined {
+            self.cx.notify(Notice::Replaced { by: sender.addr });
+        }
+        self.give_up_name(sender.addr, is_first);
     }
 
     /// Gives up this node's name, because the other node takes precedence and keeps it.
@@ -65,6 +88,7 @@ impl Node {
         // This node may be copying the replicated state of others, and would become a member after that.
         self.states.drop_state_walk(&mut self.cx);
         self.members.join.namesake = None;
+        self.members.join.seniority.resign();
         // The earlier answers of the seeds are outdated. With them, this node might found a cluster of its own.
         self.members.join.targets.iter_mut().for_each(|target| target.answer = None);
         self.members.join.targets.add_name_holder(by);

@@ -30,11 +30,11 @@ impl Node {
                 self.write_keys_kept(writer);
             }
             Message::Hello { nonce } => {
-                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce));
+                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce, outgoing.to));
                 self.cx.put(writer, Kind::Hello, &hello);
             }
             Message::Challenge { nonce, .. } => {
-                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce));
+                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce, outgoing.to));
                 self.cx.put(writer, Kind::Hello, &hello);
             }
             Message::Cookie { nonce, asker, status } => self.members.write_cookie(

@@ -22,6 +22,8 @@ const SALT: u64 = 0x0068_6973_746f_7279;
 const FAST_SALT: u64 = 0x6661_7374;
 /// Gives the keys that are written only once random numbers of their own.
 const SINGLE_WRITES_SALT: u64 = 0x6f6e_6365 << 32;
+/// Gives the scenes about moved and replaced hosts random numbers of their own.
+const HOSTS_SALT: u64 = 0x0068_6f73_7473;
 /// The first seed that may have fast suspicion. The traces of lower ones show that nodes without it do not change.
 const FAST_FROM_SEED: u64 = 50;
 /// Gives the scene about attributes random numbers of its own.
@@ -100,6 +102,9 @@ impl History {
         }
         if is_about_keys {
             scenes.draw_about_keys(scenes.end());
+        }
+        if !is_strict {
+            scenes.draw_about_hosts(Rng::from_seed(seed ^ HOSTS_SALT << 24));
         }
         let (steps, buried) = scenes.finish();
         let mut history = Self { features, ..plan.into() };

@@ -60,6 +60,9 @@ pub enum Step {
     RemoveKeys(u32),
     /// A member of another cluster gets the address of the node, which is down and is no seed of anybody.
     ReuseAddress(u32),
+    /// The host, which is down and is no seed of anybody, starts with its name and address in another cluster, or
+    /// restarts there. If the flag is set, it has a copy of its data folder.
+    MoveHost(u32, bool),
     /// From now on the monotonic clock of the host gains this many microseconds per second.
     Drift(u32, i32),
     /// The process cannot use its socket until it is resumed. Its timers go on.
@@ -106,6 +109,7 @@ impl Step {
         "use_key",
         "remove_keys",
         "reuse_address",
+        "move_host",
         "drift",
         "block",
         "retag",
@@ -142,6 +146,7 @@ impl Step {
             Self::UseKey(_) => "use_key",
             Self::RemoveKeys(_) => "remove_keys",
             Self::ReuseAddress(_) => "reuse_address",
+            Self::MoveHost(..) => "move_host",
             Self::Drift(..) => "drift",
             Self::Block(_) => "block",
             Self::Retag(..) => "retag",

@@ -57,6 +57,11 @@ impl<O: ?Sized> World<O> {
         self.network.has_mtu() || self.hosts.iter().any(|host| host.cable.is_some() || is_slow(host.process))
     }
 
+    /// Returns whether the process of a host is paused.
+    pub(in crate::sim) fn is_paused(&self, host: HostId) -> bool {
+        self.hosts[host.index()].process == Process::Paused
+    }
+
     /// Returns the id of a host's node.
     #[must_use]
     pub fn id(&self, host: HostId) -> NodeId {

@@ -10,7 +10,7 @@ use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use crate::wire::{NEWEST_PROTOCOL, State};
 
 /// A link is *rough* if it loses more than this many of a thousand datagrams.
-const SMOOTH_LOSS_PERMILLE: u32 = 20;
+pub(super) const SMOOTH_LOSS_PERMILLE: u32 = 20;
 /// A cluster is *calm* if its members have been together for this many probe intervals, and nothing else is wrong.
 const CALM_INTERVALS: u32 = 5;
 

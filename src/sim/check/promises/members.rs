@@ -11,17 +11,11 @@ use crate::sim::check::quiet::spreading_time;
 use crate::types::{Instant, Span};
 
 /// Checks that a new member belongs to the same cluster as the node that has added it.
-pub(super) fn judge_newcomer(
-    world: &CheckedWorld,
-    conditions: &Conditions,
-    host: HostId,
-    member: &MemberRef,
-    verdicts: &mut Verdicts,
-) {
+pub(super) fn judge_newcomer(conditions: &Conditions, host: HostId, member: &MemberRef, verdicts: &mut Verdicts) {
     if conditions.foreign.is_empty() {
         return;
     }
-    let is_foreign = conditions.foreign.iter().any(|other| world.id(*other) == member.id);
+    let is_foreign = conditions.instances.iter().all(|own| own.boot != member.boot);
     let is_mixed = is_foreign != conditions.foreign.contains(&host);
     let wrong = is_mixed.then(|| format!("has admitted {}", member.name));
     let excuse = conditions.older.since(Instant::ZERO).then_some(Excuse::OLDER_MEMBER_JOINS_ANYBODY);

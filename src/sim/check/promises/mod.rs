@@ -6,10 +6,12 @@ mod conditions;
 mod fences;
 mod keys;
 mod members;
+mod names;
 mod seats;
 mod sides;
 
 use core::fmt;
+use core::net::SocketAddr;
 
 use super::disturbance::Disturbance;
 use super::{Check, Checks, Excuse, Judgements, Violation};
@@ -19,6 +21,7 @@ use crate::types::{Instant, Span};
 use conditions::Conditions;
 use fences::Fences;
 use keys::Keys;
+use names::Names;
 use sides::Sides;
 
 /// A world whose nodes are checked, and whose counters are summed.
@@ -81,6 +84,8 @@ promises! {
     Questions = "questions" as ExactlyOnce,
     /// A side of a partition with fewer than half of the members makes the other side lose no write.
     LargerSideKeeps = "larger_side_keeps" as Replicas,
+    /// A process that was declared dead does not take its name back from a healthy one that has replaced it.
+    SuccessorStays = "successor_stays" as FalseDeath,
 }
 
 impl Promise {
@@ -115,6 +120,10 @@ impl Violation {
 pub(super) enum Happening {
     /// The node has become ready.
     Ready,
+    /// The node has become a member.
+    Joined,
+    /// The node has lost its name to the one at this address.
+    NameLost(SocketAddr),
     /// The node has added a member.
     Up(MemberRef),
     /// The node holds a member as dead.
@@ -156,6 +165,7 @@ pub(crate) struct Promises {
     keys: Keys,
     fences: Fences,
     sides: Sides,
+    names: Names,
     next_look: Instant,
 }
 
@@ -191,6 +201,7 @@ impl Promises {
         self.conditions.note_changes(world);
         let until = self.conditions.disturbed_until(world, end);
         world.observer.0.note_disturbance(Disturbance::until(until));
+        self.names.look(world, &self.conditions);
         loop {
             self.judge_happenings(world);
             let stop = self.next_look.min(end);
@@ -210,10 +221,15 @@ impl Promises {
         for (host, happening) in core::mem::take(happenings) {
             let conditions = &self.conditions;
             match happening {
-                Happening::Up(member) => members::judge_newcomer(world, conditions, host, &member, &mut verdicts),
+                Happening::Up(member) => members::judge_newcomer(conditions, host, &member, &mut verdicts),
                 _ if conditions.foreign.contains(&host) => {}
                 Happening::Ready => self.keys.judge_ready(world, conditions, host, &mut verdicts),
-                Happening::Failed(member) => members::judge_death(world, conditions, host, &member, &mut verdicts),
+                Happening::Joined => self.names.note_join(world, conditions, host),
+                Happening::NameLost(winner) => self.names.judge_loss(world, host, winner, &mut verdicts),
+                Happening::Failed(member) => {
+                    self.names.note_death(world, host, &member);
+                    members::judge_death(world, conditions, host, &member, &mut verdicts);
+                }
                 Happening::Released(member) => {
                     self.fences.judge_release(world, conditions, host, &member, &mut verdicts)
                 }

@@ -4,6 +4,7 @@
 mod acts;
 mod folders;
 mod keyring;
+mod other_cluster;
 mod procedures;
 mod shares;
 mod sites;
@@ -392,6 +393,7 @@ impl<'a> Player<'a> {
             Step::UseKey(by) => self.use_key(by),
             Step::RemoveKeys(by) => self.remove_keys(by),
             Step::ReuseAddress(number) => self.reuse_address(number),
+            Step::MoveHost(number, keeps_folder) => self.move_host(number, keeps_folder),
             Step::Drift(number, gains_ppm) => self.set_clock_rate(number, gains_ppm),
             Step::Block(number) => self.block(number),
             Step::Retag(number, value) => self.retag(number, value),

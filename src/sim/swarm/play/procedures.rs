@@ -19,7 +19,7 @@ const HANDOVER_WITHIN: Span = Span::secs(2);
 impl Player<'_> {
     /// Lets time pass until `holds` returns true. All later steps are delayed as much. Returns `None` if the operator has
     /// given up.
-    fn wait_until(&mut self, holds: impl Fn(&CheckedWorld) -> bool) -> Option<()> {
+    pub(super) fn wait_until(&mut self, holds: impl Fn(&CheckedWorld) -> bool) -> Option<()> {
         for _ in 0..PATIENCE_INTERVALS * LOOKS_PER_INTERVAL {
             if holds(&self.stage.world) {
                 break;

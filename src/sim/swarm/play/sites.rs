@@ -1,8 +1,8 @@
-//! Plays the steps that concern zones and addresses: bad routes, lost sites, and addresses that another cluster reuses.
+//! Plays the steps that concern zones: bad routes and lost sites.
 
 use super::{Player, ProcessState, zone_name};
+use crate::sim::Death;
 use crate::sim::swarm::Ways;
-use crate::sim::{Build, Death, Spec};
 
 impl Player<'_> {
     /// Returns the numbers of the hosts in a zone.
@@ -42,39 +42,5 @@ impl Player<'_> {
         self.stage.world.remove_zone(host, &zone).ok()?;
         self.script.push_command(&format!("remove-zone n{by} {zone}"));
         Some(())
-    }
-
-    /// Starts another cluster of two nodes, one of which has the address of a host that is down. To give an address as a
-    /// seed is to ask for the cluster there, so the address must not be a seed of anybody.
-    pub(super) fn reuse_address(&mut self, number: u32) -> Option<()> {
-        let host = self.host_if(number, &[ProcessState::Down]).filter(|_| !self.used_as_seeds.contains(&number))?;
-        let addr = self.stage.world.addr(host);
-        let is_new = |build: &Build| build.protocol() == Build::default().protocol();
-        (self.foreign.is_empty() && self.features.builds.iter().all(is_new)).then_some(())?;
-        if self.stage.world.node(host).is_some() {
-            // The node has left, but its process still has the address.
-            self.stage.world.crash(host, Death::Silent);
-            self.script.push_command(&format!("crash n{number} silent"));
-        }
-        let first = ([10, 6, 6, self.foreign_started], 4_100).into();
-        for (at, seeds) in [(first, &[][..]), (addr, &[first])] {
-            let name = format!("x{}", self.foreign_started);
-            self.foreign_started += 1;
-            let spec = Spec { addr: Some(at), ..Spec::new(&name, self.params_for(number)) };
-            let id = self.stage.world.start(&spec, seeds).expect("a good name");
-            self.stage.note_foreign(id);
-            let join = seeds.first().map_or_else(String::new, |seed| format!(" join {seed}"));
-            self.script.push_command(&format!("start {name} foreign at {at}{join}"));
-            self.foreign.push(id);
-        }
-        Some(())
-    }
-
-    /// Ends the other cluster, if there is one.
-    pub(super) fn end_other_cluster(&mut self) {
-        for host in core::mem::take(&mut self.foreign) {
-            self.stage.world.crash(host, Death::Silent);
-            self.script.push_command(&format!("crash {} silent", self.stage.world.name(host)));
-        }
     }
 }

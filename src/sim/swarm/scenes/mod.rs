@@ -3,6 +3,7 @@
 
 mod attributes;
 mod folders;
+mod hosts;
 mod keys;
 mod returns;
 mod small_sides;

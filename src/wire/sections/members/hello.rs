@@ -22,11 +22,19 @@ pub struct Hello {
     /// The sender's incarnation; zero if it has none yet, or if it is a member that looks for a lost one.
     pub incarnation: Incarnation,
     /// The time in milliseconds for which the sender has been running. If two processes have the same name, and both or
-    /// neither are members, the one that has been running for longer keeps the name.
+    /// neither are members, the one with the higher number keeps the name. A member that knows that it writes to
+    /// such a process sends its rank instead, as `docs/protocol.md` describes.
     pub uptime_ms: u64,
     /// Whether the sender is already a member. Members send hellos to find the other part of a partitioned cluster, or
     /// to ask whether the table of another member has room for them.
     pub joined: bool,
+}
+
+impl Hello {
+    /// Whether the sender searches for a lost member of its cluster, at an address that is no seed.
+    pub(crate) fn is_search(&self) -> bool {
+        self.joined && self.incarnation == Incarnation::default()
+    }
 }
 
 /// A hello on the wire.

@@ -1,0 +1,59 @@
+//! Lets the seeds decide to which cluster a starting node belongs.
+//!
+//! A host may have been moved to another cluster with the same label. Its former cluster still greets its address, and
+//! its snapshot still lists the former members. So a joining node ignores both while it waits for its seeds. If these
+//! lead to a cluster that has nothing in common with the snapshot, the node forgets the former members.
+
+use super::progress::BACKOFF_MAX;
+use super::targets::{JoinTarget, TargetKind};
+use crate::context::Context;
+use crate::members::Members;
+use crate::types::Phase;
+use crate::wire::SeedStatus;
+
+impl Members {
+    /// Returns the seeds that may lead to other nodes.
+    fn other_seeds(&self) -> impl Iterator<Item = &JoinTarget> {
+        self.join.targets.iter().filter(|target| target.kind == TargetKind::Seed && !target.leads_back_directly())
+    }
+
+    /// Whether any seed has ever answered this node.
+    pub(super) fn has_seed_answered(&self) -> bool {
+        self.other_seeds().any(|seed| seed.answer.is_some())
+    }
+
+    /// Whether a seed that has not answered has the address of a member in the snapshot, and of no member in the table.
+    fn is_recalled_seed_silent(&self) -> bool {
+        let is_in_table = |seed: &JoinTarget| self.table.slots().any(|slot| self.table.addr(slot) == seed.addr);
+        self.other_seeds().any(|seed| seed.answer.is_none() && self.recall.has_addr(seed.addr) && !is_in_table(seed))
+    }
+
+    /// Whether this node is joining, and must not try other ways into a cluster than its seeds yet.
+    pub(super) fn awaits_seeds(&self, cx: &Context) -> bool {
+        if cx.phase() != Phase::Joining || self.recall.is_confirmed() || self.other_seeds().next().is_none() {
+            return false;
+        }
+        let (now, params) = (cx.now(), &cx.params);
+        let counts_for = params.hello_interval * (2 * BACKOFF_MAX);
+        let is_member = |seed: &JoinTarget| {
+            seed.answer.is_some_and(|(_, at, status)| status != SeedStatus::Joining && now.since(at) <= counts_for)
+        };
+        let wait = if self.is_recalled_seed_silent() {
+            params.hello_interval
+        } else if self.has_seed_answered() {
+            // The seed is joining too, and may found a cluster after `cold_start_wait`.
+            params.cold_start_wait * 2
+        } else {
+            params.cold_start_wait
+        };
+        self.other_seeds().any(is_member) || now.since(self.join.started_at) < wait
+    }
+
+    /// Forgets the members and the earlier instances in the snapshot, if the seeds have led to another cluster. Must be
+    /// called when this node becomes a member, before it introduces itself.
+    pub(crate) fn forget_cluster_if_moved(&mut self) {
+        if self.recall.is_in_doubt(&self.table) && self.has_seed_answered() && !self.is_recalled_seed_silent() {
+            self.recall.abandon(&mut self.join.predecessors);
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Ranks this node against a *rival*: another member with the same name. The higher rank keeps the name.
+//!
+//! A process that has replaced its rival outranks it. Otherwise the rank is the time for which the process has been in
+//! touch with its cluster. So a process that wakes up after a pause or a partition yields, if either side knows enough.
+//! The rank travels in place of the uptime of a hello, which members of all versions compare.
+
+use arrayvec::ArrayVec;
+
+use crate::config::Params;
+use crate::types::{Instant, Span};
+
+/// The lowest rank of a process that has replaced its rival. No uptime in milliseconds reaches it.
+pub(crate) const SUCCESSOR_RANK: u64 = 1 << 63;
+/// The number of replaced instances that a node remembers.
+const REPLACED_MAX: usize = 6;
+
+/// An instance from which this node has taken its name.
+#[derive(Clone, Copy, Debug)]
+struct Replaced {
+    /// Its short boot id.
+    boot: u16,
+    /// Its last generation. If two instances have replaced each other, the later replacement has the higher one.
+    generation: u32,
+    /// The time from which it counts as replaced.
+    from: Instant,
+}
+
+/// The data from which this node's rank in a name conflict follows.
+#[derive(Debug)]
+pub(crate) struct Seniority {
+    /// A node is out of touch if it has heard no member for this long.
+    patience: Span,
+    /// A rival that was silent, but not known to be down, counts as replaced if it claims nothing for this long.
+    grace: Span,
+    in_touch_since: Instant,
+    /// The time of the last datagram from a member; `None` if this node has always been alone.
+    heard_at: Option<Instant>,
+    /// The oldest comes first.
+    replaced: ArrayVec<Replaced, REPLACED_MAX>,
+}
+
+impl Seniority {
+    pub(crate) fn new(params: &Params, now: Instant) -> Self {
+        let patience = params.pause_to_forgive.max(params.probe_interval * 2);
+        let grace = (params.conflict_wait + patience) * 2;
+        Self { patience, grace, in_touch_since: now, heard_at: None, replaced: ArrayVec::new() }
+    }
+
+    fn is_out_of_touch(&self, now: Instant) -> bool {
+        self.heard_at.is_some_and(|at| now.since(at) > self.patience)
+    }
+
+    /// Notes a datagram from a member.
+    pub(crate) fn note_heard(&mut self, now: Instant) {
+        if self.is_out_of_touch(now) {
+            self.in_touch_since = now;
+        }
+        self.heard_at = Some(now);
+    }
+
+    /// Notes that this node takes its name from an instance that is dead or has left.
+    pub(crate) fn replace_gone(&mut self, now: Instant, boot: u16, generation: u32) {
+        self.replace(Replaced { boot, generation, from: now });
+    }
+
+    /// Notes that this node takes its name from an instance that others hold as up, but that has not answered. Only the
+    /// link between the two may have failed. The rival then takes the name back before it counts as replaced.
+    pub(crate) fn replace_silent(&mut self, now: Instant, boot: u16, generation: u32) {
+        self.replace(Replaced { boot, generation, from: now + self.grace });
+    }
+
+    fn replace(&mut self, new: Replaced) {
+        self.replaced.retain(|old| old.boot != new.boot);
+        if self.replaced.is_full() {
+            self.replaced.remove(0);
+        }
+        self.replaced.push(new);
+    }
+
+    /// Forgets the replaced instances, because this node has lost its name.
+    pub(crate) fn resign(&mut self) {
+        self.replaced.clear();
+    }
+
+    /// Returns this node's rank against the instance with this short boot id.
+    pub(crate) fn rank(&self, now: Instant, rival: u16) -> u64 {
+        match self.replaced.iter().find(|replaced| replaced.boot == rival && replaced.from <= now) {
+            Some(replaced) => SUCCESSOR_RANK + u64::from(replaced.generation),
+            None if self.is_out_of_touch(now) => 0,
+            None => now.since(self.in_touch_since).as_millis(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    fn at(ms: u64) -> Instant {
+        Instant::ZERO + Span::millis(ms)
+    }
+
+    fn seniority() -> Seniority {
+        Seniority::new(&Params::try_from(Config::default()).expect("the defaults agree"), at(0))
+    }
+
+    #[test]
+    fn the_rank_begins_anew_after_a_silence() {
+        let mut own = seniority();
+        assert_eq!(own.rank(at(9_000), 1), 9_000, "a node that has always been alone misses nobody");
+        own.note_heard(at(9_000));
+        assert_eq!([10_000, 10_001].map(|ms| own.rank(at(ms), 1)), [10_000, 0]);
+        own.note_heard(at(20_000));
+        assert_eq!(own.rank(at(20_005), 1), 5);
+    }
+
+    #[test]
+    fn a_successor_outranks_only_the_instances_that_it_has_replaced() {
+        let mut own = seniority();
+        own.replace_gone(at(0), 1, 7);
+        own.replace_silent(at(0), 2, 8);
+        assert_eq!([1, 2, 3].map(|rival| own.rank(at(2_999), rival)), [SUCCESSOR_RANK + 7, 2_999, 2_999]);
+        assert_eq!(own.rank(at(3_000), 2), SUCCESSOR_RANK + 8);
+        own.resign();
+        assert_eq!(own.rank(at(3_000), 1), 3_000);
+    }
+}

@@ -1,0 +1,93 @@
+//! Checks that a process which was declared dead does not take its name back from the one that has replaced it.
+
+use core::net::SocketAddr;
+use std::collections::BTreeSet;
+
+use super::conditions::{Conditions, SMOOTH_LOSS_PERMILLE};
+use super::{CheckedWorld, Promise, Verdicts};
+use crate::events::MemberRef;
+use crate::node::Node;
+use crate::sim::HostId;
+use crate::types::{BootId, Phase};
+
+/// A process, and its host.
+type Process = (HostId, BootId);
+
+/// A process has joined under the name of another one, which still exists but which its members hold as gone.
+#[derive(Debug)]
+struct Succession {
+    new: Process,
+    old: Process,
+    /// The members that the new process has joined.
+    witnesses: Vec<Process>,
+}
+
+/// The deaths that were declared, and the successions whose new process has been healthy ever since.
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    /// The processes that have held another one as dead, each with that one.
+    deaths: BTreeSet<(BootId, BootId)>,
+    successions: Vec<Succession>,
+}
+
+fn process(world: &CheckedWorld, host: HostId) -> Option<Process> {
+    world.node(host).map(|node| (host, node.me().boot))
+}
+
+fn holds_up(node: &Node, other: &Node) -> bool {
+    node.member(other.me().id).is_some_and(|held| held.boot == other.me().boot && held.state.is_up())
+}
+
+impl Names {
+    pub fn note_death(&mut self, world: &CheckedWorld, host: HostId, member: &MemberRef) {
+        self.deaths.extend(process(world, host).map(|(_, boot)| (boot, member.boot)));
+    }
+
+    /// Notes which processes a new member has replaced. The manual promises it the name against one that all its
+    /// members have seen die, and against any dead one that is paused.
+    pub fn note_join(&mut self, world: &CheckedWorld, conditions: &Conditions, host: HostId) {
+        let (Some(new), Some(node)) = (process(world, host), world.node(host)) else { return };
+        self.successions.retain(|succession| succession.old != new && succession.new != new);
+        let members = || conditions.members(world).filter(|(other, member)| *other != host && holds_up(node, member));
+        for other in world.hosts().filter(|other| *other != host && !conditions.foreign.contains(other)) {
+            let Some(rival) = world.node(other) else { continue };
+            let (id, boot) = (rival.me().id, rival.me().boot);
+            if id != node.me().id || rival.phase() != Phase::Joined || members().any(|(_, it)| holds_up(it, rival)) {
+                continue;
+            }
+            let witnesses: Vec<Process> = members().map(|(host, member)| (host, member.me().boot)).collect();
+            let has_seen_death = |(_, witness): &Process| self.deaths.contains(&(*witness, boot));
+            let is_paused_and_dead = world.is_paused(other) && self.deaths.iter().any(|(_, dead)| *dead == boot);
+            if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
+                self.successions.push(Succession { new, old: (other, boot), witnesses });
+            }
+        }
+        self.look(world, conditions);
+    }
+
+    /// Drops the successions whose new process is hindered, or cut off from the members that it has joined. It may be
+    /// replaced in turn then.
+    pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions) {
+        let runs = |it: Process| world.running().any(|(host, node)| (host, node.me().boot) == it);
+        self.successions.retain(|Succession { new, witnesses, .. }| {
+            let is_cut = |(host, _): &Process| conditions.cut_from.contains_key(&(new.0.min(*host), new.0.max(*host)));
+            let has_company = witnesses.iter().any(|witness| runs(*witness)) && !witnesses.iter().any(is_cut);
+            runs(*new) && has_company && world.network.worst_loss_permille() <= SMOOTH_LOSS_PERMILLE
+        });
+    }
+
+    /// Judges that the node on `host` has lost its name to the one at `winner`.
+    pub fn judge_loss(&mut self, world: &CheckedWorld, host: HostId, winner: SocketAddr, verdicts: &mut Verdicts) {
+        let Some(loser) = process(world, host) else { return };
+        let has_won = |it: Process| world.addr(it.0) == winner && process(world, it.0) == Some(it);
+        for Succession { new, old, .. } in &self.successions {
+            if *old == loser && has_won(*new) {
+                verdicts.judge(Promise::SuccessorStays, host, None);
+            } else if *new == loser && has_won(*old) {
+                let what = format!("has lost its name to the process on host {}, which it had replaced", old.0.index());
+                verdicts.judge(Promise::SuccessorStays, host, Some(what));
+            }
+        }
+        self.successions.retain(|succession| succession.old != loser && succession.new != loser);
+    }
+}

@@ -1,0 +1,114 @@
+//! Tests that two clusters with one label stay apart when a host moves from one to the other, and that the parts of one
+//! cluster still find each other without their seeds.
+
+use std::net::SocketAddr;
+
+use bruit::sim::{Build, Death, HostId, Spec, World};
+use bruit::{Profile, Span};
+
+use super::reused_addresses::assert_only_each_other;
+use super::support::{params, run_until_all_see, sealed_if};
+
+/// Starts a cluster of `n` nodes, whose names begin with `prefix`. The first is the seed.
+fn cluster(world: &mut World, prefix: &str, n: usize, (has_folders, is_sealed): (bool, bool)) -> Vec<HostId> {
+    let mut hosts: Vec<HostId> = Vec::new();
+    for nth in 0..n {
+        let spec = Spec::new(&format!("{prefix}{nth}"), sealed_if(is_sealed, params(Profile::Lan, 16)));
+        let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
+        hosts.push(world.start_build(&spec, Build::default().with_folder(has_folders), &seeds).expect("a good spec"));
+    }
+    world.run_for(Span::secs(5));
+    hosts
+}
+
+fn restart(world: &mut World, host: HostId, seeds: &[HostId], then_ms: u64) {
+    let seeds: Vec<SocketAddr> = seeds.iter().map(|seed| world.addr(*seed)).collect();
+    world.restart(host, None, &seeds).expect("it starts");
+    world.run_for(Span::millis(then_ms));
+}
+
+#[test]
+fn a_moved_host_joins_only_the_cluster_of_its_seeds() {
+    // With the prefix "a", the second cluster has the names of the first one.
+    for (prefix, kind) in [("b", (false, false)), ("b", (true, false)), ("b", (true, true)), ("a", (true, false))] {
+        for (leaves, pause_s, delay_ms) in [(true, 1, 0), (true, 1, 1_500), (false, 0, 500), (false, 10, 500)] {
+            let case = format!("{prefix} {kind:?}, leaves {leaves}, after {pause_s} s, seed {delay_ms} ms late");
+            let mut world = World::new(pause_s + delay_ms);
+            let (mut a, mut b) = (cluster(&mut world, "a", 3, kind), cluster(&mut world, prefix, 2, kind));
+            let moved = a.remove(2);
+            b.push(moved);
+            if leaves {
+                world.leave(moved).expect("a member");
+                world.run_for(Span::millis(500));
+            }
+            world.crash(moved, Death::Refusing);
+            world.run_for(Span::secs(pause_s));
+            world.pause(b[0]);
+            restart(&mut world, moved, &b[..1], delay_ms);
+            world.resume(b[0]);
+            // Then the first cluster restarts, and the moved host gets higher generations.
+            for (host, seed) in [(a[1], a[0]), (a[0], a[1]), (moved, b[0]), (moved, b[0]), (a[1], a[0])] {
+                world.run_for(Span::secs(10));
+                restart(&mut world, host, &[seed], 10_000);
+                assert_only_each_other(&world, &a, &case);
+                assert_only_each_other(&world, &b, &case);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_moved_host_stays_although_it_is_alone_there() {
+    for has_folders in [false, true] {
+        let mut world = World::new(1);
+        let kind = (has_folders, false);
+        let (mut a, b) = (cluster(&mut world, "a", 3, kind), cluster(&mut world, "b", 2, kind));
+        let moved = a.remove(2);
+        restart(&mut world, moved, &b[..1], 5_000);
+        world.network.partition(&[&b]);
+        world.run_for(Span::secs(60));
+        assert_only_each_other(&world, &a, "the first cluster");
+    }
+}
+
+#[test]
+fn a_moved_host_can_found_its_new_cluster() {
+    for (has_folders, name) in [(false, "b0"), (false, "b1"), (true, "b0"), (true, "b1"), (true, "b2")] {
+        let mut world = World::new(1);
+        let mut a = cluster(&mut world, "a", 3, (has_folders, false));
+        let moved = a.remove(2);
+        world.crash(moved, Death::Refusing);
+        world.run_for(Span::secs(3));
+        let seed = world.start(&Spec::new(name, params(Profile::Lan, 16)), &[world.addr(moved)]).expect("a good spec");
+        restart(&mut world, moved, &[seed], 30_000);
+        assert_only_each_other(&world, &a, name);
+        assert_only_each_other(&world, &[moved, seed], name);
+    }
+}
+
+#[test]
+fn a_restored_cluster_starts_host_by_host_without_its_seed() {
+    let mut world = World::new(1);
+    let hosts = cluster(&mut world, "a", 4, (true, false));
+    hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
+    for (nth, host) in hosts[1..].iter().enumerate() {
+        restart(&mut world, *host, &hosts[..1], 5_000);
+        assert_only_each_other(&world, &hosts[1..nth + 2], "after a power cut");
+    }
+}
+
+#[test]
+fn a_side_that_has_restarted_is_found_without_seeds() {
+    for is_sealed in [false, true] {
+        let mut world = World::new(1);
+        let hosts = cluster(&mut world, "a", 5, (false, is_sealed));
+        world.crash(hosts[0], Death::Silent);
+        world.network.partition(&[&hosts[3..]]);
+        world.run_for(Span::secs(400));
+        // The new processes hear nothing of the other side, which remembers only their predecessors.
+        restart(&mut world, hosts[3], &hosts[4..], 5_000);
+        restart(&mut world, hosts[4], &hosts[3..4], 5_000);
+        world.network.heal();
+        run_until_all_see(&mut world, 4, Span::secs(60));
+    }
+}

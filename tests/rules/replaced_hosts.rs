@@ -1,0 +1,108 @@
+//! Tests that a process which wakes up yields to the one that has taken its name meanwhile.
+
+use bruit::sim::{HostId, World};
+use bruit::{Event, Notice, Phase, Profile, Span};
+
+use super::support::{boot, cluster, join_one, name, own_incarnation, params};
+
+/// Returns a cluster of five that has run for a while.
+fn five(seed: u64) -> (World, Vec<HostId>) {
+    let mut world = World::new(seed);
+    let hosts = cluster(&mut world, 5, &params(Profile::Lan, 16));
+    world.run_for(Span::secs(10));
+    (world, hosts)
+}
+
+/// Starts a new host with the name of the last one of [`five`].
+fn replace(world: &mut World) -> HostId {
+    let new = join_one(world, &name(4), &params(Profile::Lan, 16));
+    world.run_for(Span::secs(10));
+    assert_eq!(world.node(new).map(bruit::Node::phase), Some(Phase::Joined));
+    new
+}
+
+fn restart(world: &mut World, host: HostId, seed: HostId) {
+    world.restart(host, None, &[world.addr(seed)]).expect("it starts");
+    world.run_for(Span::secs(5));
+}
+
+/// Wakes `old` up, and checks that it yields and says why, and that `new` stays a member.
+fn assert_yields(world: &mut World, old: HostId, new: HostId, case: &str) {
+    let woken_at = world.now();
+    world.resume(old);
+    world.network.heal();
+    world.run_for(Span::secs(40));
+    let has_lost = |(at, event)| at >= woken_at && matches!(event, Event::NameConflict { kept: false, .. });
+    assert_eq!([old, new].map(|host| world.events(host).any(has_lost)), [true, false], "{case}");
+    let by = world.addr(new);
+    assert!(world.notices(old).any(|(_, notice)| notice == Notice::Replaced { by }), "{case}");
+    for (host, node) in world.running().filter(|(host, _)| *host != old) {
+        let held = node.member(world.id(new)).filter(|member| member.state.is_up()).map(|member| member.boot);
+        assert_eq!(held, Some(boot(world, new)), "at {}: {case}", world.name(host));
+    }
+}
+
+#[test]
+fn a_replaced_process_yields_without_disturbing_its_successor() {
+    // After 0 s it is not dead yet, and after 400 s it is forgotten.
+    for (away_s, is_removed) in [(0, false), (20, false), (20, true), (400, false)] {
+        for side in [0, 1, 2] {
+            let case = format!("away for {away_s} s, removed {is_removed}, {side} hosts cut off");
+            let (mut world, hosts) = five(away_s + side as u64);
+            if side == 0 {
+                world.pause(hosts[4]);
+            } else {
+                world.network.partition(&[&hosts[5 - side..]]);
+            }
+            world.run_for(Span::secs(away_s));
+            if is_removed {
+                world.remove(hosts[0], world.id(hosts[4])).expect("it is dead");
+            }
+            let new = replace(&mut world);
+            let generation = own_incarnation(&world, new).generation();
+            assert_yields(&mut world, hosts[4], new, &case);
+            assert_eq!(own_incarnation(&world, new).generation(), generation, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_process_that_nobody_remembers_yields_too() {
+    // The successor gets the first generation, which is equal to that of the old process, or lower.
+    for restarts in [0, 2] {
+        let (mut world, hosts) = five(restarts);
+        (0..restarts).for_each(|_| restart(&mut world, hosts[4], hosts[0]));
+        world.pause(hosts[4]);
+        world.run_for(Span::secs(20));
+        (0..4).for_each(|nth| restart(&mut world, hosts[nth], hosts[(nth + 1) % 4]));
+        let new = replace(&mut world);
+        assert_eq!(own_incarnation(&world, new).generation(), 1);
+        assert_yields(&mut world, hosts[4], new, &format!("{restarts} restarts"));
+    }
+}
+
+#[test]
+fn the_later_replacement_counts() {
+    let (mut world, hosts) = five(1);
+    world.pause(hosts[4]);
+    world.run_for(Span::secs(20));
+    let second = replace(&mut world);
+    world.pause(second);
+    world.run_for(Span::secs(20));
+    world.resume(hosts[4]);
+    world.run_for(Span::secs(20));
+    assert_yields(&mut world, second, hosts[4], "the first process has taken the name back");
+}
+
+#[test]
+fn a_member_keeps_its_name_against_a_duplicate_that_could_not_reach_it() {
+    let (mut world, hosts) = five(1);
+    let duplicate = join_one(&mut world, &name(4), &params(Profile::Lan, 16));
+    world.network.cut(duplicate, hosts[4]);
+    world.network.cut(hosts[4], duplicate);
+    world.run_for(Span::secs(20));
+    world.network.heal();
+    world.run_for(Span::secs(20));
+    let phases = [hosts[4], duplicate].map(|host| world.node(host).map(bruit::Node::phase));
+    assert_eq!(phases, [Some(Phase::Joined), Some(Phase::Joining)]);
+}
