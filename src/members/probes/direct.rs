@@ -236,6 +236,11 @@ impl Members {
         cx.answer(sender, Message::Ack { nonce })
     }
 
+    /// Sends one ping, whose loss has no consequence.
+    pub(in crate::members) fn ping_without_probe(&self, cx: &mut Context, slot: MemberSlot) {
+        cx.push(self.outgoing(slot, Message::Ping { nonce: nonce::FOR_UPDATES }));
+    }
+
     /// Handles an ack. Its nonce shows which ping, ping request or leave message it answers.
     pub(crate) fn on_ack(&mut self, cx: &mut Context, sender: Sender, nonce: u32) {
         let Some(slot) = sender.slot else { return };

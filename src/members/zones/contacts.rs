@@ -11,10 +11,9 @@ use arrayvec::ArrayVec;
 use super::reach::{Route, Silence};
 use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
-use crate::context::{Context, Message, Timer};
+use crate::context::{Context, Timer};
 use crate::events::Notice;
 use crate::members::Members;
-use crate::members::probes::nonce::FOR_UPDATES;
 use crate::members::table::LOCAL_SLOT;
 use crate::types::{Instant, Phase, Span};
 use crate::wire::State;
@@ -211,7 +210,7 @@ impl Members {
         // A member that has just joined or refuted is alive, even if it has sent nothing to this node.
         let alive_at = |slot: &MemberSlot| self.table.get(*slot).heard_at.max(self.table.get(*slot).settles_at());
         if let Some(slot) = self.roster.up().iter().copied().filter(is_candidate).max_by_key(alive_at) {
-            cx.push(self.outgoing(slot, Message::Ping { nonce: FOR_UPDATES }));
+            self.ping_without_probe(cx, slot);
         }
     }
 
