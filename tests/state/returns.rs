@@ -117,3 +117,26 @@ fn a_member_that_has_missed_several_folds_reports_only_what_is_lost() {
         all_see(&world, &hosts, "late3", "1");
     }
 }
+
+#[test]
+fn a_late_insertion_is_reported_only_if_it_brings_an_element_back() {
+    let (mut world, hosts) = cluster(8);
+    let away = hosts[3];
+    for key in ["emptied", "kept"] {
+        write(&mut world, hosts[0], key, SharedOp::Insert(b"a"));
+        write(&mut world, away, key, SharedOp::Insert(b"old"));
+    }
+    world.run_for(Span::secs(3));
+    world.network.partition(&[&[away]]);
+    write(&mut world, hosts[1], "emptied", SharedOp::Remove(b"old"));
+    ["kept", "emptied"].into_iter().for_each(|key| write(&mut world, away, key, SharedOp::Insert(b"new")));
+    world.run_for(BEYOND_RETENTION);
+    (0..2).for_each(|_| fold(&mut world, hosts[0]));
+    world.network.heal();
+    world.run_for(Span::secs(60));
+    all_see(&world, &hosts, "kept", "{a,new,old}");
+    all_see(&world, &hosts, "emptied", "{a,new,old}");
+    let mut reported = reports(&world, &hosts);
+    reported.dedup();
+    assert_eq!(reported, ["emptied"]);
+}

@@ -10,7 +10,7 @@ use crate::events::{Key, Notice};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::{Checkpoint, Fate};
-use crate::state::shared::values::is_set;
+use crate::state::shared::values::{has_element_upto, is_set};
 use crate::state::store::{LogId, LogKind};
 use crate::types::NodeId;
 
@@ -72,12 +72,16 @@ impl States {
         cx.counters.state_writes_dropped += 1;
     }
 
-    /// Tells the program that a log's writes to shared keys after `version` are lost.
+    /// Tells the program that a log's writes to shared keys after `version` are lost, unless others have
+    /// overwritten them anyway.
     pub(super) fn report_after(&mut self, cx: &mut Context, log: LogSlot, version: u64) {
         let mut next = self.store.first_after(log, version);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_shared() && !self.store.get(slot).is_tombstone() && !self.is_held_back(slot) {
+            let entry = self.store.get(slot);
+            // The removals in a set count even after an unset.
+            let is_overwritten = self.held_at(slot).is_some_and(|held| !is_set(&held) && self.is_superseded(&held));
+            if entry.is_shared() && !entry.is_tombstone() && !self.is_held_back(slot) && !is_overwritten {
                 self.report(cx, slot);
             }
         }
@@ -131,7 +135,8 @@ impl States {
     /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:
     ///
     /// - It unsets [totals](crate::state::shared) that the checkpoint has merged without this unset.
-    /// - It adds to a set in a [closed](super) log, and may bring back an element whose removal was garbage-collected.
+    /// - It changes a set in a [closed](super) log, and repeats an element from an entry that may have been dropped here.
+    ///   The removal of that element may be gone too.
     /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
     pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: EntrySlot) {
         let Some((installed, held)) = self.folds.installed.zip(self.held_at(slot)) else { return };
@@ -144,7 +149,10 @@ impl States {
                     && self.contribution_in(installed.id, held.key).is_some()
                     && is_unknown()
             }
-            LogKind::Values => is_set(&held) && self.is_closed(id) && is_unknown(),
+            LogKind::Values => {
+                let was_dropped = id.at(record.floor.min(installed.version_of(&self.store, id)));
+                self.is_closed(id) && is_unknown() && has_element_upto(&held, &was_dropped)
+            }
             LogKind::Named | LogKind::Checkpoint => return,
         };
         let comes_back =

@@ -142,7 +142,7 @@ impl States {
 
     /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
     /// but outdated copies of other writers' entries.
-    pub(super) fn is_superseded(&self, held: &Held<'_>) -> bool {
+    pub(in crate::state) fn is_superseded(&self, held: &Held<'_>) -> bool {
         self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
     }
 
@@ -280,7 +280,7 @@ pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
 }
 
 /// Whether a writer's entry for a set has an element that its log added by `write` or before it.
-fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
+pub(in crate::state) fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
     is_set(held)
         && elements_of(held.stamp.owner, held.content).any(|(dot, _)| write.covers(&dot.log().at(dot.tag.into())))
 }
