@@ -540,6 +540,7 @@ fn set_field(config: &mut Config, text: &str) -> Result<(), String> {
         "kernel_evidence" => value.parse().map(|b| config.kernel_evidence = b).map_err(|_| "yes or no?".to_owned()),
         "state_mode" => Mode::from_name(value).map(|m| config.state_mode = m).ok_or("no such mode".to_owned()),
         "helpers" => number(value).map(|n| config.helpers = n),
+        "max_datagram" => number(value).map(|n| config.max_datagram = n),
         "fanout" => number(value).map(|n| config.fanout = n),
         "confirmations" => number(value).map(|n| config.confirmations = n),
         "datagrams_per_second" => number(value).map(|n| config.datagrams_per_second = n),

@@ -7,7 +7,7 @@ use bruit::sim::check::{Checks, Promise};
 use bruit::sim::swarm::{Load, Stage};
 use bruit::sim::{Death, Fate, HostId, Observer, Passing, Spec};
 use bruit::wire::Kind;
-use bruit::{Class, Config, Event, Order, Params, Span, Voters};
+use bruit::{Class, Config, Event, Order, Params, SharedOp, SharedWrite, Span, Voters};
 
 /// The rate of a clock that nearly stands still.
 const STANDING: i32 = -990_000;
@@ -76,6 +76,17 @@ fn a_lost_key_is_detected() {
 }
 
 #[test]
+fn a_key_that_vanishes_is_detected_under_any_fault() {
+    let (mut stage, [a, b, _]) = calm([""; 3], 0);
+    assert_eq!(stage.fill(a, 0, 1), 1);
+    stage.run_for(Span::secs(5));
+    stage.world.network.partition(&[&[b]]);
+    let unset = SharedWrite { key: b"once0", op: SharedOp::Unset, rule: None, class: Class::Normal, wall_ms: 0 };
+    stage.world.write_shared(b, unset).expect("a key can always be unset");
+    assert_broken_within(stage, 2, Promise::KeysSurvive);
+}
+
+#[test]
 fn merged_clusters_are_detected() {
     let (mut stage, [a, ..]) = calm([""; 3], 0);
     let other = stage.world.start(&Spec::new("x", params(0)), &[stage.world.addr(a)]).expect("a good name");
@@ -108,6 +119,24 @@ fn fences_that_outlast_a_partition_are_detected() {
         stage.world.network.partition(&[&[a]]);
         assert_broken_within(stage, 20, promise);
     }
+}
+
+#[test]
+fn fences_are_judged_again_after_a_side_like_a_new_cluster() {
+    // One voter is declared, and each of two founders has a fence.
+    let mut stage = stage();
+    let [a, b] = ["a", "b"].map(|name| stage.world.start(&Spec::new(name, params(1)), &[]).expect("a good name"));
+    stage.world.network.partition(&[&[a]]);
+    stage.run_for(Span::secs(20));
+    stage.world.network.heal();
+    let seeds = [stage.world.addr(a)];
+    stage.world.join(b, &seeds);
+    stage.world.start(&Spec::new("c", params(1)), &seeds).expect("a good name");
+    stage.run_for(Span::secs(40));
+    assert!(stage.world.observer.0.found().iter().all(|found| found.promise() != Some(Promise::OneFence)));
+    stage.world.set_clock_rate(a, STANDING);
+    stage.world.network.partition(&[&[a]]);
+    assert_broken_within(stage, 20, Promise::OneFence);
 }
 
 #[test]

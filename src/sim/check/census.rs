@@ -4,6 +4,7 @@
 use core::net::SocketAddr;
 
 use crate::config::{Limits, Params};
+use crate::node::Node;
 use crate::sim::{HostId, Observer, World};
 use crate::types::{BootId, Incarnation, NodeId, Phase};
 use crate::wire::State;
@@ -67,6 +68,11 @@ pub(super) fn has_small_store(params: &Params) -> bool {
     limits.state_keys < default.state_keys || limits.state_bytes < default.state_bytes
 }
 
+/// Returns whether a node holds as many keys as it has room for.
+pub(super) fn is_store_full(node: &Node) -> bool {
+    node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys
+}
+
 impl Census {
     /// Takes a snapshot of all processes in a world.
     pub fn take<O: Observer>(world: &World<O>) -> Self {
@@ -97,7 +103,7 @@ impl Census {
                 fingerprint: node.membership_fingerprint(),
                 rumor_root: node.rumor_root(),
                 state_root: node.state_root(),
-                state_full: node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys,
+                state_full: is_store_full(node),
                 origins_full: (node.params().limits.origins as usize) < world.hosts.len()
                     && node.counters().origins_refused > 0,
                 members: node.members().map(record).collect(),

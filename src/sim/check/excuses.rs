@@ -63,11 +63,15 @@ excuses! {
 
     /// A notice has named a key that was written only once. The notice itself is judged as a `drop`.
     KEY_REPORTED_AS_DROPPED = "key_reported_as_dropped" for "keys_survive" in "keys.md": "A write counts exactly once, or an agent reports `write_dropped` with its key",
+    /// A member of an older protocol version has run since the write.
+    KEY_WITH_OLDER_MEMBER = "key_with_older_member" for "keys_survive" in "keys.md": "suspend this while they are up",
     /// A small store has refused an entry.
     KEY_WITHOUT_ROOM = "key_without_room" for "keys_survive" in "keys.md": "so each one holds up to three times as much",
 
     /// Since the start of the process, a link was cut, a process was slow, or all its greetings may have been lost.
     READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md": "| has founded its cluster | after 1.5 `revive_interval`s",
+    /// Another process has started while links lost many datagrams, and has not become ready. It may be a seed that is alone.
+    READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "protocol.md": "or a page of a member of protocol version 4 has shown that there is none",
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
     READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md": "Agents notice this within `zones.interval` and a few seconds",
     /// The small store of the process has refused an entry.
@@ -108,7 +112,7 @@ excuses! {
     ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md": "One of the four must come from the origin, unless it has gone",
     /// The process lacks the rumor before this one, which is judged by itself.
     HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md": "`Order::Origin` delivers the",
-    /// The limits for rumors, origins or events are too small for the rumor.
+    /// The limits for rumors are small, a table of origins is full, or the events of the process have overflowed.
     NO_ROOM_FOR_REPAIR = "no_room_for_repair" for "rumor_repaired" in "protocol.md": "Members evict rumors in different orders",
     /// The rumor is closer to the start than fast or slow clocks may have drifted apart since.
     EARLY_LOSS_WITH_DRIFT = "early_loss_with_drift" for "no_early_loss" in "protocol.md": "may be taken for the wrong side of it",
@@ -143,6 +147,8 @@ excuses! {
     FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md": "Time does not end this state",
     /// A member of an older protocol version runs.
     FOLD_WITH_OLDER_MEMBER = "fold_with_older_member" for "room" in "keys.md": "and nothing is folded",
+    /// A member holds three times `limits.state_keys`, so that it lacks entries which a fold needs.
+    FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md": "An agent that holds that much takes no more entries, and no fold succeeds",
     /// The history ends before `down_retention` does.
     FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md": "It waits for a member that has failed less than",
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::census::is_store_full;
 use super::excuses::{Excuse, Judgements, first_of};
 use super::{Check, Violation, violations};
 use crate::node::Node;
@@ -49,6 +50,7 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     first_of([
         (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
         (Excuse::FOLD_WITH_OLDER_MEMBER, params.newest_protocol < NEWEST_PROTOCOL),
+        (Excuse::FOLD_IN_FULL_STORE, is_store_full(node)),
         (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX),
     ])
 }

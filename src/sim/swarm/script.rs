@@ -107,6 +107,7 @@ fn changed_settings(config: &Config, default: &Config) -> String {
     };
     put("rumor_start", start(config), start(default));
     put("kernel_evidence", config.kernel_evidence.to_string(), default.kernel_evidence.to_string());
+    put("max_datagram", config.max_datagram.to_string(), default.max_datagram.to_string());
     let numbers: [(&str, NumberOf); 8] = [
         ("fanout", |c| c.fanout),
         ("helpers", |c| c.helpers),

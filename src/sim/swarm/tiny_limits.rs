@@ -1,6 +1,6 @@
 //! Gives some histories limits so low that tables and queues are full when the faults come, and steps that fill them.
 
-use super::act::Act;
+use super::act::{Act, Deed};
 use super::history::History;
 use super::plan::one_of;
 use super::step::Step;
@@ -41,6 +41,15 @@ impl History {
             self.setting.limits.outbox = 64;
             self.add_blocked_socket(rng);
         }
+        if rng.below(4) == 0 {
+            self.setting.limits.state_keys = 16;
+            self.add_concurrent_writes(rng);
+        }
+        if rng.below(4) == 0 {
+            // The paths are then the narrow part.
+            self.setting.config.max_datagram = 1_400;
+            self.steps.push((self.random_time(rng), Act::Mtu(Some(1_228)).into()));
+        }
         if let Some(seeds) = self.features.seeds {
             self.setting.limits.seeds = one_of(rng, &[seeds, self.setting.limits.seeds]);
         }
@@ -51,6 +60,14 @@ impl History {
         for _ in 0..bursts {
             let publish = Act::Publish(rng.below(self.setting.nodes), one_of(rng, Class::ALL), rumors.into());
             self.steps.push((self.random_time(rng), publish.into()));
+        }
+    }
+
+    /// Lets all nodes write keys of their own at the same moment, so that they exceed the limit together.
+    fn add_concurrent_writes(&mut self, rng: &mut Rng) {
+        let at = self.random_time(rng);
+        for host in 0..self.setting.nodes {
+            self.steps.push((at, Act::Write(host, Class::Normal, Deed::Ephemeral(host as u16), 0, 8).into()));
         }
     }
 

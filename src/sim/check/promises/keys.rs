@@ -87,8 +87,12 @@ impl Keys {
         let may_be_alone = conditions.cut.since(began)
             || conditions.hindered.since(began)
             || conditions.rough.since(began) && node.members_up() == 1;
+        let may_be_lone_seed = |(other, node): (HostId, &Node)| {
+            !node.is_ready() && conditions.instance(other).is_some_and(|one| conditions.rough.since(one.started_at))
+        };
         let excuse = first_of([
             (Excuse::READY_ALONE, may_be_alone),
+            (Excuse::READY_THROUGH_LONE_SEED, conditions.members(world).any(may_be_lone_seed)),
             (Excuse::READY_IN_LOST_ZONE, is_in_unnoticed_zone(world, conditions, host, node, began)),
             (Excuse::READY_WITHOUT_ROOM, has_small_store(node.params()) && node.counters().state_refused > 0),
         ]);
@@ -116,6 +120,7 @@ impl Keys {
             let excuse = first_of([
                 (Excuse::KEY_REPORTED_AS_DROPPED, batch.is_reported),
                 (Excuse::KEY_WITHOUT_ROOM, self.was_full),
+                (Excuse::KEY_WITH_OLDER_MEMBER, conditions.older.since(batch.written_at)),
             ]);
             let missing: Vec<Option<String>> = members.iter().map(|(_, node)| batch.missing_now(node)).collect();
             let together_since = conditions.together_since.map(|since| since.max(batch.written_at));
