@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bruit::sim::{Bounds, Death, HostId, Latency, Link, Spec, World};
 use bruit::wire::State;
-use bruit::{Class, Config, Limits, MergeRule, Params, Phase, SharedOp, SharedValue, SharedWrite, Span};
+use bruit::{Class, Config, Limits, MergeRule, Params, Phase, SharedOp, SharedValue, SharedWrite, Span, Voters};
 
 use super::shared::seen;
 use super::support::{Cluster, Watch, cluster, converged, durable, params, value_at, write};
@@ -39,7 +39,9 @@ fn permanent_members_with(seed: u64, params: &Params) -> (Cluster, Vec<HostId>) 
     let bounds = Bounds { hosts: PERMANENT + writers(), events: 0, ..Bounds::default() };
     let mut world = World::watched(seed, bounds, Watch::default());
     world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
-    let specs: Vec<Spec> = (0..PERMANENT).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let tags = vec![("stays".to_owned(), "yes".to_owned())];
+    let spec = |n| Spec { tags: tags.clone(), ..Spec::new(&format!("n{n}"), params.clone()) };
+    let specs: Vec<Spec> = (0..PERMANENT).map(spec).collect();
     let hosts = world.form(&specs).expect("good specs");
     world.run_for(Span::secs(5));
     (world, hosts)
@@ -222,7 +224,9 @@ fn contributions_outlive_their_writers() {
 #[test]
 fn crashing_writers_are_refused_until_a_fold_is_safe() {
     // Each writer copies the whole store when it joins, and here the store is nearly always full.
-    let (params, entries_max) = (with_keys(256), 256 * 11 / 8);
+    // Most of the members crash at once, which would strand the others if all members counted.
+    let voters = Voters::new(PERMANENT).expect("not 0").with_tag("stays", "yes");
+    let (params, entries_max) = (with_keys(256).with_voters(voters), 256 * 11 / 8);
     let (mut world, hosts) = permanent_members_with(5, &params);
     let (add, mut refusals) = (shared(SharedOp::Add(1), MergeRule::Counter), 0);
     for n in 0..writers() {
