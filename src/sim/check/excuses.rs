@@ -162,6 +162,9 @@ excuses! {
     SMALLER_SIDE_FORGETS = "smaller_side_forgets" for "larger_side_keeps" in "partitions.md":
         "have restarted at once without data folders",
 
+    /// A process ran on behind a partition while its successor was restarted or replaced in turn.
+    NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md":
+        "A seed remembers only the last process of a name",
     /// A member of an older protocol version has run, which joins whoever answers at an address.
     OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "rules.md":
         "The address is no seed, and no member has a protocol version below 4",

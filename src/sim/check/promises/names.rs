@@ -8,6 +8,7 @@ use super::{CheckedWorld, Promise, Verdicts};
 use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
+use crate::sim::check::Excuse;
 use crate::types::{BootId, Phase};
 
 /// A process, and its host.
@@ -20,6 +21,8 @@ struct Succession {
     old: Process,
     /// The members that the new process has joined.
     witnesses: Vec<Process>,
+    /// Whether the old process ran on, and a third one has had the name in between.
+    is_indirect: bool,
 }
 
 /// The deaths that were declared, and the successions whose new process has been healthy ever since.
@@ -27,6 +30,8 @@ struct Succession {
 pub(super) struct Names {
     /// The processes that have held another one as dead, each with that one.
     deaths: BTreeSet<(BootId, BootId)>,
+    /// The members beside which another process has joined under the same name.
+    doubled: BTreeSet<BootId>,
     successions: Vec<Succession>,
 }
 
@@ -48,18 +53,23 @@ impl Names {
     pub fn note_join(&mut self, world: &CheckedWorld, conditions: &Conditions, host: HostId) {
         let (Some(new), Some(node)) = (process(world, host), world.node(host)) else { return };
         self.successions.retain(|succession| succession.old != new && succession.new != new);
+        self.doubled.remove(&new.1);
         let members = || conditions.members(world).filter(|(other, member)| *other != host && holds_up(node, member));
         for other in world.hosts().filter(|other| *other != host && !conditions.foreign.contains(other)) {
             let Some(rival) = world.node(other) else { continue };
             let (id, boot) = (rival.me().id, rival.me().boot);
-            if id != node.me().id || rival.phase() != Phase::Joined || members().any(|(_, it)| holds_up(it, rival)) {
+            if id != node.me().id || rival.phase() != Phase::Joined {
+                continue;
+            }
+            let is_indirect = !self.doubled.insert(boot) && !world.is_paused(other);
+            if members().any(|(_, it)| holds_up(it, rival)) {
                 continue;
             }
             let witnesses: Vec<Process> = members().map(|(host, member)| (host, member.me().boot)).collect();
             let has_seen_death = |(_, witness): &Process| self.deaths.contains(&(*witness, boot));
             let is_paused_and_dead = world.is_paused(other) && self.deaths.iter().any(|(_, dead)| *dead == boot);
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
-                self.successions.push(Succession { new, old: (other, boot), witnesses });
+                self.successions.push(Succession { new, old: (other, boot), witnesses, is_indirect });
             }
         }
         self.look(world, conditions);
@@ -80,12 +90,13 @@ impl Names {
     pub fn judge_loss(&mut self, world: &CheckedWorld, host: HostId, winner: SocketAddr, verdicts: &mut Verdicts) {
         let Some(loser) = process(world, host) else { return };
         let has_won = |it: Process| world.addr(it.0) == winner && process(world, it.0) == Some(it);
-        for Succession { new, old, .. } in &self.successions {
+        for Succession { new, old, is_indirect, .. } in &self.successions {
             if *old == loser && has_won(*new) {
                 verdicts.judge(Promise::SuccessorStays, host, None);
             } else if *new == loser && has_won(*old) {
                 let what = format!("has lost its name to the process on host {}, which it had replaced", old.0.index());
-                verdicts.judge(Promise::SuccessorStays, host, Some(what));
+                let excuse = is_indirect.then_some(Excuse::NAME_CHANGED_HANDS_TWICE);
+                verdicts.judge_unless(Promise::SuccessorStays, host, Some(what), excuse);
             }
         }
         self.successions.retain(|succession| succession.old != loser && succession.new != loser);
