@@ -58,7 +58,7 @@ impl History {
     /// Lets `bursts` random nodes publish `rumors` rumors each, at random times.
     fn add_bursts(&mut self, rng: &mut Rng, bursts: u32, rumors: u8) {
         for _ in 0..bursts {
-            let publish = Act::Publish(rng.below(self.setting.nodes), one_of(rng, Class::ALL), rumors.into());
+            let publish = Act::Publish(rng.below(self.setting.nodes), one_of(rng, Class::ALL), rumors);
             self.steps.push((self.random_time(rng), publish.into()));
         }
     }

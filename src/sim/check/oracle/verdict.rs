@@ -75,10 +75,8 @@ impl<'a> Verdict<'a> {
 
     /// Returns whether a write must count.
     fn is_required(&self, nth: usize) -> bool {
-        self.survivors.held.contains(&nth)
-            && !self.was_seen_and_removed(nth)
-            && !self.has_expired(nth)
-            && !(self.accepts_reports && self.ledger.reported.held.contains(&nth))
+        let is_excused = self.accepts_reports && self.ledger.reported.held.contains(&nth);
+        self.survivors.held.contains(&nth) && !self.was_seen_and_removed(nth) && !self.has_expired(nth) && !is_excused
     }
 
     /// Returns whether a write must not count.
