@@ -49,9 +49,11 @@ impl States {
         }
     }
 
-    /// Whether an entry that arrives from this process with this age may have an estimate.
-    pub(in crate::state) fn may_be_estimate(&self, cx: &Context, sender: BootId, age: Span) -> bool {
-        self.estimates.is_in_doubt() && !self.estimates.trusts(sender) && (self.is_restoring() || age >= cx.uptime())
+    /// Whether an entry that arrives from this process with this age may have an estimate. An entry that has not settled
+    /// cannot be much too old, and asking for it would hold up its spreading.
+    pub(in crate::state) fn may_be_estimate(&self, cx: &Context, members: &Members, sender: BootId, age: Span) -> bool {
+        let is_old = || self.is_restoring() || age >= cx.uptime().max(members.settle_time());
+        self.estimates.is_in_doubt() && !self.estimates.trusts(sender) && is_old()
     }
 
     /// Takes the next step of asking for ages, or ends the doubt. `is_stranded` says whether this node is cut off from

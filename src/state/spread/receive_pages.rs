@@ -402,7 +402,8 @@ impl States {
         let settle = members.settle_time();
         let age = entry.age_ms.map_or(settle, |ms| Span::millis(u64::from(ms)) + source.transit);
         let (is_timed, is_expired) = (draft.ttl_ms > 0 || draft.nature.removed, self.is_expired(cx, draft, age));
-        let is_estimate = is_timed && draft.nature.durable && self.may_be_estimate(cx, source.sender.boot, age);
+        let is_estimate =
+            is_timed && draft.nature.durable && self.may_be_estimate(cx, members, source.sender.boot, age);
         if is_expired && !is_estimate {
             return EntryResult::Old;
         }
