@@ -118,6 +118,8 @@ impl Node {
 
     const fn become_ready(&mut self) {
         (self.readiness.stage, self.states.folds.has_caught_up) = (Stage::Ready, true);
+        // Others may now hand their keys to this node, and rely on it to report those that a fold drops.
+        self.states.folds.has_handed_over = false;
     }
 
     fn founder_wait(&self) -> Span {

@@ -74,7 +74,7 @@ pub(crate) struct Folds {
     /// The last checkpoint that lost here against a concurrent one: the opening time up to which it covered logs, and
     /// the time at which it lost.
     replaced_rival: Option<(u32, Instant)>,
-    /// Whether the previous process passed all its entries on to a member before it stopped.
+    /// Whether the previous process passed all its entries on to a member before it stopped, and this one is not ready yet.
     pub has_handed_over: bool,
     /// Whether this node has started from a snapshot.
     pub is_restored: bool,
