@@ -128,12 +128,12 @@ impl Members {
             .or_else(|| self.recall.get(id).map(|known| known.addr))
     }
 
-    /// Whether to reject an introduction of `id` at `addr`, because the table has another instance at that address. The
-    /// introduction then only answers a datagram for that instance. If the names match, sends a hello to check further.
+    /// Whether to reject an introduction of `id` at `addr`, because this node knows of another instance at that address,
+    /// even a forgotten one. The introduction then only answers a datagram for that instance. If the names match, sends a hello to check further.
     fn refuses_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) -> bool {
         if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT && self.table.addr(*slot) == addr) {
             self.greet_successor(cx, slot);
         }
-        self.table.slots().any(|slot| self.table.addr(slot) == addr)
+        self.last_addr(id) == Some(addr) || self.table.slots().any(|slot| self.table.addr(slot) == addr)
     }
 }
