@@ -80,10 +80,12 @@ impl Node {
             None => Some(now + self.founder_wait()),
             Some(_) => self.readiness.seed_waits_until.filter(|until| *until > now && !self.has_older_state(*until)),
         };
+        // A seed that has just started may still be fetching the state itself.
+        let has_young_seed = self.readiness.seed_waits_until.is_some_and(|until| until > now);
         if let Some(until) = until {
             self.readiness.stage = Stage::Founded { at: now, until, is_sought: false };
             self.cx.arm(Timer::StateCheck, until);
-        } else if self.states.is_copy_complete {
+        } else if self.states.is_copy_complete && !has_young_seed {
             self.become_ready();
         } else {
             // The fingerprint omits recent writes, so comparing it proves nothing until they have had time to spread.
