@@ -24,7 +24,7 @@ const SLOW_ROUND: u32 = 4;
 /// The maximum number of successive rounds in which the leader asks only the members that have not agreed yet.
 const QUICK_ROUNDS: u32 = 32;
 /// A member assumes that the leader of a compaction has failed if no request comes for this many settle times.
-const SILENCE: u32 = 3 * SLOW_ROUND;
+pub(super) const SILENCE: u32 = 3 * SLOW_ROUND;
 /// Before a member leads a compaction, it waits a while for each member with a lower id, but for at most this many.
 const RANK_MAX: usize = 3;
 /// The time between two notices to the program that a compaction is waiting for a member.

@@ -1,6 +1,7 @@
 //! The voter's side of a [fold](super): verifies and pledges proposals, and inherits pledges from a seed or a snapshot.
 
 use super::digests::members_digest;
+use super::lead::SILENCE;
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -112,9 +113,16 @@ impl States {
     /// Whether this node has joined during or after a compaction, and may still lack the checkpoint or some of its
     /// input. It must not unset a counter, set, maximum or minimum then: the unset could miss the checkpoint, or remove
     /// additions that this node never saw.
-    pub(in crate::state) fn is_behind_fold(&self) -> bool {
-        let installed_era = self.folds.checkpoint().map_or(0, LogId::era);
-        !self.folds.has_caught_up && (self.open_proposals().next().is_some() || self.writers.ended_era > installed_era)
+    ///
+    /// Being ready does not prove that it has the input, since its seed may have lacked it. So it also waits for as long
+    /// as a leader asks for a vote that it cannot give.
+    pub(in crate::state) fn is_behind_fold(&self, cx: &Context, members: &Members) -> bool {
+        let (folds, has_pledged) = (&self.folds, self.open_proposals().next().is_some());
+        if !folds.has_caught_up {
+            return has_pledged || self.writers.ended_era > folds.checkpoint().map_or(0, LogId::era);
+        }
+        let is_asked = folds.asked_at.is_some_and(|at| cx.now().since(at) < members.settle_time() * SILENCE);
+        has_pledged && is_asked && !folds.pledges.all().iter().any(|pledge| pledge.is_checked)
     }
 
     /// Takes over the agreements to proposed checkpoints that a seed, or this node's former process, has made.

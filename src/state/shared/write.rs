@@ -41,7 +41,7 @@ impl States {
         }
         self.writers.note_clock(write.wall_ms);
         let role = Role::of(write.op, rule);
-        if role == Role::Unsets && self.is_behind_fold() {
+        if role == Role::Unsets && self.is_behind_fold(cx, members) {
             return Err(Refusal::NotJoined);
         }
         let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
