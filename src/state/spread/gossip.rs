@@ -201,7 +201,9 @@ impl States {
         // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
         // writes must spread nevertheless. So ignore the gaps in this case.
         let is_own = owner == cx.me.id && owner_is_up || self.writers.is_open(self.store.log(log).id());
-        if let Some(index) = self.fetching.gaps.find(owner, generation).filter(|_| !is_own) {
+        // Neither does it matter if this node only fetches versions again that it holds.
+        let gaps = if is_own { None } else { self.fetching.gaps.find(owner, generation) };
+        if let Some(index) = gaps.filter(|index| self.fetching.gaps.get(*index).known_upto > complete) {
             let gaps = &self.fetching.gaps;
             (after, upto) = match occasion {
                 Occasion::Gossip => return None,
