@@ -293,6 +293,9 @@ impl<A: Observer, B: Observer> Observer for (A, B) {
 pub enum FolderEvent {
     /// A new process has read the folder. This follows [`Observer::started`].
     Opened,
+    /// The new process has read the folder with a wall clock that has jumped ahead, or an earlier process has. This
+    /// follows [`FolderEvent::Opened`].
+    OpenedLate,
     /// The node has begun a snapshot.
     SnapshotBegun,
     /// The node has been told that its snapshot is stored.
@@ -319,6 +322,7 @@ impl FolderEvent {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Opened => "opened",
+            Self::OpenedLate => "opened_late",
             Self::SnapshotBegun => "snapshot_begun",
             Self::SnapshotStored => "snapshot_stored",
             Self::SnapshotFailed => "snapshot_failed",

@@ -45,6 +45,8 @@ excuses! {
     REPORTED_DROP = "reported_drop" for "shared_value" in "keys.md": "A write counts exactly once, or an agent reports `write_dropped` with its key",
     /// A process has written a maximum or a minimum again while it was unset.
     EXTREME_BESIDE_UNSET = "extreme_beside_unset" for "shared_value" in "keys.md": "a writer that sets the key at the same time also keeps its own earlier extreme",
+    /// Each surviving copy of a write with a time to live was read from a folder with a clock that had jumped ahead.
+    ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md": "A key ends early only if every folder that has it",
     /// The key was written with several rules.
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.
@@ -165,6 +167,8 @@ excuses! {
     /// A process ran on behind a partition while its successor was restarted or replaced in turn.
     NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md":
         "A seed remembers only the last process of a name",
+    /// More members were declared dead than `limits.book` has room for.
+    PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md": "It remembers up to `limits.book` forgotten members",
     /// A member of an older protocol version has run, which joins whoever answers at an address.
     OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "rules.md":
         "The address is no seed, and no member has a protocol version below 4",

@@ -37,7 +37,10 @@ impl<T: Clone + Default> Folders<T> {
                 let stored = self.0.get(&of).map(|original| original.stored.clone()).unwrap_or_default();
                 self.0.insert(host, Folder { stored, ..Folder::default() });
             }
-            FolderEvent::SnapshotFailed | FolderEvent::FileTorn | FolderEvent::ChangeDropped => {}
+            FolderEvent::OpenedLate
+            | FolderEvent::SnapshotFailed
+            | FolderEvent::FileTorn
+            | FolderEvent::ChangeDropped => {}
         }
         None
     }

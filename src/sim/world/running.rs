@@ -81,6 +81,9 @@ impl World<dyn AnyObserver + '_> {
         self.observer.equipped(id, build);
         if build.has_folder() {
             self.observer.folder(self.now, id, FolderEvent::Opened);
+            if host.storage.was_opened_late {
+                self.observer.folder(self.now, id, FolderEvent::OpenedLate);
+            }
         }
         #[cfg(feature = "net")]
         if self.builds_views {

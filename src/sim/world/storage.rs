@@ -29,6 +29,10 @@ pub(crate) struct Storage {
     backup: Option<SimDisk>,
     /// Whether a file has been damaged. This happens only once, so that the other one is always whole.
     was_damaged: bool,
+    /// The lowest offset of the wall clock with which a snapshot was written, in seconds.
+    least_offset_s: i64,
+    /// Whether the folder has been read with a higher offset.
+    pub was_opened_late: bool,
     /// The index of the file that the next start cannot read.
     read_error: Option<usize>,
 }
@@ -122,7 +126,8 @@ impl World<dyn AnyObserver + '_> {
     /// Lets a new node read the data folder of its host. Panics if it refuses a folder that can be read.
     pub(in crate::sim) fn open_folder(&mut self, id: HostId, node: &mut Node, local: Instant) {
         let wall_ms = self.wall_clock_ms(id);
-        let storage = &mut self.hosts[id.index()].storage;
+        let (offset_s, storage) = (self.hosts[id.index()].wall_offset_s, &mut self.hosts[id.index()].storage);
+        storage.was_opened_late |= offset_s > storage.least_offset_s;
         let disk = core::mem::take(&mut storage.idle);
         let mut at_first = disk.clone();
         at_first.unreadable = storage.read_error.take();
@@ -205,6 +210,8 @@ impl World<dyn AnyObserver + '_> {
     /// Takes one part of a snapshot, or all remaining ones if the node or the caller is in a hurry.
     fn poll_parts(&mut self, id: HostId, node: &mut Node, local: Instant, is_last_snapshot: bool) {
         let (wall_ms, mut buf, mut parts) = (self.wall_clock_ms(id), [0; PART_LEN], Vec::new());
+        let host = &mut self.hosts[id.index()];
+        host.storage.least_offset_s = host.storage.least_offset_s.min(host.wall_offset_s);
         let (mut takes_all, mut delay) = (is_last_snapshot, APPEND);
         while let Some(part) = self.observe_call(id, || node.poll_snapshot(local, wall_ms, &mut buf)) {
             if part.is_first {

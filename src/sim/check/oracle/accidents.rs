@@ -81,8 +81,11 @@ impl Accidents {
                 self.outdated.remove(&host);
                 self.restored.extend(self.up_at.get(&host).filter(|up| **up > 0).map(|_| host));
             }
-            FolderEvent::SnapshotBegun | FolderEvent::BackedUp | FolderEvent::FileTorn | FolderEvent::ChangeDropped => {
-            }
+            FolderEvent::OpenedLate
+            | FolderEvent::SnapshotBegun
+            | FolderEvent::BackedUp
+            | FolderEvent::FileTorn
+            | FolderEvent::ChangeDropped => {}
         }
     }
 

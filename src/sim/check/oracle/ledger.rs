@@ -83,12 +83,22 @@ pub(super) struct Knowledge {
     pub held: Ops,
     /// The writes that it has ceased to show, or whose successors it has shown.
     pub gone: Ops,
+    /// The writes with a time to live that it has only read from a folder, with a clock that was ahead.
+    pub aged: Ops,
 }
 
 impl Knowledge {
     pub fn add(&mut self, other: &Self) {
         self.held.extend(&other.held);
         self.gone.extend(&other.gone);
+        self.aged.extend(&other.aged);
+    }
+
+    /// Notes that these writes were read from a folder with a clock that was ahead.
+    pub fn age(&mut self, ledger: &Ledger) {
+        let is_timed = |nth: &usize| ledger.ops[*nth].ttl.is_some();
+        self.aged.extend(self.held.iter().copied().filter(is_timed));
+        self.held.retain(|nth| !is_timed(nth));
     }
 }
 
@@ -162,7 +172,7 @@ impl Ledger {
         let gone = op.knew.iter().copied().filter(|write| self.removes(&op, *write)).inserted();
         let held = matches!(op.change, Change::Put(_) | Change::Add(_)).then_some(self.ops.len());
         self.ops.push(op);
-        Knowledge { held: held.into_iter().inserted(), gone }
+        Knowledge { held: held.into_iter().inserted(), gone, aged: Ops::new() }
     }
 
     /// Notes that a part of a divided cluster knows no more than this.

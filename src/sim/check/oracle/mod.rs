@@ -116,6 +116,11 @@ impl Oracle {
     pub fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
         self.accidents.folder(at, host, event);
         let process = self.processes.entry(host).or_default();
+        if event == FolderEvent::OpenedLate {
+            for (name, knowledge) in &mut process.replica {
+                knowledge.age(&self.keys[name].ledger);
+            }
+        }
         if let Some(replica) = self.folders.note(host, event, || process.replica.clone()) {
             process.replica = replica;
             if self.accidents.has_snapshot(host) {

@@ -18,12 +18,14 @@ pub(super) struct Verdict<'a> {
     pub accepts_reports: bool,
     /// Whether a maximum or a minimum may keep a value that was unset while its writer wrote again.
     pub accepts_extremes: bool,
+    /// Whether a write may have ended early if only folders held it that were read with a clock ahead.
+    pub accepts_clocks: bool,
 }
 
 impl<'a> Verdict<'a> {
     /// Creates a verdict that accepts no excuse.
     pub const fn new(ledger: &'a Ledger, survivors: &'a Knowledge, now: Instant) -> Self {
-        Self { ledger, survivors, now, accepts_reports: false, accepts_extremes: false }
+        Self { ledger, survivors, now, accepts_reports: false, accepts_extremes: false, accepts_clocks: false }
     }
 
     /// Returns an error message if the value is wrong, and the excuse with which it is right.
@@ -32,6 +34,10 @@ impl<'a> Verdict<'a> {
         let lenient = Self { accepts_extremes: true, ..self };
         if lenient.wrong(shown).is_none() {
             return (Some(wrong), Some(Excuse::EXTREME_BESIDE_UNSET));
+        }
+        let lenient = Self { accepts_clocks: true, ..lenient };
+        if lenient.wrong(shown).is_none() {
+            return (Some(wrong), Some(Excuse::ALL_CLOCKS_AHEAD));
         }
         match (Self { accepts_reports: true, ..lenient }).wrong(shown) {
             None => (Some(wrong), Some(Excuse::REPORTED_DROP)),
@@ -76,7 +82,9 @@ impl<'a> Verdict<'a> {
     /// Returns whether a write must count.
     fn is_required(&self, nth: usize) -> bool {
         let is_excused = self.accepts_reports && self.ledger.reported.held.contains(&nth);
-        self.survivors.held.contains(&nth) && !self.was_seen_and_removed(nth) && !self.has_expired(nth) && !is_excused
+        let has_survived =
+            self.survivors.held.contains(&nth) || !self.accepts_clocks && self.survivors.aged.contains(&nth);
+        has_survived && !self.was_seen_and_removed(nth) && !self.has_expired(nth) && !is_excused
     }
 
     /// Returns whether a write must not count.

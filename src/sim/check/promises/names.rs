@@ -8,7 +8,8 @@ use super::{CheckedWorld, Promise, Verdicts};
 use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
-use crate::sim::check::Excuse;
+use crate::sim::check::excuses::{Excuse, first_of};
+use crate::sim::inserted::Inserted;
 use crate::types::{BootId, Phase};
 
 /// A process, and its host.
@@ -21,8 +22,8 @@ struct Succession {
     old: Process,
     /// The members that the new process has joined.
     witnesses: Vec<Process>,
-    /// Whether the old process ran on, and a third one has had the name in between.
-    is_indirect: bool,
+    /// The reason why the new process may know nothing of the old one.
+    excuse: Option<Excuse>,
 }
 
 /// The deaths that were declared, and the successions whose new process has been healthy ever since.
@@ -69,7 +70,13 @@ impl Names {
             let has_seen_death = |(_, witness): &Process| self.deaths.contains(&(*witness, boot));
             let is_paused_and_dead = world.is_paused(other) && self.deaths.iter().any(|(_, dead)| *dead == boot);
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
-                self.successions.push(Succession { new, old: (other, boot), witnesses, is_indirect });
+                let dead: BTreeSet<BootId> = self.deaths.iter().map(|(_, dead)| *dead).inserted();
+                let may_be_forgotten = !world.is_paused(other) && dead.len() > node.params().limits().book as usize;
+                let excuse = first_of([
+                    (Excuse::NAME_CHANGED_HANDS_TWICE, is_indirect),
+                    (Excuse::PREDECESSOR_FORGOTTEN, may_be_forgotten),
+                ]);
+                self.successions.push(Succession { new, old: (other, boot), witnesses, excuse });
             }
         }
         self.look(world, conditions);
@@ -90,13 +97,12 @@ impl Names {
     pub fn judge_loss(&mut self, world: &CheckedWorld, host: HostId, winner: SocketAddr, verdicts: &mut Verdicts) {
         let Some(loser) = process(world, host) else { return };
         let has_won = |it: Process| world.addr(it.0) == winner && process(world, it.0) == Some(it);
-        for Succession { new, old, is_indirect, .. } in &self.successions {
+        for Succession { new, old, excuse, .. } in &self.successions {
             if *old == loser && has_won(*new) {
                 verdicts.judge(Promise::SuccessorStays, host, None);
             } else if *new == loser && has_won(*old) {
                 let what = format!("has lost its name to the process on host {}, which it had replaced", old.0.index());
-                let excuse = is_indirect.then_some(Excuse::NAME_CHANGED_HANDS_TWICE);
-                verdicts.judge_unless(Promise::SuccessorStays, host, Some(what), excuse);
+                verdicts.judge_unless(Promise::SuccessorStays, host, Some(what), *excuse);
             }
         }
         self.successions.retain(|succession| succession.old != loser && succession.new != loser);

@@ -68,7 +68,8 @@ struct Key {
 impl OwnKeys {
     /// Adds an accepted write.
     pub fn add(&mut self, log: LogId, write: OwnWrite, tombstone_retention: Span) {
-        if write.value.is_none() {
+        // An ephemeral value ends with its owner, so it removes a durable one too.
+        if write.value.is_none() || !write.durable {
             let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
             let earlier = self.logs.range(LogId { generation: 0, ..log }..log);
             for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
@@ -160,7 +161,10 @@ impl OwnKeys {
             excuse = excuse.or(first_of([
                 (Excuse::EXPIRY_MISSED, is_uncovered),
                 (Excuse::REMOVAL_FORGOTTEN_EARLY, is_removal && is_gone && self.removals.were_cut_short(*log)),
-                (Excuse::REMOVAL_MISSED, is_removal && self.removals.may_be_undone(key.owner, &key.key)),
+                (
+                    Excuse::REMOVAL_MISSED,
+                    (is_removal || is_gone && !write.durable) && self.removals.may_be_undone(key.owner, &key.key),
+                ),
                 (
                     Excuse::LAST_WRITE_DIED_WITH_OWNER,
                     is_gone && self.logs.range(*log..=log_of(u32::MAX)).any(was_replaced),
