@@ -167,6 +167,12 @@ fn play_folds(seed: u64) -> BTreeMap<String, u64> {
         }
         all.run_for(Span::secs(20));
     }
+    // Nodes forget a publisher that has gone only after a long time without a restart of their own.
+    let publication = Publication { topic: Topic::new("last"), class: Class::Normal, payload: b"last words" };
+    all.call(0, |node, now| node.publish(now, publication).expect("there is room"));
+    all.run_for(Span::secs(1));
+    all.kill(0);
+    all.run_for(Span::secs(100));
     (0..HOSTS).for_each(|host| all.kill(host));
     assert!(all.seen["checkpoints"] > 0, "{:#?}", all.seen);
     all.seen

@@ -110,7 +110,7 @@ mod tests {
         let mut own = seniority();
         assert_eq!(own.rank(at(9_000), 1), 9_000, "a node that has always been alone misses nobody");
         own.note_heard(at(9_000));
-        assert_eq!([10_000, 10_001].map(|ms| own.rank(at(ms), 1)), [10_000, 0]);
+        assert_eq!([11_000, 11_001].map(|ms| own.rank(at(ms), 1)), [11_000, 0]);
         own.note_heard(at(20_000));
         assert_eq!(own.rank(at(20_005), 1), 5);
     }
@@ -120,9 +120,9 @@ mod tests {
         let mut own = seniority();
         own.replace_gone(at(0), 1, 7);
         own.replace_silent(at(0), 2, 8);
-        assert_eq!([1, 2, 3].map(|rival| own.rank(at(2_999), rival)), [SUCCESSOR_RANK + 7, 2_999, 2_999]);
-        assert_eq!(own.rank(at(3_000), 2), SUCCESSOR_RANK + 8);
+        assert_eq!([1, 2, 3].map(|rival| own.rank(at(4_999), rival)), [SUCCESSOR_RANK + 7, 4_999, 4_999]);
+        assert_eq!(own.rank(at(5_000), 2), SUCCESSOR_RANK + 8);
         own.resign();
-        assert_eq!(own.rank(at(3_000), 1), 3_000);
+        assert_eq!(own.rank(at(5_000), 1), 5_000);
     }
 }
