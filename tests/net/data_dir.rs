@@ -179,7 +179,8 @@ fn is_stored(node: &Handle) -> bool {
 #[test]
 fn a_quiet_node_writes_lost_files_again() {
     let scratch = Scratch::new("lost");
-    let faults: [(&str, fn(&Path)); 3] = [
+    type Fault = fn(&Path);
+    let faults: [(&str, Fault); 3] = [
         ("deleted", |dir| fs::remove_dir_all(dir).expect("it is writable")),
         ("emptied", |dir| FILES.iter().for_each(|file| _ = fs::remove_file(dir.join(file)))),
         ("truncated", |dir| FILES.iter().for_each(|file| fs::write(dir.join(file), "").expect("it is writable"))),

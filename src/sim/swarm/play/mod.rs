@@ -200,7 +200,10 @@ impl<'a> Player<'a> {
         for (at, step) in steps {
             self.run_to(*at + self.delay);
             self.check_nodes();
-            self.check_values();
+            // Only the actions of an orderly plan are so far apart that a restarted node has joined.
+            if matches!(step, Step::Act(_)) {
+                self.check_values();
+            }
             self.try_other_keys();
             if self.step(*step).is_some() {
                 self.stage.world.observer.1.count("act", step.name());
