@@ -140,3 +140,23 @@ fn a_late_insertion_is_reported_only_if_it_brings_an_element_back() {
     reported.dedup();
     assert_eq!(reported, ["emptied"]);
 }
+
+/// The write of the smaller side may be dropped, but it must not take the value with it that it has overwritten.
+#[test]
+fn a_dropped_write_leaves_the_value_of_the_larger_side() {
+    for written_after in [Span::ZERO, Span::secs(2), BEYOND_RETENTION] {
+        let (mut world, hosts) = cluster(9);
+        let away = hosts[3];
+        world.write_shared(hosts[0], set("color", "red")).expect("there is room");
+        world.run_for(Span::secs(3));
+        world.network.partition(&[&[away]]);
+        world.run_for(written_after);
+        world.write_shared(away, set("color", "blue")).expect("there is room");
+        world.run_for(BEYOND_RETENTION);
+        fold(&mut world, hosts[0]);
+        world.network.heal();
+        world.run_for(Span::secs(60));
+        all_see(&world, &hosts, "color", "red");
+        assert_eq!(reports(&world, &hosts), ["color"]);
+    }
+}

@@ -93,6 +93,9 @@ impl Node {
     /// Writes off missing members, and tells the program and a member if this node is stranded. Runs in each probe interval.
     pub(in crate::node) fn review_stranding(&mut self) {
         self.members.call_roll(&self.cx);
+        if self.minority().is_some() {
+            self.states.folds.in_minority_at = Some(self.cx.now());
+        }
         let (stranded, changes) = (self.stranded(), self.members.missing.changes());
         let rounds = if stranded.is_some() { self.stranding.rounds.saturating_add(1) } else { 0 };
         let rounds_before = core::mem::replace(&mut self.stranding.rounds, rounds);

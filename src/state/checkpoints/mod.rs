@@ -80,6 +80,8 @@ pub(crate) struct Folds {
     pub is_restored: bool,
     /// Whether this node is [ready](crate::Node::is_ready), and so has the results of all folds before its join.
     pub has_caught_up: bool,
+    /// The last time at which this node saw half of its cluster or less, so that the others could fold without it.
+    pub in_minority_at: Option<Instant>,
 }
 
 impl Folds {
@@ -101,6 +103,7 @@ impl Folds {
             has_handed_over: false,
             is_restored: false,
             has_caught_up: false,
+            in_minority_at: None,
         }
     }
 

@@ -12,7 +12,7 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::store::{EntryStage, LogKind, Stamp};
-use crate::types::{Class, Instant, MergeRule};
+use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Nature, State};
 
 /// The number of settle times within which a member that has come back should have compared its state with others.
@@ -20,6 +20,8 @@ const CATCH_UP_SETTLE_TIMES: u32 = 8;
 /// If a running writer's entry is overwritten, members wait this many settle times for the writer to replace it by a
 /// tombstone. If none comes, the writer no longer writes that log.
 const TOMBSTONE_SETTLE_TIMES: u32 = 4;
+/// The number of settle times within which the smaller side of a partition is stranded, and later catches up.
+const CUT_NOTICED_SETTLE_TIMES: u32 = 16;
 /// When an entry of a shared key expires, at most this many entries that it had overwritten are removed with it.
 const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 
@@ -79,12 +81,17 @@ impl States {
                 && replaces(other)
         });
         let wait = members.settle_time() * TOMBSTONE_SETTLE_TIMES;
-        let overdue_at = namers.map(|other| self.store.get(other.slot).born.at_age(wait)).min();
+        let overwritten = namers.map(|other| self.store.get(other.slot).born).max_by_key(|born| born.age(now));
+        let overdue_at = overwritten.map(|born| born.at_age(wait));
         let is_obsolete = overdue_at.is_some()
             || self.has_only_outdated_copies(&held, |other| self.is_at_all_members(cx, other))
             || entry.born.age(now) >= cx.params.tombstone_retention && self.is_removal(now, members, slot);
         if !is_obsolete || self.keeps_elements_out(cx, &held) {
             return false;
+        }
+        if overwritten.is_some_and(|born| self.may_be_cut_off(cx, members, born.age(now))) {
+            self.check_again_at(cx, slot, now + members.settle_time());
+            return true;
         }
         if self.is_in_open_log(cx, members, slot) {
             return cx.is_member() && self.remove_own_contribution(cx, members, slot);
@@ -93,13 +100,29 @@ impl States {
             return false;
         }
         if let Some(at) = overdue_at.filter(|at| *at > now && self.writer_slot(members, entry.log()).is_some()) {
-            self.deadlines.set(now, slot, self.ends_at(cx, slot, &entry).map_or(at, |end| end.min(at)));
-            self.arm_deadlines(cx);
+            self.check_again_at(cx, slot, at);
             return true;
         }
         self.drop_targets(cx, &[slot], None);
         self.drop_obsolete(cx, slot);
         true
+    }
+
+    fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {
+        let end = self.ends_at(cx, slot, self.store.get(slot));
+        self.deadlines.set(cx.now(), slot, end.map_or(at, |end| end.min(at)));
+        self.arm_deadlines(cx);
+    }
+
+    /// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the
+    /// writes that it has overwritten must stay: their removal would travel, and leave the key without any value.
+    fn may_be_cut_off(&self, cx: &Context, members: &Members, age: Span) -> bool {
+        let (now, patience) = (cx.now(), members.settle_time() * CUT_NOTICED_SETTLE_TIMES);
+        let has_others = members.up_count() > 1 || members.missing.count() > 0;
+        let is_unheard = has_others && now.since(members.heard_anybody_at) > age;
+        let may_learn_it = age < patience && (members.suspicions.len() > 0 || members.zones.is_any_unreachable());
+        // The checkpoint of the other side arrives only some time after the partition has healed.
+        is_unheard || may_learn_it || self.folds.in_minority_at.is_some_and(|at| now.since(at) < patience)
     }
 
     /// Whether this node still writes to the log of an entry.
