@@ -142,7 +142,7 @@ fn only_a_folder_that_holds_nothing_is_taken_over() {
     let (node, _) = open_as(&other, folder.disk()).expect("its own folder");
     assert_eq!(attribute(&node, START, "n1", "k").as_deref(), Some("taken"));
 
-    let tagged = folder_after(|node| _ = node.set_tags(START, [("state", "draining")]).expect("room"));
+    let tagged = folder_after(|node| node.set_tags(START, [("state", "draining")]).expect("room"));
     let mut damaged = unused.clone();
     damaged.all.insert(FILES[1], b"junk".to_vec());
     for (files, why) in [(two_files(), "a key"), (tagged, "a tag"), (damaged, "a file that may have had keys")] {
