@@ -103,7 +103,7 @@ impl States {
                         self.end_entry(cx, slot, &entry);
                     }
                 }
-                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, slot) => {
+                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, members, slot) => {
                     self.emit_changed(cx, slot, entry.is_tombstone());
                     self.drop_entry(now, slot);
                 }
@@ -125,16 +125,19 @@ impl States {
         self.store.get(slot).is_held() && self.store.get(slot).write_id() == entry.write_id()
     }
 
-    /// Whether an entry follows a gap that will probably never be filled: the owner is not up, and the log is not being
-    /// fetched. Such an entry cannot be forwarded, because a page must have all entries in its range (rule R13 in
-    /// `docs/rules.md`). If a member has the whole log, a comparison brings the entry back.
+    /// Whether an entry follows a gap that will probably never be filled: the owner is not up or its zone is
+    /// unreachable, and the log is not being fetched. Such an entry cannot be forwarded, because a page must have all
+    /// entries in its range (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison brings the entry
+    /// back.
     ///
     /// In a writer log this applies even while the writer is up. The entry is held back but is part of the fingerprint,
     /// so no comparison would find the gap.
-    fn is_stranded(&mut self, cx: &Context, slot: EntrySlot) -> bool {
+    fn is_stranded(&mut self, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
         let log = self.store.log(self.store.get(slot).log());
         let (owner, generation) = (log.owner, log.generation);
-        self.is_after_gap(cx, slot) && !log.owner_is_up && self.fetching.gaps.find(owner, generation).is_none()
+        let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.is_unreachable(owner));
+        let is_away = !log.owner_is_up || is_unreachable();
+        self.is_after_gap(cx, slot) && is_away && self.fetching.gaps.find(owner, generation).is_none()
     }
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
