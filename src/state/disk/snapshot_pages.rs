@@ -158,8 +158,10 @@ impl States {
             }
             if entry.draft.nature.durable {
                 // Cap the age below the time to live. An overdue entry must be restored, because its expiry also drops
-                // the writes that it has overwritten.
-                entry.age_ms = entry.age_ms.map(|age| age.min(entry.draft.ttl_ms.wrapping_sub(1)));
+                // the writes that it has overwritten. A lapsed entry has done so, and must not be shown again.
+                if !self.estimates.has_lapsed(slot) {
+                    entry.age_ms = entry.age_ms.map(|age| age.min(entry.draft.ttl_ms.wrapping_sub(1)));
+                }
                 out.extend_from_slice(&entry.page_front(&StateHead { base: before, ..head })[HEAD..]);
                 out.extend_from_slice(entry.draft.key);
                 out.extend_from_slice(entry.draft.value);
@@ -248,9 +250,7 @@ impl States {
             let Some(age_ms) = entry.age_ms else { continue };
             let write = Stamp { owner, life: generation, version: entry.draft.version };
             let Some(slot) = self.store.find_write(entry.draft.key_hash(owner), write) else { continue };
-            // The age of an overdue entry was capped. It must not be shown again if the downtime counts as zero.
-            let is_capped = age_ms.checked_add(1) == Some(entry.draft.ttl_ms);
-            let age = Span::millis((u64::from(age_ms) + u64::from(is_capped)).saturating_add(down.as_millis()));
+            let age = Span::millis(u64::from(age_ms).saturating_add(down.as_millis()));
             self.store.get_mut(slot).born = Born::ago(cx.now(), age);
             // An entry after a gap keeps its deadline, until which a member may supply the missing versions.
             if !self.is_after_gap(cx, slot) || self.is_expired(cx, &entry.draft, age) {
