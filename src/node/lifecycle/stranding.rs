@@ -19,7 +19,7 @@ const REPORTED_EVERY: u32 = 600;
 /// The longest pause between two messages about the missing members, in probe intervals.
 const TOLD_EVERY: u32 = 32;
 
-/// What this node has told its program and other members about being stranded.
+/// Records what this node has told its program and other members about being stranded.
 #[derive(Debug, Default)]
 pub(crate) struct Stranding {
     /// The number of probe intervals for which the node has been stranded.
