@@ -1,7 +1,7 @@
 //! Checks that the view of each member shows the members and keys that the member holds, once all faults are repaired
 //! and all updates have spread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::census::Census;
 use super::excuses::{Excuse, Judgements};
@@ -47,8 +47,6 @@ fn text(bytes: &[u8]) -> String {
 fn set_text<'a>(elements: impl Iterator<Item = &'a [u8]>) -> String {
     let mut elements: Vec<String> = elements.map(text).collect();
     elements.sort_unstable();
-    // A node repeats an element that several members have added.
-    elements.dedup();
     elements.join(",")
 }
 
@@ -95,7 +93,8 @@ fn shared(node: &Node, key: &[u8]) -> Option<String> {
         SharedValue::Absent => None,
         SharedValue::Bytes(bytes) => Some(text(bytes)),
         SharedValue::Number(number) => Some(number.to_string()),
-        SharedValue::Set => Some(set_text(node.shared_elements(key))),
+        // A node repeats an element that several members have added. A view must not.
+        SharedValue::Set => Some(set_text(node.shared_elements(key).collect::<BTreeSet<_>>().into_iter())),
         SharedValue::Conflict => Some("a conflict".to_owned()),
     }
 }
