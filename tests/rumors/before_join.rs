@@ -35,7 +35,7 @@ fn outcome(world: &Cluster, host: HostId, after: u64) -> (Vec<u64>, Vec<u64>) {
     (delivered.collect(), lost.collect())
 }
 
-/// Makes members look like earlier builds, which never say where the rumors of an origin begin.
+/// Drops the answers that say where the rumors of an origin begin.
 fn drop_answers(passing: &Passing<'_>) -> Fate {
     let is_answer = |section| matches!(section, Section::Unknown(code) if code == ExtensionKind::RumorStart.code());
     if passing.sections().into_iter().flatten().any(is_answer) { Fate::Drop } else { Fate::Pass }
@@ -131,6 +131,24 @@ fn a_report_waits_for_a_late_answer_and_later_rumors_do_not() {
         let (delivered, lost) = outcome(&world, late, 0);
         assert_eq!([lost, delivered].concat(), Vec::from_iter(21..=last), "{reason}");
     }
+}
+
+#[test]
+fn evicted_rumors_are_not_taken_for_expired_ones() {
+    let config = Config::default();
+    let (mut world, hosts) = cluster_with(6, 3, &config, &Limits { rumors: 64, ..limits() }, 0, Order::Arrival);
+    // Its own store has room for all, so it sees no reason for an eviction.
+    let late = found(&mut world, "late", &config, &Limits::for_members(8));
+    world.run_for(Span::secs(1));
+    let last = publish_many(&mut world, hosts[0], 100, 10);
+    world.meddle(Some(Box::new(drop_answers)));
+    world.join(late, &[world.addr(hosts[1])]);
+    world.run_for(Span::from(config.rumor_retention) / 2);
+    world.meddle(None);
+    world.run_for(Span::secs(10));
+    let (delivered, lost) = outcome(&world, late, 0);
+    assert!(!lost.is_empty());
+    assert_eq!([lost, delivered].concat(), Vec::from_iter(1..=last));
 }
 
 #[test]

@@ -17,7 +17,6 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_start::{RawRumorStart, RawRumorStartRequest, StartRequest};
 use crate::rumors::origins::{Origin, Start};
-use crate::rumors::publish::payload_max;
 use crate::types::{DropReason, Instant, Span};
 use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
 
@@ -104,7 +103,7 @@ impl Rumors {
             self.note_origin_change(cx, members, origin);
             return false;
         }
-        self.end_wait_for_start(cx, members, origin);
+        self.end_wait_for_start(origin);
         true
     }
 
@@ -235,28 +234,11 @@ impl Rumors {
     }
 
     /// Stops waiting to learn which rumors of an origin predate the join, because its missing rumors are given up now.
-    ///
-    /// An origin that is up and has not answered may speak a protocol version below 4. If there are too few later
-    /// rumors to have caused evictions, the rumors that it lacks must have expired. If this node joined less than the
-    /// retention time ago, these expired rumors predate the join.
-    pub(super) fn end_wait_for_start(&mut self, cx: &Context, members: &Members, origin: OriginSlot) {
-        let (record, limits) = (self.origins.get(origin), &cx.params.limits);
-        if record.start != Start::Awaited {
-            return;
-        }
-        let is_young = self.joined_at.is_some_and(|at| cx.now().since(at) < cx.params.rumor_retention);
-        let has_expired = |lacking_to: &u64| {
-            let later = record.window.highest().saturating_sub(*lacking_to);
-            let bytes = later.saturating_mul(payload_max(limits) as u64).saturating_add(self.store.bytes_used().into());
-            later + u64::from(self.store.len()) < u64::from(limits.rumors / 2)
-                && bytes < u64::from(limits.rumor_bytes / 2)
-        };
-        let is_silent = self.is_up(cx, members, record);
-        let before_join =
-            record.loss_reports.of_origin().filter(|to| is_silent && is_young && has_expired(to)).unwrap_or(0);
+    pub(super) fn end_wait_for_start(&mut self, origin: OriginSlot) {
         let record = self.origins.get_mut(origin);
-        record.note_before_join(before_join);
-        record.start = Start::Overdue;
+        if record.start == Start::Awaited {
+            record.start = Start::Overdue;
+        }
     }
 
     /// Keeps the rumors up to `up_to` from being reported as lost, if all rumors of their origin may predate the join.

@@ -240,7 +240,7 @@ impl Rumors {
         record.loss_reports.add(slot, up_to, origin_lacks_them);
         let verdict = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals());
         if let Some(up_to) = verdict.filter(|_| !self.awaits_start(cx, members, origin)) {
-            self.end_wait_for_start(cx, members, origin);
+            self.end_wait_for_start(origin);
             self.give_up(cx, members, origin, up_to);
         }
     }
