@@ -68,9 +68,9 @@ pub(super) fn has_small_store(params: &Params) -> bool {
     limits.state_keys < default.state_keys || limits.state_bytes < default.state_bytes
 }
 
-/// Returns whether a node holds as many keys as it has room for.
+/// Returns whether a node has a small store, and holds as many keys as it has room for.
 pub(super) fn is_store_full(node: &Node) -> bool {
-    node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys
+    has_small_store(node.params()) && node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys
 }
 
 impl Census {

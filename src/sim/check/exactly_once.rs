@@ -396,7 +396,7 @@ impl ExactlyOnce {
         }
         let retention = params.rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
         let subscribers = || members.iter().filter_map(|host| Some((*host, self.subscribers.get(host)?)));
-        let lacks_room = !are_ample(params) || subscribers().any(|(_, one)| one.has_full_origins);
+        let has_full_origins = subscribers().any(|(_, one)| one.has_full_origins);
         for (publisher, published) in &self.published {
             let judged = self.judged.entry(*publisher).or_default();
             let due = published[*judged..].iter().take_while(|rumor| now.since(rumor.at) >= within);
@@ -415,7 +415,9 @@ impl ExactlyOnce {
                         earlier.is_some_and(|earlier| earlier.at >= one.started_at) && !one.knows(*publisher, n - 1);
                     let excuse = first_of([
                         (Excuse::HELD_BACK_FOR_ORDER, may_wait),
-                        (Excuse::NO_ROOM_FOR_REPAIR, lacks_room || one.overflowed_at >= Some(rumor.at)),
+                        (Excuse::EVICTED_BEFORE_REPAIR, !are_ample(params)),
+                        (Excuse::NO_ROOM_FOR_ORIGIN, has_full_origins),
+                        (Excuse::REPAIRED_INTO_FULL_QUEUE, one.overflowed_at >= Some(rumor.at)),
                     ]);
                     let is_fine = holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
                     let id = RumorId { origin: publisher.0, boot: publisher.1, sequence: n };

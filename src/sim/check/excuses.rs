@@ -37,7 +37,7 @@ macro_rules! excuses {
 }
 
 excuses! {
-    /// A member holds three times `limits.state_keys`.
+    /// A member holds three times `limits.state_keys`, which is set below its default.
     ROOTS_OF_FULL_STORE = "roots_of_full_store" for "state_root" in "keys.md": "so each one holds up to three times as much",
     /// The same, for the value of a shared key.
     SHARED_KEY_IN_FULL_STORE = "shared_key_in_full_store" for "shared_value" in "keys.md": "so each one holds up to three times as much",
@@ -73,7 +73,7 @@ excuses! {
     /// Since the start of the process, a link was cut, a process was slow, or all its greetings may have been lost.
     READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md": "| has founded its cluster | after 1.5 `revive_interval`s",
     /// Another process has started while links lost many datagrams, and has not become ready. It may be a seed that is alone.
-    READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "protocol.md": "or a page of a member of protocol version 4 has shown that there is none",
+    READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "operations.md": "is ready without the keys, and gets them when one of the two is found",
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
     READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md": "Agents notice this within `zones.interval` and a few seconds",
     /// The small store of the process has refused an entry.
@@ -109,13 +109,17 @@ excuses! {
     /// The limits for rumors are small, so that a rumor is evicted before its event is read.
     EVICTED_BEFORE_READ = "evicted_before_read" for "rumor_payload" in "protocol.md": "can evict a rumor before the program has read its event",
     /// The limits for rumors are small, so that members evict rumors early.
-    SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "protocol.md": "A digest also shows what its sender cannot send any more",
+    SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "guide.md": "A rumor that was evicted is reported as lost, although `rumor_retention` has not passed",
     /// A fault makes the origin seem dead, and a newcomer lacks the rumor too.
     ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md": "One of the four must come from the origin, unless it has gone",
     /// The process lacks the rumor before this one, which is judged by itself.
     HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md": "`Order::Origin` delivers the",
-    /// The limits for rumors are small, a table of origins is full, or the events of the process have overflowed.
-    NO_ROOM_FOR_REPAIR = "no_room_for_repair" for "rumor_repaired" in "protocol.md": "Members evict rumors in different orders",
+    /// The limits for rumors are small, so that members evict rumors early.
+    EVICTED_BEFORE_REPAIR = "evicted_before_repair" for "rumor_repaired" in "guide.md": "even if the program of another member has received it",
+    /// More processes have published than `limits.origins` permits, and a member has refused one.
+    NO_ROOM_FOR_ORIGIN = "no_room_for_origin" for "rumor_repaired" in "guide.md": "It does not pass them on either, so others may get them late",
+    /// A small queue of events has overflowed since the publication, and the node has said so.
+    REPAIRED_INTO_FULL_QUEUE = "repaired_into_full_queue" for "rumor_repaired" in "guide.md": "or a `Resync`, if it reads too slowly",
     /// The rumor is closer to the start than fast or slow clocks may have drifted apart since.
     EARLY_LOSS_WITH_DRIFT = "early_loss_with_drift" for "no_early_loss" in "protocol.md": "may be taken for the wrong side of it",
     /// The origin has gone, and it was not the only other process of the node's own name.
@@ -153,6 +157,8 @@ excuses! {
     FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md": "An agent that holds that much takes no more entries, and no fold succeeds",
     /// The history ends before `down_retention` does.
     FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md": "It waits for a member that has failed less than",
+    /// A whole zone has crashed, and the history ends before `zones.down_after` does.
+    FOLD_AWAITS_ZONE = "fold_awaits_zone" for "room" in "keys.md": "For a member of an unreachable zone, that time begins after `zones.down_after`",
 
     /// An operator has removed members, and a partition has followed or gone on.
     SMALLER_SIDE_REMOVES = "smaller_side_removes" for "larger_side_keeps" in "partitions.md":
@@ -170,8 +176,8 @@ excuses! {
     /// More members were declared dead than `limits.book` has room for.
     PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md": "It remembers up to `limits.book` forgotten members",
     /// A member of an older protocol version has run, which joins whoever answers at an address.
-    OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "rules.md":
-        "The address is no seed, and no member has a protocol version below 4",
+    OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "operations.md":
+        "or the first cluster runs such a release too",
 }
 
 impl Excuse {
