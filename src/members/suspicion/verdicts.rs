@@ -77,7 +77,10 @@ impl Members {
                 self.probe_rest_of_zone(cx, slot);
             }
             self.announce_suspicion(cx, slot, None);
-            if cx.params.accusers > 0 && !self.has_enough_accusers(cx, slot) {
+            // A suspect that waits for a record keeps no accusers. Its probes would repeat without end, and leave no
+            // room for the last probes of the others.
+            let has_record = self.table.get(slot).suspicion.is_some();
+            if cx.params.accusers > 0 && has_record && !self.has_enough_accusers(cx, slot) {
                 // There are too few accusers, perhaps because some helpers are dead too. So probe the target once more.
                 // Other helpers may become accusers, and shorten the timeout.
                 self.probe(cx, slot);
