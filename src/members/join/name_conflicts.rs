@@ -146,7 +146,9 @@ impl Members {
         debug_assert_eq!(self.up_count(), 1);
         self.gossip.forget(LOCAL_SLOT);
         self.remove_from_fingerprint(now, LOCAL_SLOT);
-        self.table.get_mut(LOCAL_SLOT).incarnation = Incarnation::default();
+        // Others may forget this generation and still hold its log, whose versions must not be used again.
+        let last = core::mem::take(&mut self.table.get_mut(LOCAL_SLOT).incarnation);
+        self.join.highest_held = self.join.highest_held.max(Some(last));
         (self.unpushed, self.join.contest) = (None, None);
         for timer in [Timer::Probe, Timer::Predecessor, Timer::Gossip, Timer::Settle, Timer::Reconnect] {
             cx.disarm(timer);
