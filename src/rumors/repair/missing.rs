@@ -449,7 +449,8 @@ fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> O
 /// Whether the member `id` is up, and the lower half of its boot id is `boot`.
 pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
     if id == cx.me.id {
-        return boot == cx.me.boot.tag() && cx.phase() == Phase::Joined;
+        // Also while this node is no member: it may join again, and then goes on with its sequence numbers.
+        return boot == cx.me.boot.tag();
     }
     let member = members.table.find(id).map(|slot| members.table.get(slot));
     member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
