@@ -331,6 +331,8 @@ impl Observer for Checks {
             self.note(host, Happening::Up(*member));
         } else if let Event::Failed(member) = event {
             self.note(host, Happening::Failed(*member));
+        } else if let Event::Forgotten(member) = event {
+            self.precedence.forgotten(host, member.id);
         } else if let Event::Joined { .. } = event {
             self.note(host, Happening::Joined);
         } else if let Event::NameConflict { theirs, kept: false, .. } = event {

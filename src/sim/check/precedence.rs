@@ -19,6 +19,14 @@ impl Precedence {
         self.0.retain(|(of, _), _| *of != host);
     }
 
+    /// Notes that a node has forgotten a member. It may add the member again within the same step, at the same slot.
+    pub fn forgotten(&mut self, host: HostId, member: NodeId) {
+        let mut slots = self.0.range((host, 0)..=(host, u32::MAX));
+        if let Some(key) = slots.find(|(_, (id, ..))| *id == member).map(|(key, _)| *key) {
+            self.0.remove(&key);
+        }
+    }
+
     /// Notes a changed record in a node's member table. Returns an error message if it does not supersede the last
     /// record in the same slot. The check does not need to see all records in between, because `supersedes` is
     /// transitive.
