@@ -133,7 +133,7 @@ impl Members {
     /// other:
     /// - If the sender's current instance is known, it gets a ping.
     /// - If the sender's name is known, or the datagram is for one of the [`Predecessors`], it gets an introduction,
-    ///   unless that is longer than the datagram.
+    ///   unless that is longer than the datagram. If its name is in an unreachable zone, that address gets hellos.
     /// - Any other sender may belong to another cluster that had a member at this address. It only gets a whois, which
     ///   makes it send hellos if that member has this node's name.
     pub(crate) fn answer_for_other_instance(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
@@ -154,6 +154,10 @@ impl Members {
         if let Some(slot) = known {
             self.introduce_to(cx, slot);
             return;
+        }
+        // A member of an unreachable zone is not declared dead for long, so nothing else would greet its successor.
+        if let Some(slot) = self.table.find(header.sender).filter(|slot| self.is_unreachable(*slot)) {
+            self.greet_successor(cx, slot);
         }
         let profile = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).wire_len();
         if datagram.len() >= self.overhead() + SECTION_HEADER + profile {
