@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown, View};
 use bruit::owners::Shards;
-use bruit::seal::{Key, Keyring, Sealing};
+use bruit::seal::Key;
 use bruit::testing::Network;
-use bruit::{Class, Config, Event, Limits, Notice, Order, Params, Profile, Question, Topic, Unanswered};
+use bruit::{Class, Event, Limits, Notice, Order, Profile, Question, Topic, Unanswered};
 
 /// The limit of every wait. A call returns as soon as it has its result.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -98,9 +98,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // Encryption.
     let key: Key = "c0ffee0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d".parse()?;
-    let sealed = Params::try_from(Config::default())?.with_sealing(Sealing::new(Keyring::new([key])?))?;
-    let c = Builder::new("c")?.bind(any_port).params(sealed.clone()).start()?;
-    let d = Builder::new("d")?.bind(any_port).params(sealed).seed(c.addr()).start()?;
+    let c = Builder::new("c")?.bind(any_port).key(key.clone()).start()?;
+    let d = Builder::new("d")?.bind(any_port).key(key).seed(c.addr()).start()?;
     assert!(d.wait_ready(TIMEOUT));
 
     let stranger = Builder::new("stranger")?.bind(any_port).seed(c.addr()).start()?;
@@ -124,9 +123,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::remove_dir_all(folder)?;
 
     // Settings that matter.
-    let config = Config { pause_to_forgive: Duration::from_secs(5), ..Config::new(Profile::Lan) };
     let limits = Limits { members: 4096, ..Limits::default() };
-    let f = Builder::new("f")?.bind(any_port).params(Params::new(&config, &limits)?).seed(a.addr()).start()?;
+    let f = Builder::new("f")?.bind(any_port).profile(Profile::Lan).limits(limits).seed(a.addr()).start()?;
     assert!(f.wait_ready(TIMEOUT));
     assert_eq!(f.get("hits").ok_or("no value")?, "5");
 

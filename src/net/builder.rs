@@ -2,12 +2,15 @@
 
 use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use core::sync::atomic::Ordering::Relaxed;
+use core::time::Duration;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::config::{AdmitRule, Applicant, Config, FastSuspicion, Identity, Params, Profile};
+use crate::config::{AdmitRule, Applicant, Config, FastSuspicion, Identity, Limits, Params, Profile, Voters};
 use crate::folder;
+use crate::members::table::encode_tags;
+use crate::net::chosen_params::ChosenParams;
 use crate::net::error::{StartError, os};
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
@@ -22,7 +25,7 @@ use crate::text::NameError;
 use crate::types::Name;
 
 /// Starts a node from a name, an address to listen on, and the addresses of some members. Everything else has a
-/// default.
+/// default. No call undoes the key, the voters or the limits of another one, whatever their order.
 ///
 /// ```no_run
 /// use bruit::net::Builder;
@@ -49,15 +52,13 @@ pub struct Builder {
     seed_names: Vec<String>,
     /// `None` for the resolver of the system.
     resolver: Option<Resolver>,
-    admit: Option<AdmitRule>,
-    params: Option<Params>,
+    params: ChosenParams,
     options: Options,
     /// Whether the program has chosen the address to listen on.
     is_bound: bool,
     /// The host of a network in memory on which the node runs, in place of a socket.
     pub(crate) host: Option<Arc<dyn Host>>,
     loops: Loops,
-    fast_suspicion: Option<FastSuspicion>,
     scheduling: Scheduling,
     leaves: bool,
     views_from_start: bool,
@@ -80,13 +81,11 @@ impl Builder {
             seeds: Vec::new(),
             seed_names: Vec::new(),
             resolver: None,
-            admit: None,
-            params: None,
+            params: ChosenParams::default(),
             options: Options::default(),
             is_bound: false,
             host: None,
             loops: Loops::ONE,
-            fast_suspicion: None,
             scheduling: Scheduling::default(),
             leaves: true,
             views_from_start: true,
@@ -153,7 +152,7 @@ impl Builder {
     /// # }
     /// ```
     pub fn admit(mut self, rule: impl Fn(&Applicant<'_>) -> bool + Send + Sync + 'static) -> Self {
-        self.admit = Some(AdmitRule::new(rule));
+        self.params.admit = Some(AdmitRule::new(rule));
         self
     }
 
@@ -186,30 +185,53 @@ impl Builder {
     }
 
     /// Adds an [attribute](Handle::set_attribute), which the node writes as soon as it has joined. Unlike a tag, it is
-    /// cheap to change later.
+    /// cheap to change later. A node that loses its membership writes it again at its next join, with its last value.
     pub fn attribute(mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
         self.attributes.push((key.as_ref().to_vec(), value.as_ref().to_vec()));
         self
     }
 
-    /// Selects the parameters for a kind of network. Default: [`Profile::Lan`]. To change single parameters or limits,
-    /// call [`Builder::params`] instead.
-    pub fn profile(self, profile: Profile) -> Self {
-        let params = Params::try_from(Config::new(profile)).expect("a profile has consistent parameters");
-        self.params(params)
-    }
-
-    /// Sets all parameters of the protocol, including the limits and the optional fence.
-    pub fn params(mut self, params: Params) -> Self {
-        self.params = Some(params);
+    /// Selects the timers and budgets for a kind of network. Default: [`Profile::Lan`]. To change single ones, call
+    /// [`Builder::params`] instead.
+    pub fn profile(mut self, profile: Profile) -> Self {
+        self.params.config = Config::new(profile);
         self
     }
 
-    /// Sets the options of the socket and the event loop. They include the address to listen on, so call
-    /// [`Builder::bind`] after this method, not before it.
+    /// Gives the node the secret key of its cluster, with which it [encrypts](crate::seal) its datagrams. Default: none.
+    #[cfg(feature = "seal")]
+    pub fn key(mut self, key: crate::seal::Key) -> Self {
+        let keyring = crate::seal::Keyring::new([key]).expect("one key makes a keyring");
+        self.params.sealing = Some(crate::seal::Sealing::new(keyring));
+        self
+    }
+
+    /// Declares the voters, and gives the node a [fence](Handle::fence) whose votes count for `ttl`. Give all members the
+    /// same values; see [`Params::with_fence`]. Default: none.
+    pub fn fence(mut self, voters: Voters, ttl: Duration) -> Self {
+        (self.params.voters, self.params.fence_ttl) = (Some(voters), Some(ttl));
+        self
+    }
+
+    /// Sets the capacities of the node's tables, for which it allocates memory at its start.
+    pub fn limits(mut self, limits: Limits) -> Self {
+        self.params.limits = limits;
+        self
+    }
+
+    /// Sets all parameters of the protocol. The keys, voters, fence, rule of admission and limits of earlier calls stay,
+    /// unless `params` has others than the defaults.
+    pub fn params(mut self, params: Params) -> Self {
+        self.params.take(params);
+        self
+    }
+
+    /// Sets the options of the socket and the event loop. The address to listen on stays, unless `options` has another
+    /// one than the default.
     pub fn options(mut self, options: Options) -> Self {
-        self.is_bound = options.bind != Options::default().bind;
-        self.options = options;
+        let has_bind = options.bind != Options::default().bind;
+        self.options = Options { bind: if has_bind { options.bind } else { self.options.bind }, ..options };
+        self.is_bound |= has_bind;
         self
     }
 
@@ -222,7 +244,7 @@ impl Builder {
     /// Makes members suspect a silent host within tens of milliseconds. With [`FastSuspicion::default`] and the default
     /// profile, the node has the settings of `bruit agent --profile realtime`. See [`Params::with_fast_suspicion`].
     pub fn fast_suspicion(mut self, settings: FastSuspicion) -> Self {
-        self.fast_suspicion = Some(settings);
+        self.params.fast_suspicion = Some(settings);
         self
     }
 
@@ -285,18 +307,12 @@ impl Builder {
     /// # Errors
     /// [`StartError`] says what to change so that the node can start.
     pub fn start(&self) -> Result<Handle, StartError> {
-        let mut params = match &self.params {
-            Some(params) => params.clone(),
-            None => Params::try_from(Config::default())?,
-        };
-        if let Some(settings) = self.fast_suspicion {
-            params = params.with_fast_suspicion(settings)?;
-        }
+        let mut params = self.params.build()?;
         self.scheduling.check()?;
-        let attributes = Early::of(params.limits(), &self.attributes)
-            .map_err(|refusal| os("setting the attributes")(io::Error::new(io::ErrorKind::InvalidInput, refusal)))?;
+        let attributes = Early::of(params.limits(), &self.attributes).map_err(invalid("setting the attributes"))?;
         let tags: Vec<(&str, &str)> = self.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-        params.admit = self.admit.clone().or(params.admit);
+        let (others, max) = (self.name.as_str().len() + self.zone.len(), params.limits.profile_bytes as usize);
+        encode_tags(tags.iter().copied(), others, max).map_err(invalid("setting the tags"))?;
         let lookup = self.first_lookup()?;
         let known = lookup.as_ref().map_or(&self.seeds[..], FirstLookup::addrs);
         let mut options = self.options.clone();
@@ -368,6 +384,11 @@ impl Builder {
             None => ((Ipv6Addr::LOCALHOST, bind.port()).into(), Lacks::SeedAndAddress),
         })
     }
+}
+
+/// Returns a [`StartError`] for a value that the node refuses. `doing` names the step that failed.
+fn invalid<E: Into<Box<dyn core::error::Error + Send + Sync>>>(doing: &'static str) -> impl FnOnce(E) -> StartError {
+    move |error| os(doing)(io::Error::new(io::ErrorKind::InvalidInput, error))
 }
 
 /// Returns the address at which others reach a socket that is bound to `bind`. If the socket listens on all addresses

@@ -75,7 +75,13 @@ impl From<ConfigError> for StartError {
     }
 }
 
-/// The reason why a command was not carried out.
+/// The reason why a command has failed.
+///
+/// | result of a write | the write |
+/// |---|---|
+/// | `Ok` | counts, even if a later [wait](crate::net::Handle::wait_held) fails or runs out of time |
+/// | [`NoAnswer`](Self::NoAnswer) | may count or not. Read the key before you repeat an addition |
+/// | any other error | was not made, and can be repeated |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CommandError {
     /// The node refused the command.

@@ -36,6 +36,7 @@
 //   lock_free    seqlock and ring;  system: system calls;  error;  options
 mod builder;
 mod channels;
+mod chosen_params;
 mod data_dir;
 mod error;
 mod event_loop;

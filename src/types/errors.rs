@@ -203,6 +203,10 @@ impl fmt::Display for Refusal {
             Self::ReservedKey => {
                 f.write_str("keys that begin with a zero byte or with `bruit.` are reserved; choose another key")
             }
+            // No setting raises the limit of an element of a set.
+            Self::ValueTooLong { got, max: 255 } => {
+                write!(f, "the value has {got} bytes, and the limit for this key is 255; shorten it")
+            }
             Self::ValueTooLong { got, max } => write!(
                 f,
                 "the value has {got} bytes, and the limit for this key is {max}; shorten it, or raise \

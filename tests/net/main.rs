@@ -2,6 +2,7 @@
 #![cfg(feature = "net")]
 
 mod builder;
+mod builder_settings;
 mod bursts;
 mod data_dir;
 mod fences;
@@ -26,6 +27,7 @@ mod testing;
 mod turns;
 mod views;
 mod waiting;
+mod waits;
 mod zones;
 
 /// Returns a loopback address without a port. Each `test` passes a number of its own. So no other test can take a port

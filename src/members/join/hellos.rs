@@ -167,7 +167,10 @@ impl Members {
         self.join.note_other_joiner(None);
         self.recall.may_found = false;
         self.join.hello_rounds = EAGER_ROUNDS + DOUBLINGS_MAX;
-        cx.arm(Timer::Join, now + cx.params.hello_interval * BACKOFF_MAX);
+        let pause = cx.params.hello_interval * BACKOFF_MAX;
+        // The seeds are silent only if they leave the next hellos unanswered.
+        self.join.silence_notice_at = Some(now + pause * 2);
+        cx.arm(Timer::Join, now + pause);
     }
 
     /// Whether this node may found a cluster.

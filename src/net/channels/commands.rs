@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
 use arrayvec::{ArrayString, ArrayVec};
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use crossbeam_channel::Sender;
 
 use super::tap::TapRequest;
 use crate::config::{Voters, VotersError};
@@ -55,15 +55,6 @@ pub(crate) enum Request {
 pub(crate) struct Command {
     pub request: Request,
     pub reply: Sender<Result<(), CommandError>>,
-}
-
-/// Waits for the event loop's answer.
-pub(crate) fn receive<T>(answer: &Receiver<T>) -> Result<T, CommandError> {
-    // This call yields the core, so the event loop can answer at once if it waits for the same core.
-    answer.recv_timeout(ANSWER_WITHIN).map_err(|error| match error {
-        RecvTimeoutError::Timeout => CommandError::NoAnswer,
-        RecvTimeoutError::Disconnected => CommandError::Stopped,
-    })
 }
 
 /// New tags for a node. The handle frees this memory, since it keeps a reference until it has the answer.

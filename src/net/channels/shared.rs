@@ -7,7 +7,7 @@ use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::time::Duration;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 
-use crossbeam_channel::{SendTimeoutError, Sender};
+use crossbeam_channel::{Receiver, RecvTimeoutError, SendTimeoutError, Sender};
 
 use super::advertised::Advertised;
 use super::commands::ANSWER_WITHIN;
@@ -26,6 +26,9 @@ use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::reader_backoff::poll_until;
 use crate::net::wakeups::readiness::Signal;
 use crate::types::{BootId, Instant, Name, NodeId, Span};
+
+/// The time between two checks whether the node has ended, while a call waits for its answer.
+const END_CHECKED_EVERY: Duration = Duration::from_millis(5);
 
 /// The properties of a node that the event loop never changes.
 #[derive(Debug)]
@@ -161,6 +164,19 @@ impl Shared {
             }
         });
         sent.unwrap_or(Err(CommandError::QueueFull)).inspect(|()| self.wake())
+    }
+
+    /// Waits for the event loop's answer. A request that was queued as the node ended never gets one.
+    pub(crate) fn receive<T>(&self, answer: &Receiver<T>) -> Result<T, CommandError> {
+        for _ in 0..ANSWER_WITHIN.as_millis() / END_CHECKED_EVERY.as_millis() {
+            // This call yields the core, so the event loop can answer at once if it waits for the same core.
+            match answer.recv_timeout(END_CHECKED_EVERY) {
+                Ok(answer) => return Ok(answer),
+                Err(RecvTimeoutError::Timeout) if !self.has_stopped() => {}
+                Err(_) => return answer.try_recv().map_err(|_| CommandError::Stopped),
+            }
+        }
+        Err(CommandError::NoAnswer)
     }
 
     pub(crate) fn stop(&self) {

@@ -8,10 +8,10 @@ use crate::events::StateRef;
 use crate::net::channels::state::calls::{ANSWER_LEN, OpKind, Query, StateRequest, Update};
 use crate::net::channels::state::encode::Decoder;
 use crate::net::error::CommandError;
-use crate::net::values::keys::{Change, SharedKey, Surveyed, Value};
+use crate::net::values::keys::{Change, SharedKey, Value};
 use crate::net::values::stats::{Suspicion, Zone};
 use crate::net::wakeups::reader_backoff::take_within;
-use crate::state::{Inability, SharedOp, SharedWrite, Write};
+use crate::state::{SharedOp, SharedWrite, Write};
 use crate::types::{NodeId, Span};
 
 impl Handle {
@@ -24,11 +24,11 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let update = Update::Write { key_len: key.len(), removed: value.is_none(), class, durable, ttl };
-        self.update(update, &[key, value.unwrap_or(&[])]).inspect(|()| self.0.viewer.catch_up_with(key))
+        self.update(update, &[key, value.unwrap_or(&[])]).inspect(|()| self.0.viewer.note_written(key))
     }
 
     /// Writes a shared key, which every member may write. Returns when this node has stored the write.
-    /// [`Handle::set`] is shorter, unless you choose the merge rule or the class.
+    /// [`Handle::set`] and [`Handle::set_with`] are shorter, unless you choose the class.
     ///
     /// # Errors
     /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
@@ -104,92 +104,6 @@ impl Handle {
     /// When the event loop does not accept or answer the request.
     pub fn shared(&self, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
         Ok(Decoder(&self.query(Query::Shared, &[key])?).shared())
-    }
-
-    /// Begins a survey: asks all members up to which version they hold the writes of an owner. `of` consists of the
-    /// owner, its generation, and the version that the members should hold. `None` means this node's own last write.
-    /// Replaces the previous survey. In each gossip interval, up to 256 members that do not hold this version yet are
-    /// asked again. This ends with [`Handle::end_survey`], or after 600 intervals.
-    ///
-    /// # Errors
-    /// When the node refuses the survey, or the event loop does not accept or answer the request.
-    pub fn survey(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
-        self.with_survey(|| self.update(Update::Survey(of), &[]))
-    }
-
-    /// Like [`Handle::survey`], but a member counts only when it has the write in its
-    /// [data folder](crate::net::Builder::data_dir).
-    ///
-    /// # Errors
-    /// When the node refuses the survey, or the event loop does not accept or answer the request.
-    pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
-        self.with_survey(|| self.update(Update::SurveyStored(of), &[]))
-    }
-
-    /// Returns the members that cannot store on disk the write that the last [`Handle::survey_stored`] asked about.
-    ///
-    /// # Errors
-    /// When the event loop does not accept or answer the request.
-    pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
-        Ok(decode_all(&self.query(Query::UnableToStore, &[])?, Decoder::unable))
-    }
-
-    /// Ends the survey that [`Handle::survey`] began: this node no longer asks the members which writes they hold. The
-    /// answers so far can still be read.
-    ///
-    /// # Errors
-    /// When the event loop does not accept or answer the request.
-    pub fn end_survey(&self) -> Result<(), CommandError> {
-        self.with_survey(|| self.update(Update::EndSurvey, &[]))
-    }
-
-    /// Returns the answers that the last [`Handle::survey`] has brought so far, or `None` when there was no survey.
-    ///
-    /// # Errors
-    /// When the event loop does not accept or answer the request.
-    pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
-        Ok(Decoder(&self.with_survey(|| self.query(Query::Surveyed, &[]))?).surveyed())
-    }
-
-    /// Waits until the given share of the members that are up holds this node's last write, or until `timeout`. A
-    /// `share` of 0.5 means half of the members, and 1 means all. Returns the progress of the write, after a time-out
-    /// too.
-    ///
-    /// Costs one datagram to each member and one back, and the same again every gossip interval for each member that
-    /// does not hold the write yet. Afterwards no member is asked any more.
-    ///
-    /// # Errors
-    /// When the node refuses the survey, or the event loop does not accept or answer the request.
-    pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
-        self.survey(None)?;
-        self.wait_for_share(share, timeout)
-    }
-
-    /// Like [`Handle::wait_held`], but a member counts only when it has the write in its
-    /// [data folder](crate::net::Builder::data_dir), where it survives a power cut. The share is still one of all
-    /// members that are up. [`Handle::unable_to_store`] returns those that cannot count.
-    ///
-    /// # Errors
-    /// When the node refuses the survey, or the event loop does not accept or answer the request.
-    pub fn wait_stored(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
-        self.survey_stored(None)?;
-        self.wait_for_share(share, timeout)
-    }
-
-    /// Waits until a share of the members has confirmed that it holds the write, or until `timeout`. Then stops asking.
-    fn wait_for_share(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
-        let began = std::time::Instant::now();
-        let mut pause = Duration::from_millis(1);
-        loop {
-            let surveyed = self.surveyed()?.ok_or(CommandError::NoAnswer)?;
-            let wanted = (share * f64::from(surveyed.coverage.of)).ceil();
-            if f64::from(surveyed.coverage.held) >= wanted || began.elapsed() >= timeout {
-                self.end_survey()?;
-                return Ok(surveyed);
-            }
-            std::thread::sleep(pause);
-            pause = (pause * 2).min(Duration::from_millis(50));
-        }
     }
 
     /// Makes every member drop its copies of the keys of other owners, and every owner send its own keys again. Durable
@@ -341,13 +255,13 @@ impl Handle {
         self.update(update, &[key, value])
     }
 
-    fn update(&self, update: Update, payload: &[&[u8]]) -> Result<(), CommandError> {
+    pub(super) fn update(&self, update: Update, payload: &[&[u8]]) -> Result<(), CommandError> {
         self.0.state.call(&self.0.shared, StateRequest::Update(update), payload, 0).map(drop)
     }
 
     /// Returns the encoded answer to a query. If it does not fit, repeats the query with a larger buffer, so that the
     /// whole answer is from one moment.
-    fn query(&self, query: Query, payload: &[&[u8]]) -> Result<Vec<u8>, CommandError> {
+    pub(super) fn query(&self, query: Query, payload: &[&[u8]]) -> Result<Vec<u8>, CommandError> {
         let mut capacity = ANSWER_LEN;
         loop {
             match self.0.state.call(&self.0.shared, StateRequest::Query(query), payload, capacity)? {
@@ -359,7 +273,7 @@ impl Handle {
 }
 
 /// Decodes an answer that is a list of records.
-fn decode_all<'a, T>(answer: &'a [u8], decode: impl Fn(&mut Decoder<'a>) -> Option<T>) -> Vec<T> {
+pub(super) fn decode_all<'a, T>(answer: &'a [u8], decode: impl Fn(&mut Decoder<'a>) -> Option<T>) -> Vec<T> {
     let mut decoder = Decoder(answer);
     core::iter::from_fn(|| decode(&mut decoder)).collect()
 }

@@ -4,6 +4,7 @@
 // The documentation lists the methods in the order of these modules.
 mod views;
 
+mod holding;
 mod incoming;
 mod keyring;
 mod keys;
@@ -14,18 +15,19 @@ mod rumor_reader;
 mod rumors;
 mod settings;
 mod stats;
+mod survey_turns;
 mod tap;
 mod wait_any;
 
 use core::fmt;
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender};
 
 use crate::events::{Event, Notice};
-use crate::net::channels::commands::{Command, Request, receive};
+use crate::net::channels::commands::{Command, Request};
 use crate::net::channels::deliveries::Reader;
 use crate::net::channels::ending;
 use crate::net::channels::publications::Publisher;
@@ -44,6 +46,7 @@ pub use self::lifecycle::Shutdown;
 use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumor_reader::RumorReader;
+use self::survey_turns::SurveyTurns;
 pub use self::tap::Tap;
 pub use self::wait_any::Waiter;
 
@@ -79,7 +82,7 @@ pub use self::wait_any::Waiter;
 /// | need | begin at |
 /// |---|---|
 /// | several attributes at once, counters, sets | [`set_attributes`](Self::set_attributes), [`add`](Self::add), [`insert`](Self::insert) |
-/// | keys that are durable or expire, merge rules, versions and writers | [`write`](Self::write), [`write_shared`](Self::write_shared), [`values`](Self::values), [`shared`](Self::shared) |
+/// | keys that are durable or expire, merge rules, versions and writers | [`set_with`](Self::set_with), [`write`](Self::write), [`write_shared`](Self::write_shared), [`values`](Self::values), [`shared`](Self::shared) |
 /// | knowing that others hold a write | [`wait_held`](Self::wait_held) |
 /// | members that have failed or left, round-trip times | [`members`](Self::members) |
 /// | items of one kind, without blocking, or without allocation | [`next_event`](Self::next_event), [`try_next`](Self::try_next), [`try_next_reusing`](Self::try_next_reusing) |
@@ -109,6 +112,7 @@ pub(crate) struct Inner {
     pub state: Client,
     desk: Arc<Desk>,
     pub viewer: Viewer,
+    survey_turns: Mutex<SurveyTurns>,
     /// The encryption keys, if the node has any.
     pub keys: OnceLock<Arc<OwnKeys>>,
     /// The queue at which the next call of [`Handle::next`] looks first.
@@ -188,6 +192,7 @@ impl Handle {
             own_rumors,
             state,
             viewer,
+            survey_turns: Mutex::default(),
             keys: OnceLock::new(),
             turn: AtomicU8::new(0),
             leaves: AtomicBool::new(false),
@@ -251,7 +256,7 @@ impl Handle {
     pub(crate) fn command(&self, request: Request) -> Result<(), CommandError> {
         let (reply, answer) = crossbeam_channel::bounded(1);
         self.0.shared.send(&self.0.commands, Command { request, reply })?;
-        receive(&answer)?
+        self.0.shared.receive(&answer)?
     }
 
     /// Hands a request that concerns rumors to all event loops of the node.

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
 use super::Handle;
-use crate::net::channels::commands::{Request, receive};
+use crate::net::channels::commands::Request;
 use crate::net::channels::publications::{PUBLICATIONS_PER_ROUND, Reply};
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
@@ -23,7 +23,7 @@ impl Handle {
         let (answers, answer) = crossbeam_channel::bounded(1);
         self.put_when_room(&Publication { topic, class, payload }, Reply { answers, halt: None })?;
         self.wake_for_publications();
-        receive(&answer)?.map_err(CommandError::Refused)
+        self.0.shared.receive(&answer)?.map_err(CommandError::Refused)
     }
 
     /// Publishes several rumors. Like [`Handle::publish`], but waits for the event loop once and not for each rumor.
@@ -51,7 +51,7 @@ impl Handle {
             // A missing answer is a sign that the event loop hangs. In this case, do not wait for the answers to the
             // other publications. If an answer still comes, nobody can tell to which publication it belongs, because it
             // may be the missing one.
-            let answer = if has_timed_out { Err(CommandError::NoAnswer) } else { receive(&answers) };
+            let answer = if has_timed_out { Err(CommandError::NoAnswer) } else { self.0.shared.receive(&answers) };
             has_timed_out = answer == Err(CommandError::NoAnswer);
             answer.and_then(|id| id.map_err(CommandError::Refused))
         };

@@ -1,5 +1,6 @@
 //! The calls that read views, and the short calls for attributes and shared keys.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::Handle;
@@ -10,7 +11,7 @@ use crate::net::view::readers::{Views, Watch};
 use crate::net::view::snapshot::View;
 use crate::net::view::value::ViewValue;
 use crate::state::{SharedOp, SharedWrite};
-use crate::types::{Class, Refusal};
+use crate::types::{Class, MergeRule, Refusal};
 
 /// # Views, attributes and shared keys
 ///
@@ -110,13 +111,36 @@ impl Handle {
     /// Sets a shared key: a key that every member may write, and that outlives its writers.
     ///
     /// The key keeps its [merge rule](crate::MergeRule). A new key gets the rule `Conflict`: if members set it
-    /// concurrently, [all read the same](ViewValue) of their values. [`Handle::write_shared`] can choose another rule.
+    /// concurrently, [all read the same](ViewValue) of their values. [`Handle::set_with`] can choose another rule.
     ///
     /// # Errors
     /// When the node has not [joined](Handle::wait_joined) or has left, the key or the value is too long, the store is
     /// full, the key is a counter or a set, or the event loop does not answer.
     pub fn set(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
         self.change_shared(key.as_ref(), SharedOp::Set(value.as_ref()), Class::Urgent)
+    }
+
+    /// Like [`Handle::set`], but chooses the merge rule of a new key, and may give the value a time to live.
+    ///
+    /// ```no_run
+    /// # fn run(node: &bruit::net::Handle) -> Result<(), bruit::net::CommandError> {
+    /// node.set_with("leader", "web-1", bruit::MergeRule::Latest, Some(core::time::Duration::from_secs(30)))
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Handle::set`], and when the key has another rule. Only the rules `Conflict` and `Latest` permit a `ttl`.
+    pub fn set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        rule: MergeRule,
+        ttl: Option<Duration>,
+    ) -> Result<(), CommandError> {
+        let (key, op) = (key.as_ref(), SharedOp::Set(value.as_ref()));
+        check_visible(key).map_err(CommandError::Refused)?;
+        let write = SharedWrite { key, op, rule: Some(rule), class: Class::Urgent, wall_ms: 0 };
+        self.pass_shared_write(&write, ttl.map(Into::into), false).inspect(|()| self.0.viewer.catch_up())
     }
 
     /// Returns the value of a shared key, from the present [view](Handle::view).

@@ -18,6 +18,8 @@ pub(crate) struct Early {
     /// The values by key, each with the number of its write.
     values: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
     bytes: usize,
+    /// The attributes of the builder that the node still has, with their present values.
+    given: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Whether some of the values were set together.
     pub(super) is_group: bool,
     /// The number of changes so far.
@@ -25,15 +27,36 @@ pub(crate) struct Early {
 }
 
 impl Early {
-    /// Checks and keeps the attributes of a builder.
-    pub(crate) fn of(limits: &Limits, attributes: &[(Vec<u8>, Vec<u8>)]) -> Result<Self, Refusal> {
+    /// Checks and keeps the attributes of a builder. An error names the key.
+    pub(crate) fn of(limits: &Limits, attributes: &[(Vec<u8>, Vec<u8>)]) -> Result<Self, String> {
         let mut early = Self::default();
         for (key, value) in attributes {
-            check_visible(key)?;
-            check_attribute(limits, (key, Some(value)))?;
-            early.keep(limits, &[(key, Some(value))])?;
+            let change = (&key[..], Some(&value[..]));
+            check_visible(key)
+                .and_then(|()| check_attribute(limits, change))
+                .and_then(|()| early.keep(limits, &[change]))
+                .map_err(|refusal| format!("\"{}\": {refusal}", key.escape_ascii()))?;
+            early.given.insert(key.clone(), value.clone());
         }
         Ok(early)
+    }
+
+    /// Notes that the program has changed an attribute. `None` means that it is not to be written again.
+    pub(super) fn note_change(&mut self, (key, value): AttributeChange<'_>) {
+        match (self.given.get_mut(key), value) {
+            (Some(given), Some(value)) => value.clone_into(given),
+            (Some(_), None) => drop(self.given.remove(key)),
+            (None, _) => {}
+        }
+    }
+
+    /// Lets the attributes of the builder wait for the next join, because the node has lost its membership.
+    pub(super) fn renew_given(&mut self) {
+        for (key, value) in self.given.clone() {
+            self.forget(&key);
+            self.bytes += key.len() + value.len();
+            self.values.insert(key, (self.revision, value));
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -76,6 +99,6 @@ impl Early {
     }
 
     pub(super) fn clear(&mut self) {
-        *self = Self { revision: self.revision + 1, ..Self::default() };
+        *self = Self { revision: self.revision + 1, given: core::mem::take(&mut self.given), ..Self::default() };
     }
 }

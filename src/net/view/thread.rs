@@ -13,7 +13,7 @@ use crate::net::channels::state::calls::Client;
 use crate::net::channels::view_batch::Batch;
 use crate::net::channels::view_feed::FeedReader;
 use crate::net::error::CommandError;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, Phase, Span};
 
 /// The number of records for which the first batch has room.
 const FIRST_BATCH: usize = 256;
@@ -59,13 +59,15 @@ pub(super) struct ViewThread {
     retry_at: Option<Instant>,
     /// The number of full batches in a row.
     full_batches: u32,
+    /// Whether the node has been a member since it last began to join.
+    was_member: bool,
 }
 
 impl ViewThread {
     /// Builds views until the node ends.
     pub(super) fn run(common: Arc<Common>) {
         let mirror = Mirror::new(&common.shared);
-        let mut thread = Self { common, mirror, revision: 0, retry_at: None, full_batches: 0 };
+        let mut thread = Self { common, mirror, revision: 0, retry_at: None, full_batches: 0, was_member: false };
         thread.take_early();
         let mut next = Some(Batch::new(FIRST_BATCH));
         while let Some(batch) = next {
@@ -100,8 +102,12 @@ impl ViewThread {
         }
         self.full_batches = 0;
         let now = batch.moment.now;
+        self.was_member |= batch.is_joined;
         if !batch.is_joined {
             self.retry_at = None;
+            if self.common.shared.vitals.phase() == Phase::Joining && core::mem::take(&mut self.was_member) {
+                self.common.early().renew_given();
+            }
         } else if self.retry_at.is_none_or(|at| at <= now) {
             self.retry_at = self.common.write_early(&mut self.common.early()).err().map(|_| now + RETRY);
         }

@@ -144,6 +144,12 @@ impl Viewer {
         if is_control(key) { self.catch_up() } else { self.catch_up_if_read() }
     }
 
+    /// Notes that the program has written an attribute by another call, which may make it durable or let it expire.
+    pub(crate) fn note_written(&self, key: &[u8]) {
+        self.common.early().note_change((key, None));
+        self.catch_up_with(key);
+    }
+
     /// Writes attributes, whose keys must differ from each other, or keeps them until the node has joined.
     pub(crate) fn write_attributes(&self, changes: &[AttributeChange<'_>]) -> Result<(), CommandError> {
         changes.iter().try_for_each(|change| check_attribute(&self.limits, *change)).map_err(CommandError::Refused)?;
@@ -168,6 +174,7 @@ impl Viewer {
         } else {
             written?;
         }
+        changes.iter().for_each(|change| early.note_change(*change));
         drop(early);
         self.catch_up();
         Ok(())

@@ -139,6 +139,12 @@ pub struct ElementsWriter<'b> {
     len: usize,
 }
 
+/// Returns the length of the longest element that fits into a content of this many bytes, if it is the only one.
+pub fn element_len_max(content: usize) -> usize {
+    // The two counts, and the generation, version and length of the element.
+    content.saturating_sub(2 + 4 + 4 + 1).min(u8::MAX.into())
+}
+
 impl<'b> ElementsWriter<'b> {
     /// Begins to write into `buf`, without elements and removals so far. Returns `None` if `buf` has fewer than 2
     /// bytes.

@@ -8,5 +8,5 @@ mod greater;
 
 pub(crate) use checkpoint::{Checkpoint, Fate, Line, SEAL_KEY, Seal, manifest_key};
 pub(crate) use contribution::{AccountCopy, Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, Target};
-pub(crate) use elements::{Dot, ElementsWriter, Removals, elements_of};
+pub(crate) use elements::{Dot, ElementsWriter, Removals, element_len_max, elements_of};
 pub(crate) use greater::greater;

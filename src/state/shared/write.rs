@@ -6,6 +6,7 @@ use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::encoding::element_len_max;
 use crate::state::encoding::{ContributionHead, ContributionWriter, LOGICAL_BITS};
 use crate::state::keys::write::{check_key, check_phase};
 use crate::state::store::{LogId, LogKind, Stamp};
@@ -167,7 +168,10 @@ impl States {
             SharedOp::Set(value) => {
                 Refusal::ValueTooLong { got: value.len(), max: ContributionWriter::content_len_max(max, stamps) }
             }
-            SharedOp::Insert(element) => Refusal::ValueTooLong { got: element.len().max(max + 1), max },
+            SharedOp::Insert(element) => {
+                let max = element_len_max(ContributionWriter::content_len_max(max, stamps));
+                Refusal::ValueTooLong { got: element.len(), max }
+            }
             SharedOp::Unset | SharedOp::Add(_) | SharedOp::Remove(_) => Refusal::ValueTooLong { got: max + 1, max },
         };
         let mut is_whole = true;

@@ -3,7 +3,6 @@
 use crossbeam_channel::{Receiver, Sender};
 
 use crate::events::StateRef;
-use crate::net::channels::commands::receive;
 use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
@@ -155,7 +154,7 @@ impl Client {
         let (reply, answer) = crossbeam_channel::bounded(1);
         let call = Call { request, payload: payload.concat(), answer_buffer: Vec::with_capacity(capacity), reply };
         shared.send(&self.calls, call)?;
-        let Answer { result, answer_buffer, .. } = receive(&answer)?;
+        let Answer { result, answer_buffer, .. } = shared.receive(&answer)?;
         result.map(|next| (next, answer_buffer))
     }
 

@@ -1,0 +1,185 @@
+//! The calls that find out which members hold a write.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Instant;
+
+use super::Handle;
+use super::keys::decode_all;
+use super::survey_turns::{Kind, Step, SurveyTurns, Waiter};
+use crate::net::channels::state::calls::{Query, Update};
+use crate::net::channels::state::encode::Decoder;
+use crate::net::error::CommandError;
+use crate::net::values::keys::Surveyed;
+use crate::state::Inability;
+use crate::types::NodeId;
+
+/// The longest pause between two looks at the answers.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+/// # Confirmations of writes
+impl Handle {
+    /// Waits until the given share of the members that are up holds this node's writes so far, or until `timeout`. A
+    /// `share` of 0.5 means half of the members, and 1 means all. Returns the progress of the writes, after a time-out
+    /// too. If [voters](crate::Params::with_voters) are declared, only they count, and at least the declared number.
+    ///
+    /// Costs one datagram to each member and one back, and the same again every gossip interval for each member that
+    /// does not hold the write yet. Afterwards no member is asked any more. Any number of threads may wait at once.
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request. The writes count all
+    /// the same, so do not repeat them.
+    pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        self.wait_for_share(Kind::Held, share, timeout)
+    }
+
+    /// Like [`Handle::wait_held`], but a member counts only when it has the write in its
+    /// [data folder](crate::net::Builder::data_dir), where it survives a power cut. The share is still one of all
+    /// members that are up, or of the voters. [`Handle::unable_to_store`] returns those that cannot count.
+    ///
+    /// # Errors
+    /// As [`Handle::wait_held`].
+    pub fn wait_stored(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        self.wait_for_share(Kind::Stored, share, timeout)
+    }
+
+    /// Begins a survey: asks all members up to which version they hold the writes of an owner. `of` consists of the
+    /// owner, its generation, and the version that the members should hold. `None` means this node's own last write.
+    /// A node has one survey, so this replaces the previous one, and [`Handle::wait_held`] replaces this one. In each gossip
+    /// interval, up to 256 members that do not hold this version yet are asked again.
+    /// This ends with [`Handle::end_survey`], or after 600 intervals.
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn survey(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
+        self.replace_survey(Update::Survey(of))
+    }
+
+    /// Like [`Handle::survey`], but a member counts only when it has the write in its
+    /// [data folder](crate::net::Builder::data_dir).
+    ///
+    /// # Errors
+    /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
+        self.replace_survey(Update::SurveyStored(of))
+    }
+
+    /// Returns the members that cannot store on disk the write that the last [`Handle::survey_stored`] asked about.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
+        Ok(decode_all(&self.query(Query::UnableToStore, &[])?, Decoder::unable))
+    }
+
+    /// Ends the survey that [`Handle::survey`] began: this node no longer asks the members which writes they hold. The
+    /// answers so far can still be read.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn end_survey(&self) -> Result<(), CommandError> {
+        self.replace_survey(Update::EndSurvey)
+    }
+
+    /// Returns the answers that the last [`Handle::survey`] has brought so far, or `None` when there was no survey.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
+        Ok(Decoder(&self.with_survey(|| self.query(Query::Surveyed, &[]))?).surveyed())
+    }
+
+    fn survey_turns(&self) -> MutexGuard<'_, SurveyTurns> {
+        self.0.survey_turns.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Begins or ends a survey for the caller. Threads that wait then begin their own again.
+    fn replace_survey(&self, update: Update) -> Result<(), CommandError> {
+        let mut turns = self.survey_turns();
+        self.with_survey(|| {
+            turns.note_ended();
+            self.update(update, &[])
+        })
+    }
+
+    fn wait_for_share(&self, kind: Kind, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        let mut waiter = self.survey_turns().enter(kind);
+        let result = self.poll_share(&mut waiter, kind, share, timeout);
+        let mut turns = self.survey_turns();
+        if turns.leave(&waiter) {
+            // An error must not hide the result. The survey then ends by itself.
+            let _ = self.with_survey(|| self.update(Update::EndSurvey, &[]));
+        }
+        result
+    }
+
+    fn poll_share(
+        &self,
+        waiter: &mut Waiter,
+        kind: Kind,
+        share: f64,
+        timeout: Duration,
+    ) -> Result<Surveyed, CommandError> {
+        let (began, mut pause) = (Instant::now(), Duration::from_millis(1));
+        let mut best: Option<(u64, Surveyed)> = None;
+        loop {
+            if let Some((number, surveyed)) = self.take_step(waiter, kind)? {
+                let surveyed = self.among_voters(surveyed);
+                if f64::from(surveyed.coverage.held) >= (share * f64::from(surveyed.coverage.of)).ceil() {
+                    return Ok(surveyed);
+                }
+                // A survey that has just replaced another one has fewer answers.
+                if best.as_ref().is_none_or(|(of, best)| *of == number || best.coverage.held <= surveyed.coverage.held)
+                {
+                    best = Some((number, surveyed));
+                }
+            }
+            if began.elapsed() >= timeout {
+                return best.map_or_else(|| self.unconfirmed(), |(_, surveyed)| Ok(surveyed));
+            }
+            std::thread::sleep(pause);
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    }
+
+    /// Returns the number and the answers of the present survey, if it is one for this waiter. Begins one in its turn.
+    fn take_step(&self, waiter: &mut Waiter, kind: Kind) -> Result<Option<(u64, Surveyed)>, CommandError> {
+        let mut turns = self.survey_turns();
+        match turns.next_step(Instant::now(), waiter) {
+            Step::Wait => return Ok(None),
+            Step::Read => {}
+            Step::Begin => {
+                let update = if kind == Kind::Stored { Update::SurveyStored(None) } else { Update::Survey(None) };
+                turns.note_ended();
+                self.with_survey(|| self.update(update, &[]))?;
+                turns.note_begun(Instant::now(), waiter);
+            }
+        }
+        let surveyed = self.surveyed()?.ok_or(CommandError::NoAnswer)?;
+        if !surveyed.coverage.running && surveyed.coverage.held < surveyed.coverage.of {
+            // The survey has reached the end of its time.
+            turns.note_ended();
+        }
+        Ok(Some((turns.begun(), surveyed)))
+    }
+
+    /// Returns the result for a waiter whose time was over before its first turn: no member has confirmed.
+    fn unconfirmed(&self) -> Result<Surveyed, CommandError> {
+        let mut surveyed = self.surveyed()?.ok_or(CommandError::NoAnswer)?;
+        surveyed.coverage.held = 0;
+        surveyed.members.iter_mut().for_each(|(_, progress)| *progress = None);
+        Ok(self.among_voters(surveyed))
+    }
+
+    /// Counts only the voters, if any are declared.
+    fn among_voters(&self, mut surveyed: Surveyed) -> Surveyed {
+        let Some(declared) = self.setup().voters else { return surveyed };
+        let mut voters = BTreeSet::new();
+        self.visit_members(|member| voters.extend(declared.include(member.tags()).then_some(member.id)));
+        let answers = surveyed.members.iter().filter(|(id, _)| voters.contains(id)).map(|(_, progress)| progress);
+        let held = answers.clone().flatten().filter(|progress| progress.complete >= surveyed.coverage.version).count();
+        (surveyed.coverage.held, surveyed.coverage.of) = (held as u32, declared.count().max(answers.count() as u32));
+        surveyed
+    }
+}

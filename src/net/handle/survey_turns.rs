@@ -1,0 +1,130 @@
+//! Lets any number of threads wait for their writes, although a node runs only one survey at a time.
+//!
+//! A survey of the node's last write covers all earlier ones. So a waiter reads any survey of its kind that has begun
+//! after its call, and otherwise begins one when the present one has had its time.
+
+use core::time::Duration;
+use std::time::Instant;
+
+/// The time for which a waiter's first survey is not replaced. It doubles with each further one, so that it comes to
+/// exceed any round trip and any write to a disk.
+const FIRST_TURN: Duration = Duration::from_millis(50);
+const LONGEST_TURN: Duration = Duration::from_secs(5);
+
+/// What the members are asked to confirm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Held,
+    Stored,
+}
+
+/// One call that waits.
+#[derive(Debug)]
+pub(super) struct Waiter {
+    kind: Kind,
+    /// Surveys from this number on cover the caller's writes.
+    first: u64,
+    turn: Duration,
+}
+
+/// What a waiter does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Read,
+    Begin,
+    Wait,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Running {
+    kind: Kind,
+    /// The end of its turn.
+    until: Instant,
+    /// The number of waiters that it serves.
+    readers: usize,
+}
+
+/// The survey that waiters have begun, and the number of those waiters.
+#[derive(Debug, Default)]
+pub(super) struct SurveyTurns {
+    /// The number of surveys so far, which is also the number of the last one.
+    begun: u64,
+    running: Option<Running>,
+    /// By [`Kind`].
+    waiters: [usize; 2],
+}
+
+impl SurveyTurns {
+    pub fn enter(&mut self, kind: Kind) -> Waiter {
+        self.waiters[kind as usize] += 1;
+        Waiter { kind, first: self.begun + 1, turn: FIRST_TURN }
+    }
+
+    /// Returns the number of the last survey.
+    pub const fn begun(&self) -> u64 {
+        self.begun
+    }
+
+    fn serves(&self, waiter: &Waiter) -> bool {
+        self.running.is_some_and(|running| running.kind == waiter.kind) && self.begun >= waiter.first
+    }
+
+    pub fn next_step(&self, now: Instant, waiter: &Waiter) -> Step {
+        let Some(running) = self.running else { return Step::Begin };
+        if self.serves(waiter) {
+            return Step::Read;
+        }
+        let is_turn_of_others = running.kind == waiter.kind && self.waiters[1 - waiter.kind as usize] > 0;
+        if is_turn_of_others || running.readers > 0 && now < running.until { Step::Wait } else { Step::Begin }
+    }
+
+    /// Notes that a waiter has begun a survey.
+    pub fn note_begun(&mut self, now: Instant, waiter: &mut Waiter) {
+        self.begun += 1;
+        let readers = self.waiters[waiter.kind as usize];
+        self.running = Some(Running { kind: waiter.kind, until: now + waiter.turn, readers });
+        waiter.turn = LONGEST_TURN.min(waiter.turn * 2);
+    }
+
+    /// Notes that the survey has ended, or that something else has replaced it.
+    pub const fn note_ended(&mut self) {
+        self.running = None;
+    }
+
+    /// Removes a waiter. Returns whether it was the last one, and has left a survey behind that must be ended.
+    pub fn leave(&mut self, waiter: &Waiter) -> bool {
+        let was_served = self.serves(waiter);
+        if let Some(running) = &mut self.running {
+            running.readers -= usize::from(was_served);
+        }
+        self.waiters[waiter.kind as usize] -= 1;
+        self.waiters == [0, 0] && self.running.take().is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_survey_of_the_same_kind_is_shared() {
+        let (mut turns, now) = (SurveyTurns::default(), Instant::now());
+        let [mut first, second, stored] = [Kind::Held, Kind::Held, Kind::Stored].map(|kind| turns.enter(kind));
+        turns.note_begun(now, &mut first);
+        let late = turns.enter(Kind::Held);
+        let steps = |at| [&first, &second, &stored, &late].map(|waiter| turns.next_step(at, waiter));
+        assert_eq!(steps(now), [Step::Read, Step::Read, Step::Wait, Step::Wait]);
+        assert_eq!(steps(now + FIRST_TURN), [Step::Read, Step::Read, Step::Begin, Step::Wait], "the kinds alternate");
+    }
+
+    #[test]
+    fn a_turn_ends_with_its_last_reader() {
+        let (mut turns, now) = (SurveyTurns::default(), Instant::now());
+        let mut first = turns.enter(Kind::Held);
+        turns.note_begun(now, &mut first);
+        let second = turns.enter(Kind::Held);
+        assert!(!turns.leave(&first));
+        assert_eq!(turns.next_step(now, &second), Step::Begin);
+        assert!(turns.leave(&second));
+    }
+}
