@@ -1,8 +1,8 @@
 //! Drives a node from the event loop of an application: `cargo run --example own_loop -- NAME BIND [SEED]...`.
 //!
 //! An application that has a mio event loop does not need a second one. It owns the socket and the clock, and calls the
-//! `Node` itself: it hands in each datagram that arrives, sends the datagrams that the node returns, reads the events,
-//! and sleeps until the node's next time-out. This example prints its members once a second.
+//! `Node` itself: it hands in each datagram that arrives, sends the datagrams that the node returns, reads the events
+//! and notices, and sleeps until the node's next time-out. This example prints its members once a second.
 //!
 //! `bruit::net` does more: it sends and receives batches of datagrams per system call, uses ICMP errors that the kernel
 //! reports, and gives other threads access to the members and the counters.
@@ -32,7 +32,7 @@ impl Application {
         Instant::ZERO + self.started.elapsed().into()
     }
 
-    /// Takes out the datagrams and events that the last call of the node has caused.
+    /// Takes out the datagrams, events and notices that the last call of the node has caused.
     fn drain(&mut self) {
         let now = self.now();
         while let Some(transmit) = self.node.poll_transmit(now, &mut self.buf) {
@@ -43,6 +43,10 @@ impl Application {
         }
         while let Some(event) = self.node.poll_event() {
             println!("{event}");
+        }
+        // A notice names something that an operator must know, such as a write that was dropped.
+        while let Some(notice) = self.node.poll_notice() {
+            eprintln!("{notice}");
         }
     }
 

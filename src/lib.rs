@@ -26,7 +26,7 @@
 //! The protocol runs in a [`Node`], a state machine without I/O. It never blocks, reads no clock, draws no randomness
 //! from the system and touches no socket: time, a random seed and received bytes are arguments. The event loop in
 //! [`net`], the virtual network in `sim`, the fuzzers and the benchmarks all drive the same `Node` through the same
-//! four calls. Your own event loop can do so too:
+//! five calls. Your own event loop can do so too:
 //!
 //! ```
 //! use bruit::{BootId, Config, Identity, Instant, Node, Params};
@@ -51,13 +51,16 @@
 //! while let Some(event) = node.poll_event() { //                   3. drain the events
 //!     println!("{event}");
 //! }
-//! let wake_at = node.poll_timeout(); //                            4. sleep until then, or until a datagram comes
+//! while let Some(notice) = node.poll_notice() { //                 4. drain the notices, such as a dropped write
+//!     eprintln!("{notice}");
+//! }
+//! let wake_at = node.poll_timeout(); //                            5. sleep until then, or until a datagram comes
 //! # assert!(wake_at.is_some());
 //! # Ok(())
 //! # }
 //! ```
-//! Call them in this order: hand in one input, drain the datagrams to send, drain the events, then sleep until the
-//! timeout. `now` must never go back. If datagrams have arrived by the time a timeout is due, hand them to
+//! Call them in this order: hand in one input, drain the datagrams to send, the events and the notices, then sleep
+//! until the timeout. `now` must never go back. If datagrams have arrived by the time a timeout is due, hand them to
 //! [`Node::receive`] before [`Node::tick`]: one of them may be the answer that the timeout is waiting for.
 //!
 //! # Features
