@@ -9,7 +9,6 @@
 //! ```
 
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -28,26 +27,26 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(next()?).await?;
     let seeds = args.map(|seed| seed.parse()).collect::<Result<Vec<_>, _>>()?;
     let builder = builder.seeds(seeds).attribute("http", listener.local_addr()?.to_string());
-    let node = Arc::new(bruit_tokio::start(builder).await?);
+    let node = bruit_tokio::start(builder).await?;
 
-    let events = Arc::clone(&node);
+    let events = node.clone();
     tokio::spawn(async move {
         while let Some(incoming) = events.next().await {
             println!("{incoming}");
         }
     });
     let interrupted = async { tokio::signal::ctrl_c().await.expect("the signal can be watched") };
-    axum::serve(listener, service(Arc::clone(&node))).with_graceful_shutdown(interrupted).await?;
+    axum::serve(listener, service(node.clone())).with_graceful_shutdown(interrupted).await?;
     println!("{:?}", node.shutdown(Duration::from_secs(5)).await);
     Ok(())
 }
 
 /// Returns the web service of a node.
-pub fn service(node: Arc<Node>) -> Router {
+pub fn service(node: Node) -> Router {
     Router::new().route("/peers", get(peers)).route("/color", get(color).put(set_color)).with_state(node)
 }
 
-async fn peers(State(node): State<Arc<Node>>) -> String {
+async fn peers(State(node): State<Node>) -> String {
     let line = |member: &ViewMember| match member.attribute("http") {
         Some(http) => format!("{member} serves http://{http}\n"),
         None => format!("{member}\n"),
@@ -55,11 +54,11 @@ async fn peers(State(node): State<Arc<Node>>) -> String {
     node.view().members().iter().map(line).collect()
 }
 
-async fn color(State(node): State<Arc<Node>>) -> Result<String, Failure> {
+async fn color(State(node): State<Node>) -> Result<String, Failure> {
     node.get("color").map(|color| format!("{color}\n")).ok_or((StatusCode::NOT_FOUND, "no color is set\n".to_owned()))
 }
 
-async fn set_color(State(node): State<Arc<Node>>, color: String) -> Result<(), Failure> {
+async fn set_color(State(node): State<Node>, color: String) -> Result<(), Failure> {
     node.set("color", color).await.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")))
 }
 

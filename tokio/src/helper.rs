@@ -6,15 +6,14 @@
 //! runtime; the event loop does not.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{self, SyncSender};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
 use bruit::net::{Handle, Incoming, Waiter};
 use tokio::sync::Notify;
-use tokio::task::coop;
 
 use crate::poll::poll_queues;
 
@@ -32,30 +31,19 @@ struct Shared {
     waiter: Waiter,
     /// The tasks that wait in [`Helper::next`]. A future that is dropped removes itself.
     futures: Notify,
-    /// The task that waits in [`Helper::poll_next`].
-    stream: Mutex<Option<Waker>>,
 }
 
 impl Shared {
-    /// Replaces the task that reads the stream, and returns the former one. So no code of the runtime runs under the
-    /// lock.
-    fn replace_stream(&self, task: Option<Waker>) -> Option<Waker> {
-        std::mem::replace(&mut self.stream.lock().unwrap_or_else(PoisonError::into_inner), task)
-    }
-
     /// Sleeps until the node has an item or ends, and then wakes all readers.
     fn wake_readers(&self) {
         self.waiter.wait(Duration::MAX);
         self.futures.notify_waiters();
-        if let Some(task) = self.replace_stream(None) {
-            task.wake();
-        }
     }
 }
 
 impl Helper {
     pub(crate) fn new(handle: &Handle) -> io::Result<Self> {
-        let shared = Arc::new(Shared { waiter: handle.waiter(), futures: Notify::new(), stream: Mutex::new(None) });
+        let shared = Arc::new(Shared { waiter: handle.waiter(), futures: Notify::new() });
         let (requests, received) = mpsc::sync_channel(1);
         let for_thread = Arc::clone(&shared);
         thread::Builder::new().name("bruit-tokio".to_owned()).spawn(move || {
@@ -77,20 +65,6 @@ impl Helper {
             self.request();
             woken.await;
         }
-    }
-
-    /// Polls for the next item. Wakes only the task that has called this last.
-    pub(crate) fn poll_next(&self, handle: &Handle, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
-        // Let other tasks run from time to time, even if the queues always have an item for this one.
-        let budget = ready!(coop::poll_proceed(cx));
-        let found = poll_queues(handle);
-        if found.is_ready() {
-            budget.made_progress();
-        } else {
-            self.shared.replace_stream(Some(cx.waker().clone()));
-            self.request();
-        }
-        found
     }
 
     fn request(&self) {

@@ -1,5 +1,8 @@
 //! Reads views, and reads and writes attributes and shared keys.
 
+use std::time::Duration;
+
+use bruit::MergeRule;
 use bruit::net::{CommandError, Handle, View, ViewValue};
 
 use crate::Node;
@@ -72,6 +75,21 @@ impl Node {
     pub async fn set(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let (key, value) = (key.as_ref().to_vec(), value.as_ref().to_vec());
         self.call(move |node| node.set(key, value)).await
+    }
+
+    /// Like [`Node::set`], but chooses the merge rule of a new key, and may give the value a time to live.
+    ///
+    /// # Errors
+    /// As [`Handle::set_with`].
+    pub async fn set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        rule: MergeRule,
+        ttl: Option<Duration>,
+    ) -> Result<(), CommandError> {
+        let (key, value) = (key.as_ref().to_vec(), value.as_ref().to_vec());
+        self.call(move |node| node.set_with(key, value, rule, ttl)).await
     }
 
     /// Returns the value of a shared key, from the present view.

@@ -39,14 +39,15 @@ mod questions;
 mod views;
 
 use std::future::pending;
-use std::io;
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use std::{fmt, io};
 
-use bruit::net::{Builder, CommandError, Handle, Incoming, Member, Shutdown, StartError};
-use bruit::{Class, Order, Phase, RumorId, Topic};
+use bruit::net::{Builder, CommandError, Fence, Handle, Incoming, Member, Shutdown, StartError};
+use bruit::{Class, Name, Order, Phase, RumorId, Topic};
 use futures_core::Stream;
 use tokio::task::{coop, spawn_blocking};
 use tokio::time::sleep;
@@ -75,7 +76,7 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
     Node::new(handle).map_err(|error| StartError::Os { doing: "watching the node", error })
 }
 
-/// A running node. All calls take `&self`, so several tasks can share the node in an `Arc`.
+/// A running node. It is cheap to clone, so each task can have its own.
 ///
 /// Most programs need only these methods:
 ///
@@ -94,13 +95,26 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// [`Node::call`] reaches all other methods of the [`Handle`]. Any number of tasks may call at once: calls wait for
 /// room.
 ///
-/// When the node is dropped, it leaves the cluster, unless other handles of it exist; see [`Builder::leave_on_drop`].
+/// When the last clone is dropped, the node leaves the cluster, unless other handles of it exist; see [`Builder::leave_on_drop`].
 /// The drop may block the thread for up to 1 s, until the farewell is sent. [`Node::shutdown`] does not block, and
 /// also tells whether the other members know of the departure.
-#[derive(Debug)]
 pub struct Node {
-    signal: Signal,
+    /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
+    streamed: Mutex<Option<Pin<Box<dyn Future<Output = Option<Incoming>> + Send>>>>,
+    signal: Arc<Signal>,
     handle: Handle,
+}
+
+impl Clone for Node {
+    fn clone(&self) -> Self {
+        Self { streamed: Mutex::new(None), signal: Arc::clone(&self.signal), handle: self.handle.clone() }
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("handle", &self.handle).finish_non_exhaustive()
+    }
 }
 
 /// The way in which tasks learn that an item waits in one of the node's queues.
@@ -109,6 +123,18 @@ enum Signal {
     #[cfg(unix)]
     Pipe(pipe::Pipe),
     Helper(Helper),
+}
+
+impl Signal {
+    async fn next(&self, handle: &Handle) -> Option<Incoming> {
+        // Let other tasks run from time to time, even if the queues always have an item for this one.
+        coop::consume_budget().await;
+        match self {
+            #[cfg(unix)]
+            Self::Pipe(pipe) => pipe.next(handle).await,
+            Self::Helper(helper) => helper.next(handle).await,
+        }
+    }
 }
 
 impl Node {
@@ -128,7 +154,7 @@ impl Node {
         let signal = Signal::Pipe(pipe::Pipe::new(&handle)?);
         #[cfg(not(unix))]
         let signal = Signal::Helper(Helper::new(&handle)?);
-        Ok(Self { signal, handle })
+        Ok(Self { streamed: Mutex::new(None), signal: Arc::new(signal), handle })
     }
 
     /// Like [`Node::new`], but a helper thread wakes the tasks that read, also on Unix. This needs no I/O driver of the
@@ -137,7 +163,7 @@ impl Node {
     /// # Errors
     /// When the thread cannot be started.
     pub fn with_thread(handle: Handle) -> io::Result<Self> {
-        Ok(Self { signal: Signal::Helper(Helper::new(&handle)?), handle })
+        Ok(Self { streamed: Mutex::new(None), signal: Arc::new(Signal::Helper(Helper::new(&handle)?)), handle })
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -145,6 +171,18 @@ impl Node {
     #[must_use]
     pub const fn handle(&self) -> &Handle {
         &self.handle
+    }
+
+    /// Returns the node's name.
+    #[must_use]
+    pub fn name(&self) -> Name {
+        self.handle.name()
+    }
+
+    /// Returns the present fence of the node; see [`Handle::fence`]. Does not wait.
+    #[must_use]
+    pub fn fence(&self) -> Fence {
+        self.handle.fence()
     }
 
     /// Returns all members that the node knows, itself included. Takes no lock and does not wait.
@@ -157,13 +195,7 @@ impl Node {
     /// Returns `None` when the node has ended and everything is read. If several tasks read, each item goes to only one
     /// of them.
     pub async fn next(&self) -> Option<Incoming> {
-        // Let other tasks run from time to time, even if the queues always have an item for this one.
-        coop::consume_budget().await;
-        match &self.signal {
-            #[cfg(unix)]
-            Signal::Pipe(pipe) => pipe.next(&self.handle).await,
-            Signal::Helper(helper) => helper.next(&self.handle).await,
-        }
+        self.signal.next(&self.handle).await
     }
 
     /// Waits until the node is a member, and [ready](Handle::is_ready). Before it is a member, it refuses to publish and to
@@ -237,16 +269,20 @@ impl Node {
     }
 }
 
-/// Returns the same items as [`Node::next`], and ends with the node. Only one task at a time can read the stream.
+/// Returns the same items as [`Node::next`], and ends with the node. Each clone is a stream of its own.
 impl Stream for Node {
     type Item = Incoming;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
-        match &self.signal {
-            #[cfg(unix)]
-            Signal::Pipe(pipe) => pipe.poll_next(&self.handle, cx),
-            Signal::Helper(helper) => helper.poll_next(&self.handle, cx),
-        }
+        let Self { streamed, signal, handle } = self.get_mut();
+        let streamed = streamed.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let next = streamed.get_or_insert_with(|| {
+            let (signal, handle) = (Arc::clone(signal), handle.clone());
+            Box::pin(async move { signal.next(&handle).await })
+        });
+        let incoming = ready!(next.as_mut().poll(cx));
+        *streamed = None;
+        Poll::Ready(incoming)
     }
 }
 

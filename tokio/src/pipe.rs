@@ -6,7 +6,7 @@
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::task::{Context, Poll, ready};
+use std::task::Poll;
 
 use bruit::net::{Handle, Incoming};
 use tokio::io::Interest;
@@ -35,19 +35,6 @@ impl Pipe {
             let mut signal = self.0.readable().await.ok()?;
             match poll_queues(handle) {
                 Poll::Ready(incoming) => return incoming,
-                Poll::Pending => signal.clear_ready(),
-            }
-        }
-    }
-
-    /// Polls for the next item. Wakes only the task that has called this last.
-    pub(crate) fn poll_next(&self, handle: &Handle, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
-        loop {
-            let Ok(mut signal) = ready!(self.0.poll_read_ready(cx)) else {
-                return Poll::Ready(None); // the runtime ends
-            };
-            match poll_queues(handle) {
-                Poll::Ready(incoming) => return Poll::Ready(incoming),
                 Poll::Pending => signal.clear_ready(),
             }
         }

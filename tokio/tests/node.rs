@@ -50,6 +50,7 @@ macro_rules! in_both_ways {
 
 in_both_ways! {
     a_cancelled_next_loses_nothing,
+    each_clone_is_a_stream_that_ends_with_the_node,
     a_next_that_is_cancelled_after_the_arrival_loses_nothing,
     a_cancelled_publication_arrives_once,
     cancelled_commands_are_carried_out_as_a_whole,
@@ -319,6 +320,19 @@ async fn rumor(node: &Node) -> Option<Incoming> {
             Some(Incoming::Event(_)) => {}
             other => return other,
         }
+    }
+}
+
+async fn each_clone_is_a_stream_that_ends_with_the_node(way: Way) {
+    let [node, _other] = two(way).await;
+    let read = |mut clone: Node| async move { while poll_fn(|cx| pin!(&mut clone).poll_next(cx)).await.is_some() {} };
+    let readers = [node.clone(), node.clone(), node.clone()].map(|clone| tokio::spawn(read(clone)));
+    drop(node.clone());
+    tokio::task::yield_now().await;
+    assert!(node.joined().await && node.name() == node.handle().name() && !node.fence().is_valid());
+    node.shutdown(PATIENCE).await;
+    for reader in readers {
+        reader.await.expect("no panic");
     }
 }
 

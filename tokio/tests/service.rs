@@ -5,7 +5,6 @@
 mod example;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bruit::Profile;
@@ -23,7 +22,7 @@ async fn start(name: &str, seeds: &[SocketAddr]) -> (SocketAddr, SocketAddr) {
     let node = bruit_tokio::start(builder.cluster("service").profile(Profile::Local)).await.expect("a free port");
     let listener = TcpListener::bind(loopback).await.expect("a free port");
     let at = (node.handle().addr(), listener.local_addr().expect("it is bound"));
-    let service = example::service(Arc::new(node));
+    let service = example::service(node);
     tokio::spawn(async move { axum::serve(listener, service).await });
     at
 }
