@@ -61,6 +61,9 @@ pub fn split(text: &str) -> Result<(&str, Option<u16>), String> {
     if text.contains('/') {
         return Err(format!("`{text}` is not an address; write only HOST or HOST:PORT"));
     }
+    if text.contains(',') {
+        return Err(format!("`{text}` is a list; give each address by itself"));
+    }
     let (host, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(Some((host, ""))) => (host, None),
         Some(Some((host, port))) => (host, Some(port.strip_prefix(':').unwrap_or_default())),

@@ -5,6 +5,7 @@ use std::io::Write;
 
 use bruit_config::meant;
 use bruit_terminal::journal;
+use bruit_terminal::secrets::hidden;
 use clap::Error;
 use clap::error::{ContextKind, ContextValue};
 
@@ -14,7 +15,12 @@ pub fn exit(mut error: Error) -> ! {
     // The error does not list all commands, so one of clap's suggestions is chosen.
     let commands = ContextKind::SuggestedSubcommand;
     suggest(&mut error, [ContextKind::InvalidSubcommand, commands, commands]);
-    let Some(text) = journal::error(&error.to_string()).filter(|_| error.use_stderr()) else { error.exit() };
+    let text = hidden(&error.to_string());
+    let in_journal = journal::error(&text);
+    if !error.use_stderr() || in_journal.is_none() && text == error.to_string() {
+        error.exit()
+    }
+    let text = in_journal.unwrap_or(text);
     // Ignore an error: it must not change the exit code.
     let _ = writeln!(std::io::stderr(), "{text}");
     std::process::exit(error.exit_code())

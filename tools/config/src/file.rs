@@ -94,7 +94,7 @@ pub fn parse<'t>(text: &'t str, path: &Path) -> Result<File<'t>, Failure> {
     Err(Failure::new(Code::Invalid, lines.join("\n")))
 }
 
-/// Returns a message about a syntax error in this line.
+/// Returns a message about a syntax error in this line. It shows no value, since the file may be one with secrets.
 fn not_toml(text: &str, line: usize, error: &Error) -> String {
     let whole = shortened(text.lines().nth(line - 1).unwrap_or_default().trim());
     let part = shortened(text.get(error.span().unwrap_or_default()).unwrap_or_default());
@@ -107,10 +107,8 @@ fn not_toml(text: &str, line: usize, error: &Error) -> String {
             format!("`{whole}` appears twice; put all its keys below the first one")
         }
         "duplicate key" => format!("duplicate key `{part}`; keep one of the two"),
-        message if message.starts_with("string values must be quoted") => {
-            format!("`{part}` must be in quotes: \"{part}\"")
-        }
-        message => format!("`{whole}` is not TOML: {message}"),
+        message if message.starts_with("string values must be quoted") => "the value must be in quotes".to_owned(),
+        message => format!("this line is not TOML: {message}"),
     };
     what + &hint.unwrap_or_default()
 }

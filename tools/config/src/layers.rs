@@ -7,6 +7,7 @@ use std::path::Path;
 use bruit::{Name, Profile};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::screen::printable;
+use bruit_terminal::secrets::hidden;
 
 use super::{KEYS, Key, Settings, check, file, nearest};
 
@@ -91,7 +92,11 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     layers.settings = Settings::of(layers.settings.profile);
     layers.apply(flags, env, &file, |_| true);
 
-    let Layers { settings, origins, mut mistakes } = layers;
+    let Layers { mut settings, origins, mut mistakes } = layers;
+    // No address has a comma. So a flag and the file take lists as the variable does.
+    let seeds =
+        settings.join.iter().flat_map(|seeds| seeds.split_terminator(',').chain(seeds.is_empty().then_some("")));
+    settings.join = seeds.map(|seed| seed.trim().to_owned()).collect();
     let mut resolved = Resolved { settings, origins, warnings: unknown_variables(env), unusable_seeds: Vec::new() };
     // If a value could not be read, a reported contradiction might be wrong. So contradictions are reported only if all
     // values could be read.
@@ -107,7 +112,15 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     resolved.unusable_seeds = check::unusable_seeds(&resolved, &file.name);
     resolved.warnings.extend(resolved.unusable_seeds.iter().cloned());
     resolved.warnings.extend(ignored_zone(&resolved.settings.zone));
+    resolved.warnings.extend(resolved.settings.tags.iter().filter_map(|(key, value)| joined_tags(key, value)));
+    resolved.warnings.iter_mut().for_each(|warning| *warning = hidden(warning));
     Ok(resolved)
+}
+
+/// Returns a warning if the value of a tag looks like a list of further tags.
+pub fn joined_tags(key: &str, value: &str) -> Option<String> {
+    let is_list = value.split(',').skip(1).any(|part| part.contains('='));
+    is_list.then(|| format!("{key:?} is one tag with the value {value:?}; for several tags, give each by itself"))
 }
 
 /// Returns a warning if the agent ignores its zone, because the name of the zone has more than 64 bytes. Such a name is
@@ -253,12 +266,9 @@ mod tests {
             // These texts are not valid TOML.
             ("name = \"a\"\nname = \"b\"\n", "F:2: duplicate key `name`; keep one of the two"),
             ("[net]\n[net]\n", "F:2: `[net]` appears twice; put all its keys below the first one"),
-            (
-                "name = db-7\nzone = eu\n",
-                "F:1: `db-7` must be in quotes: \"db-7\"\nF:2: `eu` must be in quotes: \"eu\"",
-            ),
-            ("[protocol]\nprobe_interval = 500ms\n", "F:2: `500ms` must be in quotes: \"500ms\""),
-            ("name: db\n", "F:1: `name: db` is not TOML: invalid unquoted key, expected letters, numbers, `-`, `_`"),
+            ("name = db-7\nzone = eu\n", "F:1: the value must be in quotes\nF:2: the value must be in quotes"),
+            ("[protocol]\nprobe_interval = 500ms\n", "F:2: the value must be in quotes"),
+            ("name: db\n", "F:1: this line is not TOML: invalid unquoted key, expected letters, numbers, `-`, `_`"),
             (&many, "F: and 10 more lines with mistakes"),
             // These keys or tables are unknown, or are in the wrong table.
             ("zoen = \"eu\"\n", "F:1: unknown key `zoen`; the nearest is `zone`"),

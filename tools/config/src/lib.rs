@@ -29,7 +29,7 @@ pub use check::wrong_seed;
 pub use class::RumorClass;
 pub use compared::{Compared, are_both_defaults, compared, compared_defaults};
 pub use keys::{KEYS, Key};
-pub use layers::{Environment, Flags, Origin, Resolved, environment, resolve, resolve_with};
+pub use layers::{Environment, Flags, Origin, Resolved, environment, joined_tags, resolve, resolve_with};
 pub use meant::meant;
 pub use named::named;
 pub use parameter::Parameter;

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::io;
 
+use crate::secrets::hidden;
+
 /// The exit codes that scripts rely on. Success is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -22,6 +24,11 @@ pub enum Code {
 }
 
 impl Code {
+    /// Returns the text of a failure with this code. A wrong argument or setting may be an encryption key.
+    fn shown(self, text: String) -> String {
+        if matches!(self, Self::Usage | Self::Invalid) { hidden(&text) } else { text }
+    }
+
     /// Returns the code with this number, which an agent has sent. Unknown numbers give [`Code::Failed`].
     pub fn from_number(n: u8) -> Self {
         match n {
@@ -48,7 +55,7 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure without advice.
     pub fn new(code: Code, cause: impl fmt::Display) -> Self {
-        Self { code, cause: cause.to_string(), advice: None }
+        Self { code, cause: code.shown(cause.to_string()), advice: None }
     }
 
     /// Creates a failure with [`Code::Failed`].
@@ -63,7 +70,7 @@ impl Failure {
 
     /// Adds advice to the failure.
     pub fn advise(mut self, advice: impl fmt::Display) -> Self {
-        self.advice = Some(advice.to_string());
+        self.advice = Some(self.code.shown(advice.to_string()));
         self
     }
 }

@@ -12,4 +12,6 @@ pub mod plot;
 pub mod processor;
 pub mod progress;
 pub mod screen;
+pub mod secrets;
+pub mod shell;
 pub mod text;

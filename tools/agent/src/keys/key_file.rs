@@ -7,7 +7,7 @@ use bruit::seal::{Keyring, Sealing};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::input::Input;
-use bruit_terminal::text;
+use bruit_terminal::{shell, text};
 use zeroize::Zeroizing;
 
 use super::private_file;
@@ -50,8 +50,9 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
     let invalid = |what: String| Failure::new(Code::Invalid, what);
     let about = opened.file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
     if let Some(mode) = private_file::exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
+        let file = shell::word(&name.to_string());
         return Err(invalid(format!("others may read the key file {name}, which has the mode {mode:04o}"))
-            .advise(format_args!("run `chmod 600 {name}`, and replace the key if others may have read it")));
+            .advise(format_args!("run `chmod 600 {file}`, and replace the key if others may have read it")));
     }
     Ok(text)
 }

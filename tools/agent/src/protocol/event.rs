@@ -1,6 +1,7 @@
 //! Formats events: as JSON objects for scripts, and as sentences for people.
 
 use bruit::{Event, JoinRefusal, MemberRef};
+use bruit_terminal::shell;
 use serde_json::Value;
 
 use super::state::spelling::{said, spelled};
@@ -115,8 +116,9 @@ pub fn sentence(event: &Event) -> (Level, String) {
     let sentence = match event {
         Event::Conflict(changed) => {
             let key = spelled(changed.key.as_bytes());
+            let argument = shell::key(&key);
             format!(
-                "{key} was written concurrently; `bruit get {key}` shows all values, and the next write settles the \
+                "{key} was written concurrently; `bruit get {argument}` shows all values, and the next write settles the \
                  conflict"
             )
         }

@@ -1,4 +1,4 @@
-//! Parses one line of a file of shared keys. An error is the cause with its remedy.
+//! Parses one line of a file of shared keys. An error is the cause with its remedy, and shows no value of a key.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -45,7 +45,7 @@ pub fn parse(text: &str, has_end: bool) -> Result<Line, String> {
         return Err(format!("a list begins here, but {EXAMPLE}; `jq -c '.[]'` converts a list"));
     }
     if !text.starts_with('{') {
-        return Err(format!("`{}` is no JSON object; {EXAMPLE}", shortened(text)));
+        return Err(format!("this is no JSON object; {EXAMPLE}"));
     }
     let fields: Fields<'_> = serde_json::from_str(text).map_err(|error| match (error.is_eof(), has_end) {
         (true, false) => "the file is truncated in the middle of this line".to_owned(),
@@ -105,9 +105,10 @@ fn content(fields: &Fields<'_>) -> Result<Content, String> {
         ("values", None | Some(Rule::Conflict)) => conflict(fields, expiry),
         ("value", Some(Rule::Counter)) => {
             let text = fields.text("value")?.unwrap_or_default();
-            whole(&text).parse().map(Content::Counter).map_err(|_| {
-                format!("a counter is a whole number from {} to {}, and not `{}`", i64::MIN, i64::MAX, shortened(&text))
-            })
+            whole(&text)
+                .parse()
+                .map(Content::Counter)
+                .map_err(|_| format!("a counter is a whole number from {} to {}", i64::MIN, i64::MAX))
         }
         ("value" | "value_hex", None | Some(Rule::Conflict | Rule::Latest | Rule::Max | Rule::Min)) => {
             Ok(Content::Values { rule, values: vec![value(fields, expiry)?], has_unset: false })

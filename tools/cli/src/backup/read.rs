@@ -96,7 +96,9 @@ fn entries(name: &str, text: &str, progress: &Progress) -> Result<Vec<Entry>, Fa
             },
             Err(cause) => mistakes.add(number, &cause),
         }
-        if mistakes.count >= MISTAKES_MAX {
+        // If not even the first line holds an object, the file is of another kind, and all lines have the same mistake.
+        let is_other_kind = entries.is_empty() && !has_head && (!text.starts_with('{') || text == "{");
+        if is_other_kind || mistakes.count >= MISTAKES_MAX {
             break;
         }
     }

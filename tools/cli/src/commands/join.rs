@@ -13,7 +13,7 @@ pub struct Args {
     #[command(flatten)]
     control: Control,
     /// Members, or nodes that are joining too, as HOST or HOST:PORT. The port is 4100 if none is given
-    #[arg(required = true, value_name = "HOST:PORT")]
+    #[arg(required = true, value_name = "HOST:PORT", value_delimiter = ',')]
     addrs: Vec<String>,
     /// Print one JSON document
     #[arg(long)]

@@ -8,6 +8,7 @@ use bruit_agent::keys::{key_file, private_file};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
+use bruit_terminal::shell;
 use zeroize::Zeroizing;
 
 /// Make a key with which the agents of a cluster encrypt and authenticate their datagrams
@@ -44,8 +45,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let name = path.display().to_string();
     let mut file = private_file::create(path).map_err(|error| {
         if error.kind() == ErrorKind::AlreadyExists {
+            let file = shell::word(&name);
             Failure::new(Code::Failed, format_args!("{name} exists already")).advise(format_args!(
-                "choose another name, or add a key to the file: `bruit keygen --beside {name} >>{name}`"
+                "choose another name, or add a key to the file: `bruit keygen --beside {file} >>{file}`"
             ))
         } else {
             not_written(&name, &error)

@@ -28,6 +28,9 @@ pub struct Args {
 /// Sends the request and prints the tags that the agent has now.
 pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
+    for warning in args.set.iter().filter_map(|(key, value)| bruit_config::joined_tags(key, value)) {
+        eprintln!("warning: {warning}");
+    }
     let request = Request::Tags { set: args.set.into_iter().collect(), unset: args.unset };
     let tags: Tags = client.ask(&request)?;
     if args.json {

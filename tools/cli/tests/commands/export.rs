@@ -157,7 +157,7 @@ fn a_mistake_in_any_line_writes_nothing() {
         (r#"{"key":"k","val"#, "line 2: the file is truncated"),
         ("{\n\"key\":\"k\"}", "line 2: the object does not end in this line"),
         (r#"[{"key":"k","value":1}]"#, "line 2: a list begins here"),
-        ("k=v", "line 2: `k=v` is no JSON object"),
+        ("k=v", "line 2: this is no JSON object"),
         (r#"{"key":"k","value":1},"#, "line 2: trailing characters in column 22"),
         (r#"{"key":"k","valeu":1}"#, "line 2: unknown field \"valeu\""),
         (r#"{"key":"k","value":1,"VALUE":2}"#, "line 2: a second field \"value\""),
@@ -219,4 +219,13 @@ fn many_keys_and_long_values_return_unchanged() {
     lines.push(format!(r#"{{"key":"long","rule":"latest","value":"{}"}}"#, "\\u0001".repeat(63_988)));
     assert_eq!(imported(&a, &lines.join("\n")), [3_001, 0, 0, 0]);
     assert!(exported(&a) == lines);
+}
+
+#[test]
+fn a_file_of_another_kind_gets_one_cause() {
+    let agent = Agent::start(&scratch("export-kind"), "a", &[]);
+    for text in ["[\n  {\n    \"key\": \"a\"\n  }\n]\n", "{\n  \"key\": \"a\"\n}\n", "key,value\na,1\nb,2\n"] {
+        let out = bruit(&["import", "-", "--control", &agent.control], text);
+        assert_eq!((out.code, out.stderr.lines().count()), (1, 2), "{out:?}");
+    }
 }

@@ -62,7 +62,7 @@ fn files_that_are_no_configuration_get_a_short_answer() {
     let file = scratch("inputs-other").join("other");
     let keys: String = (0..50_000).map(|n| format!("k{n} = 1\n")).collect();
     for (text, said) in
-        [("x y\n".repeat(100_000), "more lines"), (keys, "keys are unknown"), ("x".repeat(1 << 20), "...")]
+        [("x y\n".repeat(100_000), "more lines"), (keys, "keys are unknown"), ("x".repeat(1 << 20), "is not TOML")]
     {
         fs::write(&file, text).expect("a file");
         let out = bruit(&["config", "check", "--config", file.to_str().expect("a plain path")], "");

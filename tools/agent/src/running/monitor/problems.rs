@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bruit_terminal::output::{count, micros, named};
+use bruit_terminal::shell;
 
 use super::history::{Missing, Monitor};
 use super::snapshot::Snapshot;
@@ -226,8 +227,8 @@ fn of_members(status: &Status, missing: &Missing, found: &mut Found) {
             ),
             &format!(
                 "This has lasted for {time}. Check the network between the zones. If the zone is lost for good, use \
-                 `bruit remove --zone {}`",
-                zone.zone.zone
+                 `bruit remove {}`",
+                shell::option("--zone", &zone.zone.zone)
             ),
         );
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bruit::net::{Contributed, Handle, Merged, SharedKey, Value};
 use bruit::{MergeRule, NodeId};
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::shell;
 
 use super::replica::Replica;
 use super::roster::Roster;
@@ -55,7 +56,10 @@ pub fn missing(roster: &Roster, asked: &asked::Named, key: &[u8]) -> Failure {
             let down =
                 roster.called(node).ok().and_then(|id| roster.member(id)).is_some_and(|member| !member.state.is_up());
             let why = if down { ", which is down: ephemeral attributes disappear with their owner" } else { "" };
-            (format!("there is no attribute `{key}` of {node}{why}"), format!("`bruit keys --of {node}` lists them"))
+            (
+                format!("there is no attribute `{key}` of {node}{why}"),
+                format!("`bruit keys {}` lists them", shell::option("--of", node)),
+            )
         }
         (None, true) => {
             (format!("this agent has no attribute `{key}`"), "`bruit keys` lists all, with their owners".to_owned())
