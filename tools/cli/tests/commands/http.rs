@@ -185,3 +185,19 @@ fn idle_connections_never_crowd_out_health_checks() {
     });
     assert!(get(&addr, "/status.json").body.contains("128 HTTP connections are open"), "the log says so");
 }
+
+#[test]
+fn pages_of_other_sites_get_no_documents() {
+    let a = Agent::start_with(&scratch("http-sites"), "a", &[], &LISTEN);
+    a.wait(&["--members", "1"]);
+    let status = |path: &str, site: &str| {
+        send(&address(&a), &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: {site}\r\n\r\n")).status
+    };
+    for path in ["/links.json", "/keys.json", "/members/a.json"] {
+        assert_eq!(
+            ["cross-site", "same-site", "same-origin", "none"].map(|site| status(path, site)),
+            [403, 403, 200, 200]
+        );
+    }
+    assert_eq!(status("/", "cross-site"), 200, "a link may lead to the page");
+}

@@ -126,7 +126,7 @@ fn answer(stream: &TcpStream, server: &Server, slot: &Slot) {
     let response = match request {
         Ok(Some(request)) => {
             slot.touch();
-            respond(&request, server)
+            respond(&request, server, stream)
         }
         Ok(None) | Err(_) if slot.is_displaced() => Response::text(503, &displaced()),
         Ok(None) => return,
@@ -156,8 +156,15 @@ fn linger(stream: &TcpStream, patience: Duration) {
     }
 }
 
-fn respond(request: &Request, server: &Server) -> Response {
-    if server.is_local && !request.host.as_deref().is_none_or(is_this_host) {
+fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
+    // These documents have values, or make the agent ask other members.
+    let is_for_page = page::Route::of(&request.path).is_some();
+    if is_for_page && request.is_from_other_site {
+        return Response::text(403, "only the agent's own page may request this document; open / instead");
+    }
+    // A forwarded port arrives over loopback, whatever address the agent listens on.
+    let is_forwarded = || stream.peer_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
+    if (server.is_local || is_for_page && is_forwarded()) && !request.host.as_deref().is_none_or(is_this_host) {
         let host = request.host.as_deref().unwrap_or_default();
         // Without this check, a web page of another site could read these answers: the name of the site would only have
         // to resolve to the address of this host (DNS rebinding).

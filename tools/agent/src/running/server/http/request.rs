@@ -31,6 +31,8 @@ pub struct Request {
     pub host: Option<String>,
     /// Whether the `Accept` header asks for OpenMetrics.
     pub prefers_open_metrics: bool,
+    /// Whether a browser says that a page of another origin has caused the request.
+    pub is_from_other_site: bool,
 }
 
 /// The reason why a request is not answered.
@@ -117,7 +119,9 @@ pub fn parse(head: &[u8]) -> Result<Option<Request>, Refusal> {
     let accepts = parsed.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("accept"));
     let accepts: Vec<_> = accepts.map(|header| String::from_utf8_lossy(header.value)).collect();
     let prefers_open_metrics = accept::prefers_open_metrics(&accepts.join(","));
+    let mut sites = parsed.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("sec-fetch-site"));
     Ok(Some(Request {
+        is_from_other_site: sites.any(|header| matches!(header.value, b"cross-site" | b"same-site")),
         method,
         path: path.to_owned(),
         host: authority.map(str::to_owned).or(host),
@@ -146,7 +150,13 @@ mod tests {
     }
 
     fn get(host: &str, path: &str) -> Request {
-        Request { method: Method::Get, path: path.into(), host: Some(host.into()), prefers_open_metrics: false }
+        Request {
+            method: Method::Get,
+            path: path.into(),
+            host: Some(host.into()),
+            prefers_open_metrics: false,
+            is_from_other_site: false,
+        }
     }
 
     #[test]

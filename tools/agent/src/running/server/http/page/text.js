@@ -2,8 +2,11 @@
 // Everything that comes from the cluster is shown as text: it is only ever assigned to `textContent` and to attributes.
 const $ = (selector, from = document) => from.querySelector(selector);
 
+// Replaces the characters that reverse the text around them, as the commands do.
+const inOrder = (text) => String(text ?? "").replace(/[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
+
 // Changes the page only where something is different, so that nothing flickers and selections stay.
-const put = (node, text) => { if (node.textContent !== text) node.textContent = text; };
+const put = (node, text) => { if (node.textContent !== inOrder(text)) node.textContent = inOrder(text); };
 const attribute = (node, name, value) => { if (node.getAttribute(name) !== value) node.setAttribute(name, value); };
 const element = (tag, className) => {
   const node = document.createElement(tag);
@@ -13,10 +16,10 @@ const element = (tag, className) => {
 
 // Shows the parts between backticks as code. Only for texts of the agent itself.
 function putAdvice(node, text) {
-  if (node.textContent === text.replaceAll("`", "")) return;
+  if (node.textContent === inOrder(text).replaceAll("`", "")) return;
   node.replaceChildren(...text.split("`").map((part, at) => {
     const piece = element(at % 2 ? "code" : "span");
-    piece.textContent = part;
+    piece.textContent = inOrder(part);
     return piece;
   }));
 }
