@@ -81,8 +81,8 @@ excuses! {
 
     /// A member holds three times `limits.state_keys`. It must still hold all that it claims to be complete.
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md": "so each one holds up to three times as much",
-    /// A member holds three times `limits.state_keys`, so it cannot close the gap before an attribute.
-    VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md": "A node whose store is full may keep showing older attributes",
+    /// A member holds three times `limits.state_keys`, so it can neither close nor supply the gap before an attribute.
+    VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md": "While the store of some member is full, a view may keep showing older attributes",
     /// Two processes of one name have had the same generation. Members must still agree.
     REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
     /// The owner has gone before its last write of the key reached a survivor.
@@ -93,6 +93,8 @@ excuses! {
     REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
     /// The small store of an owner was full, and the owner has gone since.
     REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "An owner whose store is full forgets such removals sooner",
+    /// There are more members than `limits.state_owners`, and the owner has gone after it made a durable key ephemeral.
+    LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md": "So do members that hold the keys of more owners than `limits.state_owners`",
 
     /// More processes have published than `limits.origins` permits.
     FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",
@@ -173,6 +175,8 @@ excuses! {
     /// A process ran on behind a partition while its successor was restarted or replaced in turn.
     NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md":
         "A seed remembers only the last process of a name",
+    /// The cable of the replaced process was throttled.
+    SLOW_LINK_OF_PREDECESSOR = "slow_link_of_predecessor" for "successor_stays" in "operations.md": "or the old one's link is so slow that it seems so",
     /// More members were declared dead than `limits.book` has room for.
     PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md": "It remembers up to `limits.book` forgotten members",
     /// A member of an older protocol version has run, which joins whoever answers at an address.

@@ -27,14 +27,16 @@ impl<O: Observer> World<O> {
 /// Returns a violation of [`Check::Replicas`] for each member whose view differs from its tables.
 pub(in crate::sim) fn outdated<O: Observer>(world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
     let mut found = Vec::new();
-    for process in Census::take(world).members() {
+    let census = Census::take(world);
+    for process in census.members() {
         let host = process.host;
         let Some((node, views)) = world.node(host).zip(world.hosts[host.index()].views.as_ref()) else { continue };
         let (shown, held) = (shown(views.view()), held(node));
         let differs = shown.keys().chain(held.keys()).find(|what| shown.get(*what) != held.get(*what));
         let wrong =
             differs.map(|what| format!("its view has {:?} as {what}, not {:?}", shown.get(what), held.get(what)));
-        let excuse = process.state_full.then_some(Excuse::VIEW_OF_FULL_STORE);
+        let is_any_full = census.members().any(|other| other.side == process.side && other.state_full);
+        let excuse = is_any_full.then_some(Excuse::VIEW_OF_FULL_STORE);
         found.extend(judgements.judge("view", wrong, excuse).map(|what| (host, what)));
     }
     violations([(Check::Replicas, found)], world.now())

@@ -85,6 +85,9 @@ impl Names {
     /// Drops the successions whose new process is hindered, or cut off from the members that it has joined. It may be
     /// replaced in turn then.
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions) {
+        for succession in self.successions.iter_mut().filter(|it| world.hosts[it.old.0.index()].cable.is_some()) {
+            succession.excuse.get_or_insert(Excuse::SLOW_LINK_OF_PREDECESSOR);
+        }
         let runs = |it: Process| world.running().any(|(host, node)| (host, node.me().boot) == it);
         self.successions.retain(|Succession { new, witnesses, .. }| {
             let is_cut = |(host, _): &Process| conditions.cut_from.contains_key(&(new.0.min(*host), new.0.max(*host)));

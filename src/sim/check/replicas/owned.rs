@@ -75,6 +75,15 @@ impl OwnKeys {
             for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
                 self.removals.add(&write.key, *earlier, (log, write.version), write.at + tombstone_retention);
             }
+        } else {
+            // A process of a lower generation writes a key that its namesake has removed already.
+            for (later, all) in
+                self.logs.range(log..=LogId { generation: u32::MAX, ..log }).filter(|(id, _)| **id != log)
+            {
+                for removal in all.iter().filter(|it| it.key == write.key && (it.value.is_none() || !it.durable)) {
+                    self.removals.add(&write.key, log, (*later, removal.version), removal.at + tombstone_retention);
+                }
+            }
         }
         self.logs.entry(log).or_default().push(write);
     }
@@ -161,6 +170,10 @@ impl OwnKeys {
             excuse = excuse.or(first_of([
                 (Excuse::EXPIRY_MISSED, is_uncovered),
                 (Excuse::REMOVAL_FORGOTTEN_EARLY, is_removal && is_gone && self.removals.were_cut_short(*log)),
+                (
+                    Excuse::LOG_FORGOTTEN_EARLY,
+                    is_gone && !write.durable && self.removals.has_few_logs && of_key().any(|earlier| earlier.durable),
+                ),
                 (
                     Excuse::REMOVAL_MISSED,
                     (is_removal || is_gone && !write.durable) && self.removals.may_be_undone(key.owner, &key.key),

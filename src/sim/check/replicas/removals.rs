@@ -19,6 +19,8 @@ pub(super) struct Removals {
     across_generations: Vec<Removal>,
     /// The logs whose owners have forgotten removals early.
     of_full_owners: BTreeSet<LogId>,
+    /// Whether `limits.state_owners` is set below the number of members, so that nodes forget empty logs early.
+    pub has_few_logs: bool,
 }
 
 #[derive(Debug)]
@@ -54,6 +56,7 @@ impl Removals {
         if node.counters().state_removals_forgotten > 0 && has_small_store(node.params()) {
             self.of_full_owners.insert(present_log(node));
         }
+        self.has_few_logs |= node.params().limits().state_owners < node.members_up();
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
             if node.watermark(log.owner, log.generation) < version {
