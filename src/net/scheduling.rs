@@ -9,7 +9,8 @@ use crate::net::system;
 use crate::types::in_range;
 
 const FOR_PRIORITY: &str = "grant CAP_SYS_NICE or raise RLIMIT_RTPRIO (`ulimit -r`; with systemd, LimitRTPRIO= and \
-                            RestrictRealtime=no), or go without the priority";
+                            RestrictRealtime=no), give the control group time in cpu.rt_runtime_us if it has that file, \
+                            or go without the priority";
 const FOR_LOCKING: &str = "grant CAP_IPC_LOCK or lift RLIMIT_MEMLOCK (`ulimit -l unlimited`; with systemd, \
                            LimitMEMLOCK=infinity), or go without locked memory";
 

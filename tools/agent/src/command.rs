@@ -1,7 +1,7 @@
 //! The command `bruit agent`, which runs one node in the foreground.
 
 pub use crate::running::lifecycle::args::Args;
-pub use crate::running::lifecycle::node_settings::{check, params};
+pub use crate::running::lifecycle::node_settings::{check, memory_bytes, params};
 pub use crate::running::lifecycle::supervise::run;
 #[doc(hidden)]
 pub use crate::running::lifecycle::task::{OwnAgent, run_for};

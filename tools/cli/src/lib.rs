@@ -17,6 +17,8 @@ mod keys;
 mod load;
 mod member_state;
 mod pairs;
+#[cfg(unix)]
+mod process_one;
 mod program;
 mod usage;
 mod watch;
@@ -37,6 +39,8 @@ fn run() -> Result<(), Failure> {
     if std::env::args_os().nth(1).is_some_and(|command| command == "agent") {
         return agent::run(agent::arguments().unwrap_or_else(|error| usage::exit(error)));
     }
+    #[cfg(unix)]
+    process_one::end_at_signals()?;
     commands::run(args::Cli::try_parse().unwrap_or_else(|error| usage::exit(help::grouped(error))).command)
 }
 

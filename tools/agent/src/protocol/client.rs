@@ -103,6 +103,11 @@ impl Client {
         Ok(client)
     }
 
+    /// Returns the id that the agent's process has in this container, if it is known.
+    pub fn agent_pid(&self) -> Option<u32> {
+        sockets::process_behind(self.reader.get_ref())
+    }
+
     /// Sets how long to wait for each line from the agent. With `None`, there is no time limit.
     pub fn patience(&self, time: Option<Duration>) -> Result<(), Failure> {
         let stream = self.reader.get_ref();
@@ -114,11 +119,13 @@ impl Client {
     /// # Errors
     /// The agent's refusal, or [`Code::Unreachable`].
     pub fn ask_raw(&mut self, request: &Request) -> Result<String, Failure> {
-        if let Err(error) = self.sender()?.send(line(request).as_bytes()) {
-            // If the agent refuses this client, it may have closed the connection already. Its reason still waits here.
-            return Err(self.read().err().unwrap_or(error));
-        }
+        self.send(request)?;
         self.line()
+    }
+
+    fn send(&mut self, request: &Request) -> Result<(), Failure> {
+        // If the agent refuses this client, it may have closed the connection already. Its reason still waits here.
+        self.sender()?.send(line(request).as_bytes()).map_err(|error| self.read().err().unwrap_or(error))
     }
 
     /// Returns a second handle for sending requests without waiting for the answers. The answers come in the order of
@@ -138,6 +145,21 @@ impl Client {
     /// cannot be parsed.
     pub fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Failure> {
         parse(&self.ask_raw(request)?)
+    }
+
+    /// Like [`Client::ask`], for a request that writes. If no answer comes, the failure says that the outcome is unknown.
+    ///
+    /// # Errors
+    /// As [`Client::ask`].
+    pub fn ask_to_write<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Failure> {
+        self.send(request)?;
+        let failure = match self.read_any() {
+            Ok(Next::Line(line)) => return parse(&self.unless_refused(line)?),
+            Ok(Next::Closed) => self.closed(),
+            Ok(Next::Nothing) => self.silent(),
+            Err(failure) => failure,
+        };
+        Err(failure.advise("it is unknown whether the write was made; read the key before you repeat an addition"))
     }
 
     /// Returns the next line from the agent, within the time limit that [`Client::patience`] sets.
@@ -163,12 +185,16 @@ impl Client {
 
     fn read(&mut self) -> Result<Next, Failure> {
         match self.read_any()? {
-            Next::Line(line) => match serde_json::from_str::<Refused>(&line) {
-                Ok(no) if no.error.starts_with(NOT_A_REQUEST) => Err(earlier(&self.path)),
-                Ok(no) => Err(no.into()),
-                Err(_) => Ok(Next::Line(line)),
-            },
+            Next::Line(line) => self.unless_refused(line).map(Next::Line),
             end @ (Next::Nothing | Next::Closed) => Ok(end),
+        }
+    }
+
+    fn unless_refused(&self, line: String) -> Result<String, Failure> {
+        match serde_json::from_str::<Refused>(&line) {
+            Ok(no) if no.error.starts_with(NOT_A_REQUEST) => Err(earlier(&self.path)),
+            Ok(no) => Err(no.into()),
+            Err(_) => Ok(line),
         }
     }
 

@@ -40,6 +40,8 @@ pub struct Args {
 /// Answers questions until the agent ends.
 pub fn run(args: Args) -> Result<(), Failure> {
     let program = Program::find(args.command)?;
+    #[cfg(unix)]
+    crate::process_one::look_after_children()?;
     let mut client = Client::connect(&args.control)?;
     let ready = format!("answering questions on `{}`\n", printable(&args.topic));
     client.ask_raw(&Request::Answer(Answer { topic: args.topic, at_once: Some(args.at_once) }))?;

@@ -1,7 +1,6 @@
 //! `bruit config check`: shows each configuration value that an agent with the same arguments would use, and where the
 //! value comes from.
 
-use bruit::Node;
 use bruit_agent::command as agent;
 use bruit_config::{KEYS, Resolved};
 use bruit_terminal::failure::{Code, Failure};
@@ -49,7 +48,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             return Err(Failure::new(Code::Invalid, resolved.unusable_seeds.join("\n")));
         }
         agent::check(&resolved.settings)?;
-        let memory_bytes = Node::memory_bytes(&agent::params(&resolved.settings)?);
+        let memory_bytes = agent::memory_bytes(&resolved.settings)?;
         Ok((resolved, memory_bytes))
     });
     match (checked, args.json) {

@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, Write};
 
 use bruit_agent::protocol::state::asked;
-use bruit_agent::protocol::state::documents::Got;
+use bruit_agent::protocol::state::documents::{Got, Said};
 use bruit_agent::protocol::state::spelling::Spelled;
 use bruit_agent::protocol::{Client, Control, Request, hex};
 use bruit_terminal::failure::Failure;
@@ -28,7 +28,7 @@ pub struct Args {
     /// Print an attribute of this member, given by its name or id
     #[arg(long, value_name = "NODE", conflicts_with = "mine")]
     of: Option<String>,
-    /// Print only the bytes of the value, unchanged
+    /// Print only the bytes of the value, unchanged. Of a key in conflict, print the value that programs read
     #[arg(long, conflicts_with = "json")]
     raw: bool,
     /// Print one JSON document
@@ -46,6 +46,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return output::print(&format!("{line}\n"));
     }
     let Got { key, .. } = bruit_agent::protocol::parse(&line)?;
+    if key.conflict && args.raw {
+        eprintln!("warning: the key is in conflict; this is the last of its values in the order of bytes");
+        let values = key.writers.into_iter().filter(|writer| !writer.absent).map(|writer| bytes_of(writer.said));
+        return print_bytes(&values.max().unwrap_or_default());
+    }
     if key.conflict {
         let paint = Paint::stdout();
         let head = format!("in conflict: the key has {} values until it is written again", key.writers.len());
@@ -56,11 +61,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return output::print(&elements.iter().map(|said| format!("{}\n", keys::said(said))).collect::<String>());
     }
     if args.raw {
-        let hex = key.said.value_hex.as_deref().and_then(hex::from_hex);
-        let bytes = hex.unwrap_or_else(|| key.said.value.unwrap_or_default().into_bytes());
-        let mut out = std::io::stdout().lock();
-        out.write_all(&bytes)?;
-        return Ok(out.flush()?);
+        return print_bytes(&bytes_of(key.said));
     }
     // A pipe gets the text unchanged. For a terminal, control characters are escaped so that it does not interpret
     // them.
@@ -69,4 +70,14 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         _ => keys::said(&key.said),
     };
     output::print(&format!("{text}\n"))
+}
+
+fn bytes_of(said: Said) -> Vec<u8> {
+    said.value_hex.as_deref().and_then(hex::from_hex).unwrap_or_else(|| said.value.unwrap_or_default().into_bytes())
+}
+
+fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
+    let mut out = std::io::stdout().lock();
+    out.write_all(bytes)?;
+    Ok(out.flush()?)
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bruit_config::RumorClass;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_terminal::{output, shell};
 
 use crate::holding::{self, Holding};
 use crate::input;
@@ -91,15 +91,15 @@ pub fn run(args: Args) -> Result<(), Failure> {
     };
     let mut client = Client::connect(&args.control)?;
     client.patience(Some(args.holding.patience()))?;
-    let written: Written = client.ask(&Request::Set(request))?;
+    let written: Written = client.ask_to_write(&Request::Set(request))?;
     if args.json {
         output::print_json(&written)?;
     } else {
         let Written { owner, life: generation, version, held, .. } = &written;
         output::print(&format!("version {generation}.{version} of {owner}\n{}", holding::text(held.as_ref())))?;
     }
-    let of = if written.shared { String::new() } else { format!(" --of {}", written.owner) };
-    let see = format!("bruit trace {}{of}", shown(&written.key, written.key_hex.as_deref()));
+    let of = if written.shared { String::new() } else { format!(" {}", shell::option("--of", &written.owner)) };
+    let see = format!("bruit trace {}{of}", shell::key(&shown(&written.key, written.key_hex.as_deref())));
     args.holding.judge(written.held.as_ref(), "the write", &see)?;
     if args.bound { hold(&mut client) } else { Ok(()) }
 }

@@ -39,7 +39,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     client.patience(Some(args.holding.patience()))?;
     let stored = waits.is_some_and(|waits| waits.stored);
     let request = asked::Unset { key, key_hex, mine: args.mine, of: None, wait, stored, timeout_ms };
-    let unset: Unset = client.ask(&Request::Unset(request))?;
+    let unset: Unset = client.ask_to_write(&Request::Unset(request))?;
     if args.json {
         output::print_json(&unset)?;
     } else {

@@ -168,3 +168,12 @@ fn doctor_names_the_obstacle_to_joining() {
         assert!(!said(&out, "joined").contains("join address"), "{out:?}");
     }
 }
+
+#[test]
+fn a_member_without_a_zone_among_zones_is_named() {
+    let dir = scratch("doctor-zones");
+    let a = Agent::start_with(&dir, "a", &[], &["--zone", "eu"]);
+    let _b = Agent::start(&dir, "b", &[&a.addr]);
+    a.wait(&["--members", "2"]);
+    until("doctor names it", || a.ask(&["doctor", "--local"]).stdout.contains("but these have none: b"));
+}

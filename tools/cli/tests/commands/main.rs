@@ -8,6 +8,8 @@ mod bursts;
 mod not_run;
 // These two take longest. By these names, they begin among the first.
 mod cluster_load;
+#[cfg(target_os = "linux")]
+mod containers;
 mod data_folder;
 mod datagrams_of_strangers;
 mod decode;
@@ -40,6 +42,7 @@ mod restarts;
 mod rumors;
 mod scrape;
 mod sealed;
+mod secrets;
 mod service;
 mod sim;
 mod soak;

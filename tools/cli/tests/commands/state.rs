@@ -196,6 +196,8 @@ fn concurrent_writes_conflict_until_overwritten() {
         values.sort_unstable();
         assert_eq!(values, [Some("left"), Some("right")]);
         assert_eq!((&got["conflict"], &got["value"]), (&json!(true), &Value::Null));
+        let raw = agent.ask(&["get", "--raw", "way"]);
+        assert_eq!((raw.code, raw.stdout.as_str(), raw.stderr.contains("in conflict")), (0, "right", true));
         let text = done(agent, &["get", "way"]);
         assert!(
             text.starts_with("in conflict: the key has 2 values") && text.contains("left") && text.contains("right"),
@@ -527,4 +529,42 @@ fn invalid_state_commands_are_explained() {
     let mut counted = Subscription::start("watch", &a, &["n", "--count", "1"]);
     done(&a, &["set", "n", "--add", "1"]);
     assert_eq!(end_of(&mut counted.child, PATIENCE), Some(0));
+}
+
+#[test]
+fn a_wait_counts_a_voter_that_joins_meanwhile() {
+    let dir = scratch("state-late-voter");
+    let a = Agent::start_with(&dir, "a", &[], &["--voters", "2"]);
+    std::thread::scope(|scope| {
+        let set = scope.spawn(|| a.ask(&["set", "color", "red", "--wait", "100%", "--timeout", TIMEOUT]));
+        until("the write is made", || a.ask(&["get", "color"]).code == 0);
+        let _b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "2"]);
+        let set = set.join().expect("no panic");
+        assert!(set.code == 0 && set.stdout.contains("2 of 2 voters"), "{set:?}");
+    });
+}
+
+#[test]
+fn a_wait_that_meets_the_end_of_its_agent_does_not_hide_the_write() {
+    for signal in ["TERM", "KILL"] {
+        let a = Agent::start_with(&scratch(&format!("state-ends-{signal}")), "a", &[], &["--voters", "2"]);
+        let set = std::thread::scope(|scope| {
+            let set = scope.spawn(|| a.ask(&["set", "hits", "--add", "1", "--wait", "100%", "--timeout", TIMEOUT]));
+            until("the write is made", || a.ask(&["get", "hits"]).code == 0);
+            a.signal(signal);
+            set.join().expect("no panic")
+        });
+        let is_made = set.code == 4 && set.stderr.contains("the write is made");
+        assert!(is_made || set.code == 3 && set.stderr.contains("unknown whether the write was made"), "{set:?}");
+    }
+}
+
+#[test]
+fn a_suggested_command_has_quoted_arguments() {
+    let a = Agent::start_with(&scratch("state-quoted"), "a", &[], &["--voters", "2"]);
+    a.wait(&["--members", "1"]);
+    until("the wait is not met", || {
+        let set = a.ask(&["set", "a; $(b)", "red", "--wait", "100%", "--timeout", "10ms"]);
+        set.code == 4 && set.stderr.contains("`bruit trace 'a; $(b)'`")
+    });
 }

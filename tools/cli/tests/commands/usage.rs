@@ -180,3 +180,23 @@ fn http_addresses_are_explained() {
         assert!(out.code == 2 && out.stderr.contains(advice) && !out.stderr.contains("4100"), "{out:?}");
     }
 }
+
+#[test]
+fn commas_separate_seeds_but_not_tags() {
+    let out = bruit(&["config", "check", "--json", "--join", "127.0.0.1:1, 127.0.0.1:0", "--tag", "a=1,b=2"], "");
+    assert!(out.code == 5 && out.stderr.contains("`127.0.0.1:0` has port 0"), "{out:?}");
+    let out = bruit(&["config", "check", "--json", "--join", "127.0.0.1:1,127.0.0.1:2", "--tag", "a=1,b=2"], "");
+    let warning = r#""a" is one tag with the value "1,b=2"; for several tags, give each by itself"#;
+    assert_eq!(out.json()["warnings"], json!([warning]));
+}
+
+#[test]
+fn the_check_predicts_the_memory_of_the_agent() {
+    let agent = support::Agent::start(&scratch("predicted"), "a", &[]);
+    let predicted = bruit(&["config", "check", "--json", "--profile", "local"], "").json();
+    let [predicted, used] = [predicted, agent.ask(&["info", "--json"]).json()].map(|it| it["memory_bytes"].as_u64());
+    assert!(
+        predicted.zip(used).is_some_and(|(predicted, used)| predicted.abs_diff(used) < used / 100),
+        "{predicted:?}"
+    );
+}

@@ -17,7 +17,7 @@ use unix as system;
 use windows as system;
 
 pub(crate) use system::admit;
-pub use system::{Listener, Stream, anybody_could_make, connect, folders, stranger};
+pub use system::{Listener, Stream, anybody_could_make, connect, folders, process_behind, stranger};
 
 /// Returns the default socket paths for the agent called `name`, the preferred one first.
 pub fn default_paths(name: &str) -> Vec<PathBuf> {

@@ -14,6 +14,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+#[cfg(target_os = "linux")]
+use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use rustix::net::SocketAddrUnix;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::process::geteuid;
@@ -67,12 +69,25 @@ pub fn stranger(stream: &Stream) -> io::Result<Option<u32>> {
 /// Returns the user whose process is at the other end of a connection.
 #[cfg(target_os = "linux")]
 fn user_behind(stream: &Stream) -> io::Result<u32> {
-    Ok(rustix::net::sockopt::socket_peercred(stream)?.uid.as_raw())
+    // rustix refuses the process id 0, which the kernel gives for a process in another container.
+    Ok(getsockopt(stream, PeerCredentials)?.uid())
 }
 
 #[cfg(not(target_os = "linux"))]
 fn user_behind(stream: &Stream) -> io::Result<u32> {
     Ok(nix::unistd::getpeereid(stream)?.0.as_raw())
+}
+
+/// Returns the process at the other end of a connection, by the id that it has in this container, if it has one here.
+#[cfg(target_os = "linux")]
+pub fn process_behind(stream: &Stream) -> Option<u32> {
+    getsockopt(stream, PeerCredentials).ok()?.pid().try_into().ok().filter(|pid| *pid != 0)
+}
+
+/// Returns `None`: only Linux is asked for the process at the other end of a connection.
+#[cfg(not(target_os = "linux"))]
+pub const fn process_behind(_stream: &Stream) -> Option<u32> {
+    None
 }
 
 /// Whether any user may have created this socket. This is so if every user may write to its folder, or to one above it.

@@ -160,6 +160,11 @@ pub const fn stranger(_stream: &Stream) -> io::Result<Option<u32>> {
     Ok(None)
 }
 
+/// Returns `None`: the process at the other end of a connection is not known.
+pub const fn process_behind(_stream: &Stream) -> Option<u32> {
+    None
+}
+
 /// Returns `false`: a client trusts the file at the path that its user has chosen.
 pub const fn anybody_could_make(_path: &Path) -> bool {
     false

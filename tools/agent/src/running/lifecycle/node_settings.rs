@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use bruit::net::{Loop, Options};
 use bruit::{BootId, Identity, Instant, Node, Params};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
@@ -41,6 +42,18 @@ pub fn params(settings: &Settings) -> Result<Params, Failure> {
         Some(sealing) => params.with_sealing(sealing).map_err(|error| bruit_config::invalid(&error)),
         None => Ok(params),
     }
+}
+
+/// Returns the memory that `bruit info` would show for these settings, without that for a data folder. It is taken from
+/// event loops on loopback that never run. Without such a socket, it is that of the node alone.
+///
+/// # Errors
+/// As [`params`].
+pub fn memory_bytes(settings: &Settings) -> Result<usize, Failure> {
+    let (params, tags, bind) = (params(settings)?, tags(settings), ([127, 0, 0, 1], 0).into());
+    let (of_node, identity) = (Node::memory_bytes(&params), identity(settings, &tags, bind, BootId::from_u64(1))?);
+    let loops = Loop::divided(settings.loops, params, &identity, &[], &Options { bind, ..settings.net.clone() });
+    Ok(loops.map_or(of_node, |(_loops, handle)| handle.info().memory_bytes))
 }
 
 /// Returns the tags as pairs of key and value.

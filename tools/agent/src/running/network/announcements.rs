@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
-use rustix::net::{AddressFamily, RecvFlags, SocketType, bind, recv, socket};
+use rustix::net::{AddressFamily, RecvFlags, SocketFlags, SocketType, bind, recv, socket_with};
 
 /// Changes of links, of IPv4 addresses and of IPv6 addresses (`RTMGRP_*` of `linux/rtnetlink.h`).
 const GROUPS: u32 = 0x1 | 0x10 | 0x100;
@@ -23,7 +23,7 @@ impl Announcements {
     /// If the system does not permit it.
     pub fn new() -> io::Result<Self> {
         // `None` selects protocol 0, `NETLINK_ROUTE`.
-        let socket = socket(AddressFamily::NETLINK, SocketType::RAW, None)?;
+        let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, None)?;
         bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
         Ok(Self(socket))
     }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use bruit::NodeId;
-use bruit::seal::Sealing;
+use bruit::seal::{KeyId, Sealing};
 use bruit::wire::State;
 use bruit_config::Seed;
 use bruit_terminal::failure::{Code, Failure};
@@ -137,7 +137,7 @@ pub fn info(shared: &Shared) -> Info {
         standing: Some(standing),
         voters,
         fence: shared.has_fence.then(|| fence(shared.cx.handle.fence())),
-        seal: shared.following.sealing().as_ref().map(seal),
+        seal: shared.following.sealing().map(|sealing| seal(&sealing, shared.cx.handle.adopted_key())),
         missing_key: shared.cx.handle.missing_key().map(|key| key.to_string()),
         older_members: Some(older_members(&shared.cx.handle)),
         state_value_max: Some(shared.value_max),
@@ -147,11 +147,14 @@ pub fn info(shared: &Shared) -> Info {
     }
 }
 
-/// Returns the JSON document that says how the agent encrypts its datagrams.
-fn seal(sealing: &Sealing) -> Seal {
+/// Returns the JSON document that says how the agent encrypts its datagrams. An `adopted` key takes precedence.
+fn seal(sealing: &Sealing, adopted: Option<KeyId>) -> Seal {
+    let mut ids: Vec<KeyId> = sealing.keys().ids().collect();
+    ids.sort_by_key(|id| Some(*id) != adopted);
+    let in_use = adopted.and_then(|id| sealing.keys().get(id)).unwrap_or(sealing.keys().first());
     Seal {
-        suite: sealing.keys().first().cipher().name().to_uppercase(),
-        keys: sealing.keys().ids().map(|id| id.to_string()).collect(),
+        suite: in_use.cipher().name().to_uppercase(),
+        keys: ids.iter().map(ToString::to_string).collect(),
         accepts_unsealed: sealing.accepts_unsealed(),
         sends_unsealed: sealing.sends_unsealed(),
     }

@@ -46,16 +46,27 @@ impl<'a> Waiting<'a> {
 
     /// Waits until the requested share of members has the writes. It is a share of the voters if the agent's
     /// configuration declares any, and otherwise of all members that are up.
+    ///
+    /// A failure says that the writes count, so that nobody repeats them.
     pub fn finish(self, replica: &Replica) -> Result<Held, Failure> {
+        self.count_holders(replica).map_err(|failure| {
+            Failure::new(Code::NotMet, format_args!("the write is made, but not confirmed: {}", failure.cause))
+                .advise("do not repeat it; `bruit get` at another agent shows whether it has spread")
+        })
+    }
+
+    fn count_holders(self, replica: &Replica) -> Result<Held, Failure> {
         let turn = replica.surveys.turn(&replica.handle, self.asker, self.end)?;
-        let voters = replica.standings.electorate(&replica.handle);
+        // Voters may join during the wait.
+        let voters = || replica.standings.electorate(&replica.handle);
         let is_enough = |(held, of): (u32, u32)| f64::from(held) >= (self.asked.wait * f64::from(of)).ceil();
-        let is_met = |surveyed: &Surveyed| is_enough(counted(surveyed, voters.as_ref()));
+        let is_met = |surveyed: &Surveyed| is_enough(counted(surveyed, voters().as_ref()));
         // If the event loop does not answer, the survey fails too.
         let unable = || replica.handle.unable_to_store().unwrap_or_default();
         // Stop early if all members have answered, and too many of them cannot store the write.
         let is_hopeless = |surveyed: &Surveyed| {
             let mut unable: BTreeSet<NodeId> = unable().into_iter().map(|(id, _)| id).collect();
+            let voters = voters();
             let (_, of) = counted(surveyed, voters.as_ref());
             let is_final =
                 surveyed.members.iter().all(|(id, progress)| holds(surveyed, progress) || unable.contains(id));
@@ -67,6 +78,7 @@ impl<'a> Waiting<'a> {
         } else {
             (turn.survey(None, is_met)?, Vec::new())
         };
+        let voters = voters();
         let (held, of) = counted(&surveyed, voters.as_ref());
         let roster = Roster::now(&replica.handle);
         let mut zones: BTreeMap<String, (u32, u32)> = BTreeMap::new();

@@ -74,7 +74,8 @@ fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: SharedOp
     let client = asked.bound.then(|| asker.id());
     let stored = replica.bindings.write(&replica.handle, client, &[(key, Some(value))], write);
     stored.map_err(|error| refused(replica, error, false))?;
-    let value = replica.handle.value(replica.handle.id(), key).map_err(convert::refused)?;
+    // An error must not hide that the write counts.
+    let value = replica.handle.value(replica.handle.id(), key).ok().flatten();
     let (generation, version) = value.map_or((0, 0), |value| (value.life, value.version));
     Ok(Written { shared: false, rule: None, ..written(replica, key, generation, version) })
 }
@@ -123,7 +124,8 @@ fn set_shared(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result
             carry_out(replica, &write, ttl, asked.beside).map_err(|error| refused(replica, error, ttl.is_some()))?;
         }
     }
-    let found = if asked.brief { None } else { replica.handle.shared(&key).map_err(convert::refused)? };
+    // An error must not hide that the write counts.
+    let found = if asked.brief { None } else { replica.handle.shared(&key).ok().flatten() };
     let own = |found: &bruit::net::SharedKey| {
         let own = found.contributions.iter().filter(|held| held.stamp.owner == replica.handle.id());
         own.map(|held| (held.stamp.life, held.stamp.version)).max()

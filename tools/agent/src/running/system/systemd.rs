@@ -2,6 +2,8 @@
 //! nothing here has an effect.
 
 use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -76,5 +78,14 @@ fn report(state: &[NotifyState<'_>], replaces: bool) {
 
 fn tell(state: &[NotifyState<'_>]) {
     // Ignore an error: the agent does its work even if systemd cannot be told.
-    let _ = sd_notify::notify(state);
+    let _ = match std::env::var("NOTIFY_SOCKET").unwrap_or_default().strip_prefix('@') {
+        Some(name) => tell_abstract(name, state),
+        None => sd_notify::notify(state),
+    };
+}
+
+/// Reports to a socket with an abstract name, which `sd_notify` would take for a path.
+fn tell_abstract(name: &str, state: &[NotifyState<'_>]) -> io::Result<()> {
+    let message: String = state.iter().map(|state| format!("{state}\n")).collect();
+    UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &SocketAddr::from_abstract_name(name)?).map(drop)
 }

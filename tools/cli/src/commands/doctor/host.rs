@@ -9,13 +9,13 @@ use bruit_terminal::output::bytes;
 use super::Check;
 
 /// Checks the settings of the host on which the agent runs. Leaves out checks whose figures this system does not
-/// provide.
-pub fn checks(info: &Info) -> Vec<Check> {
+/// provide. `pid` is the agent's process, if this container sees it.
+pub fn checks(info: &Info, pid: Option<u32>) -> Vec<Check> {
     let read = |path: &str| fs::read_to_string(path).ok();
     let most = read("/proc/sys/net/core/rmem_max").and_then(|text| text.trim().parse().ok());
     let wanted = info.socket.receive_buffer_wanted_bytes.unwrap_or(Options::default().recv_buffer as u64);
     let clients = info.clients.as_ref().map_or(0, |clients| u64::from(clients.connections.max));
-    let limits = read(&format!("/proc/{}/limits", info.pid));
+    let limits = pid.and_then(|pid| read(&format!("/proc/{pid}/limits")));
     let clock = read("/sys/devices/system/clocksource/clocksource0/current_clocksource");
     [
         most.map(|most| receive_buffer(wanted, info.socket.receive_buffer_bytes, most)),

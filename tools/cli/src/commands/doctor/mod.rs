@@ -6,6 +6,7 @@ mod neighbours;
 mod network;
 mod scheduler;
 mod settings;
+mod zones;
 
 use std::time::Duration;
 
@@ -96,9 +97,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
                 checks.push(Check::warning("settings", text, no.advice.unwrap_or_default()));
             }
         }
-        checks.extend(host::checks(&info));
+        checks.extend(host::checks(&info, client.agent_pid()));
         checks.extend(neighbours::checks(&status));
-        checks.extend(scheduler::checks(&info));
+        checks.extend(scheduler::checks(&info, client.agent_pid()));
+        checks.extend(zones::check(&status));
     }
     let severity = checks.iter().map(|check| check.severity).max().unwrap_or(Severity::Ok);
     let failed = checks.iter().filter(|check| check.severity == Severity::Critical).count();

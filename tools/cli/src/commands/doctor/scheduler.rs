@@ -24,11 +24,11 @@ struct Quota {
     period_us: u64,
 }
 
-/// Measures the scheduler, and reads the quota of the agent.
-pub fn checks(info: &Info) -> Vec<Check> {
+/// Measures the scheduler, and reads the quota of the agent's process, if this container sees it.
+pub fn checks(info: &Info, pid: Option<u32>) -> Vec<Check> {
     let is_realtime = info.profile == AgentProfile::Realtime.name();
     let time = Duration::from_millis(if is_realtime { 2_000 } else { 200 });
-    let groups = fs::read_to_string(format!("/proc/{}/cgroup", info.pid)).ok();
+    let groups = pid.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/cgroup")).ok());
     let quota = groups.map(|groups| quota(lowest_quota(Path::new("/sys/fs/cgroup"), &groups), is_realtime));
     [gaps(longest_gap(time), time, is_realtime)].into_iter().chain(quota).collect()
 }
