@@ -94,6 +94,12 @@ impl Members {
         self.probe(cx, slot);
     }
 
+    /// Probes a member. If that has never acked, the first ping already has this node's profile. After a whois, only the
+    /// next ping would have it, for which a node with poor health waits for seconds.
+    pub(crate) fn introduce_unless_acked(&mut self, cx: &mut Context, slot: MemberSlot) {
+        if self.table.get(slot).has_acked { self.probe(cx, slot) } else { self.introduce_to(cx, slot) }
+    }
+
     /// Sends this node's profile to a member that has asked for it, without waiting for the next probe. The member
     /// ignores most requests until it has the profile.
     pub(crate) fn repeat_introduction(&self, cx: &mut Context, slot: MemberSlot) {
@@ -133,7 +139,7 @@ impl Members {
     /// other:
     /// - If the sender's current instance is known, it gets a ping.
     /// - If the sender's name is known, or the datagram is for one of the [`Predecessors`], it gets an introduction,
-    ///   unless that is longer than the datagram. If its name is in an unreachable zone, that address gets hellos.
+    ///   or a whois if that is longer than the datagram.
     /// - Any other sender may belong to another cluster that had a member at this address. It only gets a whois, which
     ///   makes it send hellos if that member has this node's name.
     pub(crate) fn answer_for_other_instance(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
@@ -142,25 +148,16 @@ impl Members {
             return;
         }
         let known = self.table.find(header.sender).filter(|slot| self.table.get(*slot).boot.tag() == header.boot_tag);
-        if self.table.find(header.sender).is_none()
-            && !header.receiver.is_some_and(|boot| self.join.predecessors.contains(boot))
-        {
-            self.send_whois(cx, from, datagram);
-            return;
-        }
-        if !cx.admit_stranger(from) {
-            return;
-        }
-        if let Some(slot) = known {
-            self.introduce_to(cx, slot);
-            return;
-        }
-        // A member of an unreachable zone is not declared dead for long, so nothing else would greet its successor.
-        if let Some(slot) = self.table.find(header.sender).filter(|slot| self.is_unreachable(*slot)) {
-            self.greet_successor(cx, slot);
-        }
+        let is_related = self.table.find(header.sender).is_some()
+            || header.receiver.is_some_and(|boot| self.join.predecessors.contains(boot));
         let profile = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).wire_len();
-        if datagram.len() >= self.overhead() + SECTION_HEADER + profile {
+        if let Some(slot) = known {
+            if cx.admit_stranger(from) {
+                self.introduce_to(cx, slot);
+            }
+        } else if !is_related || datagram.len() < self.overhead() + SECTION_HEADER + profile {
+            self.send_whois(cx, from, datagram);
+        } else if cx.admit_stranger(from) {
             cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message: Message::Introduction });
         }
     }

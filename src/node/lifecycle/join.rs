@@ -244,7 +244,9 @@ impl Node {
                 self.note_witness(walk.peer.0);
                 // The member that sent the member list may not know this node. A ping introduces this node to it.
                 let slot = self.members.table.find(walk.peer.0);
-                slot.into_iter().for_each(|slot| self.members.probe(&mut self.cx, slot));
+                if let Some(slot) = slot {
+                    self.members.introduce_unless_acked(&mut self.cx, slot);
+                }
                 if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.1) {
                     self.members.want_again(walk.peer.2);
                 }
