@@ -128,6 +128,11 @@ impl States {
     /// Takes over the agreements to proposed checkpoints that a seed, or this node's former process, has made.
     pub(crate) fn on_fold_notes(&mut self, cx: &Context, notes: &RawFoldNotes) {
         self.writers.end_era(notes.ended_era());
+        let last = self.open_proposals().last();
         notes.pledges(cx.now()).for_each(|pledge| self.pledge(pledge));
+        // A member that meets another cluster is ready already, but lacks the input of that cluster's fold.
+        if self.folds.has_caught_up && self.open_proposals().last() != last {
+            self.folds.asked_at = Some(cx.now());
+        }
     }
 }

@@ -57,7 +57,8 @@ impl States {
         let is_other = |stamp: &Stamp| stamp.log() != log;
         let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
-        if log.kind() == LogKind::Totals {
+        // Without a value, this node lacks what a proposed checkpoint may have for the key, and must not remove that.
+        if log.kind() == LogKind::Totals && self.counting(key).any(|held| !held.head.absent) {
             self.name_proposals(writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
