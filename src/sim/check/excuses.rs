@@ -135,12 +135,16 @@ excuses! {
     FENCES_OF_NAMESAKES = "fences_of_namesakes" for "one_fence" in "protocol.md": "Each voter needs a name of its own",
     /// More voters run than are declared, and a side of a partition cannot know the seats. This ends after the partition.
     FENCE_OF_NEW_CLUSTER = "fence_of_new_cluster" for "one_fence" in "protocol.md": "cannot be told from a new cluster",
+    /// An operator has removed members during a partition. This ends after the partition.
+    FENCES_AFTER_REMOVAL = "fences_after_removal" for "one_fence" in "partitions.md": "both sides can hold fences after `bruit remove`",
     /// A member of an older protocol version has run, and clocks have differed by 3 %.
     FENCES_WITH_OLDER_MARGIN = "fences_with_older_margin" for "one_fence" in "protocol.md": "and an older voter is the margin 3 %",
     /// Like [`Self::FENCES_OF_NAMESAKES`].
     RELEASE_OF_NAMESAKE = "release_of_namesake" for "released" in "protocol.md": "Each voter needs a name of its own",
     /// Like [`Self::FENCE_OF_NEW_CLUSTER`].
     RELEASE_BY_NEW_CLUSTER = "release_by_new_cluster" for "released" in "protocol.md": "cannot be told from a new cluster",
+    /// Like [`Self::FENCES_AFTER_REMOVAL`].
+    RELEASE_AFTER_REMOVAL = "release_after_removal" for "released" in "partitions.md": "both sides can hold fences after `bruit remove`",
     /// Like [`Self::FENCES_WITH_OLDER_MARGIN`].
     RELEASE_WITH_OLDER_MARGIN = "release_with_older_margin" for "released" in "protocol.md": "and an older voter is the margin 3 %",
     /// Voters have left before the end of a cut, and there are no seats.

@@ -181,8 +181,8 @@ pub struct Checks {
     unready: BTreeSet<HostId>,
     /// The processes that have left the cluster, and whether each has first tried to hand its keys over.
     left: BTreeMap<BootId, bool>,
-    /// Whether an operator has removed a member.
-    has_removed: bool,
+    /// How often an operator has removed members.
+    removals: u32,
 }
 
 impl Checks {
@@ -313,7 +313,7 @@ impl Observer for Checks {
 
     fn removed(&mut self) {
         self.oracle.removed();
-        self.has_removed = true;
+        self.removals += 1;
     }
 
     fn rekeyed(&mut self, _host: HostId, node: &Node) {

@@ -25,6 +25,10 @@ pub(crate) struct Fences {
     /// Whether a side of a partition [was like a new cluster](Seats::is_like_new_cluster), and the members have not
     /// recovered from it yet.
     has_second_cluster: bool,
+    /// The number of removals that were looked at.
+    removals: u32,
+    /// Whether an operator has removed members during a partition, and the members have not recovered from it yet.
+    has_removed_side: bool,
 }
 
 /// Returns whether the fence of the node on a host is valid now. The process may be paused.
@@ -33,13 +37,13 @@ fn is_valid(world: &CheckedWorld, host: HostId) -> bool {
 }
 
 impl Fences {
-    /// Returns the one of three excuses that applies, if any: for a name that is used twice, for a side that is like a new
-    /// cluster, and for clocks that differ by more than the margin of older members, which is 3 %.
+    /// Returns the one of four excuses that applies, if any: for a name that is used twice, for a side that is like a new
+    /// cluster, for a side that was removed, and for clocks that differ by more than the margin of older members, which is 3 %.
     fn excuse(
         &self,
         world: &CheckedWorld,
         conditions: &Conditions,
-        [names, side, clocks]: [Excuse; 3],
+        [names, side, removal, clocks]: [Excuse; 4],
     ) -> Option<Excuse> {
         let exceeds_older_margin = world.observer.0.exactly_once.drift_permille * 2 >= 30;
         let is_voter_with_namesake = |host: HostId| {
@@ -48,6 +52,7 @@ impl Fences {
         first_of([
             (names, conditions.has_namesakes && world.hosts().any(is_voter_with_namesake)),
             (side, self.has_second_cluster),
+            (removal, self.has_removed_side),
             (clocks, exceeds_older_margin && conditions.older.since(Instant::ZERO)),
         ])
     }
@@ -63,7 +68,12 @@ impl Fences {
     ) {
         let has_fence = world.hosts().any(|other| world.id(other) == member.id && is_valid(world, other));
         let what = || format!("has released {}, whose fence is valid", member.name);
-        let excuses = [Excuse::RELEASE_OF_NAMESAKE, Excuse::RELEASE_BY_NEW_CLUSTER, Excuse::RELEASE_WITH_OLDER_MARGIN];
+        let excuses = [
+            Excuse::RELEASE_OF_NAMESAKE,
+            Excuse::RELEASE_BY_NEW_CLUSTER,
+            Excuse::RELEASE_AFTER_REMOVAL,
+            Excuse::RELEASE_WITH_OLDER_MARGIN,
+        ];
         verdicts.judge_unless(Promise::Released, host, has_fence.then(what), self.excuse(world, conditions, excuses));
     }
 
@@ -71,23 +81,31 @@ impl Fences {
         let Some(fence) = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref()) else { return };
         self.seats.look(world, conditions, fence.ttl);
         self.note_second_cluster(world, conditions, fence.ttl);
-        let excuses = [Excuse::FENCES_OF_NAMESAKES, Excuse::FENCE_OF_NEW_CLUSTER, Excuse::FENCES_WITH_OLDER_MARGIN];
+        let excuses = [
+            Excuse::FENCES_OF_NAMESAKES,
+            Excuse::FENCE_OF_NEW_CLUSTER,
+            Excuse::FENCES_AFTER_REMOVAL,
+            Excuse::FENCES_WITH_OLDER_MARGIN,
+        ];
         judge_pairs(world, conditions, fence.ttl, self.excuse(world, conditions, excuses), verdicts);
         self.judge_members(world, conditions, fence.ttl, verdicts);
     }
 
-    /// Notes whether a side is like a new cluster. That ends when the cut has healed, the members have met or must have met,
+    /// Notes whether a side is like a new cluster, or was removed. That ends when the cut has healed, the members have met or must have met,
     /// and the votes from before have expired.
     fn note_second_cluster(&mut self, world: &CheckedWorld, conditions: &Conditions, ttl: Span) {
         let long_ago = world.now() - ttl * VALID_AFTER_TTLS;
         let must_have_met = long_ago - conditions.recovery(world);
-        if conditions.members(world).any(|(host, _)| self.seats.is_like_new_cluster(world, conditions, host)) {
-            self.has_second_cluster = true;
-        } else if conditions.together_since.is_some_and(|since| since < long_ago)
+        if conditions.together_since.is_some_and(|since| since < long_ago)
             || !conditions.cut.since(must_have_met) && !conditions.rough.since(must_have_met)
         {
-            self.has_second_cluster = false;
+            (self.has_second_cluster, self.has_removed_side) = (false, false);
         }
+        self.has_second_cluster |=
+            conditions.members(world).any(|(host, _)| self.seats.is_like_new_cluster(world, conditions, host));
+        let removals = world.observer.0.removals;
+        let is_new = core::mem::replace(&mut self.removals, removals) != removals;
+        self.has_removed_side |= is_new && !conditions.cut_from.is_empty();
     }
 
     /// Checks that all members have fences if a majority of the voters has run for long enough, and that they keep them

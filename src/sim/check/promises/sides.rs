@@ -69,7 +69,7 @@ impl Sides {
         let larger = &partition.larger;
         let has_grown = weight(world, &smaller) > weight(world, larger);
         self.excuse = self.excuse.or(first_of([
-            (Excuse::SMALLER_SIDE_REMOVES, world.observer.0.has_removed),
+            (Excuse::SMALLER_SIDE_REMOVES, world.observer.0.removals > 0),
             (Excuse::SMALLER_SIDE_GROWS, has_grown),
             (
                 Excuse::SMALLER_SIDE_FORGETS,

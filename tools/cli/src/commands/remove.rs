@@ -20,7 +20,7 @@ pub struct Args {
     #[arg(long, value_name = "ZONE", conflicts_with = "node")]
     zone: Option<String>,
     /// Remove all members that are not up, so that stranded agents accept the smaller cluster. Only if they are gone for
-    /// good: if they still run, writes may be dropped when they return
+    /// good: if they still run, writes may be dropped when they return, and both sides may hold fences
     #[arg(long, conflicts_with_all = ["node", "zone"])]
     missing: bool,
     /// Print one JSON document
