@@ -136,7 +136,10 @@ fn a_wrong_start_triggers_an_introduction() {
     let short =
         Envelope { to: Some(other_start), ..from(stranger) }.seal(&[Record::Ping { nonce: 1 }], MIN_MAX_DATAGRAM).0;
     feed(&mut node, &short);
-    assert_eq!(drain(&mut node).len(), 0);
+    let [whois] = &drain(&mut node)[..] else { panic!("one whois") };
+    assert!(whois.len() <= short.len());
+    assert!(matches!(&read_unbound(whois)[..], [Record::Whois { .. }]));
+    let mut node = with_one_member();
     let words = vec![Record::Whois { counter: 1 }; 20];
     let long = Envelope { to: Some(other_start), ..from(stranger) }.seal(&words, MIN_MAX_DATAGRAM).0;
     feed(&mut node, &long);
