@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::failure::{Code, Failure};
 pub use crate::opened::Opened;
+use crate::secrets::hidden;
 
 /// The name of standard input in messages.
 pub const STANDARD: &str = "standard input";
@@ -75,7 +76,8 @@ impl Input<'_> {
             ErrorKind::TimedOut => "give a regular file, or start the program that writes it first",
             _ => self.advice,
         };
-        Failure::new(self.code, format_args!("cannot read the {} {name}: {error}", self.what)).advise(advice)
+        // The name of a file that is missing may be a key that was given in its place.
+        Failure::new(self.code, format_args!("cannot read the {} {}: {error}", self.what, hidden(name))).advise(advice)
     }
 }
 

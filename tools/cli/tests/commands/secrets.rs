@@ -15,7 +15,7 @@ fn messages_show_no_secret() {
     let key_file = file("key", format!("# key 7a\n{KEY}\n"));
     let variables = file("env", "PASSWORD=hunter2\nexport TOKEN=hunter2\n".to_owned());
     let settings = file("agent.toml", format!("key_file = \"{KEY}\"\n"));
-    let slips: [&[&str]; 11] = [
+    let slips: [&[&str]; 12] = [
         &["config", "check", "--key-file", KEY],
         &["config", "check", "--json", "--config", &settings],
         &["config", "check", "--config", &key_file],
@@ -25,6 +25,7 @@ fn messages_show_no_secret() {
         &["keygen", "--beside", KEY],
         &["keyring", "use", KEY, "--control", &agent.control],
         &["keyring", "install", KEY, "--control", &agent.control],
+        &["import", KEY, "--control", &agent.control],
         &["import", &key_file, "--control", &agent.control],
         &["import", &variables, "--control", &agent.control],
     ];

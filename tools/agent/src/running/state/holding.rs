@@ -51,7 +51,7 @@ impl<'a> Waiting<'a> {
     pub fn finish(self, replica: &Replica) -> Result<Held, Failure> {
         self.count_holders(replica).map_err(|failure| {
             Failure::new(Code::NotMet, format_args!("the write is made, but not confirmed: {}", failure.cause))
-                .advise("do not repeat it; `bruit get` at another agent shows whether it has spread")
+                .advise("it counts if another member or a data folder has it; see `bruit get` at another agent before you repeat it")
         })
     }
 
