@@ -100,10 +100,12 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// also tells whether the other members know of the departure.
 pub struct Node {
     /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
-    streamed: Mutex<Option<Pin<Box<dyn Future<Output = Option<Incoming>> + Send>>>>,
+    streamed: Mutex<Option<NextItem>>,
     signal: Arc<Signal>,
     handle: Handle,
 }
+
+type NextItem = Pin<Box<dyn Future<Output = Option<Incoming>> + Send>>;
 
 impl Clone for Node {
     fn clone(&self) -> Self {
