@@ -86,6 +86,7 @@ impl Rumors {
 }
 
 /// See [`Rumors::sends_digests_of`].
+#[inline(always)]
 fn is_in_digests(cx: &Context, members: &Members, record: &Origin) -> bool {
     cx.now() < record.last_published + cx.params.rumor_retention || is_instance_up(cx, members, record.id, record.boot)
 }
