@@ -1,6 +1,5 @@
 //! The models. Each one runs a few threads against the real code, and asserts what they may see.
 
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::time::Duration;
@@ -37,7 +36,7 @@ models! {
     doorbell_wakes_a_waiter: 4,
     paused_reread_is_resumed: 4,
     pipe_wakes_a_future_for_each_item: 4,
-    pipe_wakes_a_stream_at_the_end: 4,
+    pipe_wakes_a_future_at_the_end: 4,
 }
 
 /// Runs `work` on a new thread, with a reference to `shared`.
@@ -209,13 +208,13 @@ fn pipe_wakes_a_future_for_each_item() {
     event_loop.join().unwrap();
 }
 
-fn pipe_wakes_a_stream_at_the_end() {
+fn pipe_wakes_a_future_at_the_end() {
     let handle = Arc::new(Handle::default());
     let pipe = Pipe::new(&handle).unwrap();
     let event_loop = spawn(&handle, |handle| {
         handle.queue(1);
         handle.set_stopped();
     });
-    assert_eq!([(); 3].map(|()| block_on(poll_fn(|cx| pipe.poll_next(&handle, cx)))), [Some(1), None, None]);
+    assert_eq!([(); 3].map(|()| block_on(pipe.next(&handle))), [Some(1), None, None]);
     event_loop.join().unwrap();
 }
