@@ -94,8 +94,8 @@ impl Members {
         self.probe(cx, slot);
     }
 
-    /// Probes a member. If that has never acked, the first ping already has this node's profile. After a whois, only the
-    /// next ping would have it, for which a node with poor health waits for seconds.
+    /// Probes a member. If the member has never acked, the first ping carries this node's profile. Otherwise the profile
+    /// would follow a whois, with the next ping, and a node with poor health sends that only seconds later.
     pub(crate) fn introduce_unless_acked(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.table.get(slot).has_acked { self.probe(cx, slot) } else { self.introduce_to(cx, slot) }
     }

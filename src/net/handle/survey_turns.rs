@@ -11,7 +11,7 @@ use std::time::Instant;
 const FIRST_TURN: Duration = Duration::from_millis(50);
 const LONGEST_TURN: Duration = Duration::from_secs(5);
 
-/// What the members are asked to confirm.
+/// The kind of a survey: members confirm a write when they hold it, or when it is on their disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Held,
@@ -27,7 +27,7 @@ pub(super) struct Waiter {
     turn: Duration,
 }
 
-/// What a waiter does next.
+/// The next step of a waiter: it reads the present survey, begins one, or waits for its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Read,
@@ -44,7 +44,7 @@ struct Running {
     readers: usize,
 }
 
-/// The survey that waiters have begun, and the number of those waiters.
+/// The running survey, and the number of calls that wait.
 #[derive(Debug, Default)]
 pub(super) struct SurveyTurns {
     /// The number of surveys so far, which is also the number of the last one.

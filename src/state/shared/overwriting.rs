@@ -57,7 +57,7 @@ impl States {
         let is_other = |stamp: &Stamp| stamp.log() != log;
         let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
-        // Without a value, this node lacks what a proposed checkpoint may have for the key, and must not remove that.
+        // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
         if log.kind() == LogKind::Totals && self.counting(key).any(|held| !held.head.absent) {
             self.name_proposals(writer);
         }
