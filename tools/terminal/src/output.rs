@@ -109,12 +109,14 @@ impl<T: Into<String>> From<T> for Cell {
 pub struct Table {
     titles: Vec<&'static str>,
     rows: Vec<Vec<Cell>>,
+    /// The widths of the columns in the parts that were taken; empty before the first part.
+    taken_widths: Vec<usize>,
 }
 
 impl Table {
     /// Creates a table without rows.
     pub fn new(titles: &[&'static str]) -> Self {
-        Self { titles: titles.to_vec(), rows: Vec::new() }
+        Self { titles: titles.to_vec(), rows: Vec::new(), taken_widths: Vec::new() }
     }
 
     /// Adds a row. Missing cells are empty.
@@ -130,9 +132,8 @@ impl Table {
     /// Returns the table as text, with a newline after each line. The line of titles is left out if all titles are
     /// empty.
     pub fn render(&self, paint: Paint) -> String {
-        let widths: Vec<usize> = self.titles.iter().enumerate().map(|(i, title)| self.width(i, title)).collect();
-        let mut out = String::new();
-        if self.titles.iter().any(|t| !t.trim_start_matches('>').is_empty()) {
+        let (widths, mut out) = (self.widths(), String::new());
+        if self.taken_widths.is_empty() && self.titles.iter().any(|t| !t.trim_start_matches('>').is_empty()) {
             let titles: Vec<Cell> = self.titles.iter().map(|t| Cell::new(BOLD, t.trim_start_matches('>'))).collect();
             self.line(&mut out, &titles, &widths, paint);
         }
@@ -142,9 +143,25 @@ impl Table {
         out
     }
 
+    /// Returns the rows so far as text, and forgets them. Later parts have no titles, and no narrower columns.
+    pub fn take_part(&mut self, paint: Paint) -> String {
+        let part = self.render(paint);
+        self.taken_widths = self.widths();
+        self.rows.clear();
+        part
+    }
+
+    fn widths(&self) -> Vec<usize> {
+        self.titles.iter().enumerate().map(|(column, title)| self.width(column, title)).collect()
+    }
+
     fn width(&self, column: usize, title: &str) -> usize {
         let cells = self.rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.text.width());
-        cells.chain([title.trim_start_matches('>').width()]).max().unwrap_or(0)
+        cells
+            .chain([title.trim_start_matches('>').width()])
+            .chain(self.taken_widths.get(column).copied())
+            .max()
+            .unwrap_or(0)
     }
 
     fn line(&self, out: &mut String, cells: &[Cell], widths: &[usize], paint: Paint) {

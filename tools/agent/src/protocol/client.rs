@@ -1,6 +1,6 @@
 //! The client of the control socket: finds an agent, sends requests, and reads the answers.
 
-use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -45,6 +45,9 @@ pub const EARLIER: &str = "is of an earlier version, and does not know this requ
 
 /// The most bytes that are read from the socket at once.
 const READ_MAX: usize = 64 << 10;
+
+/// An answer of more bytes than this is no refusal.
+const REFUSAL_MAX: u64 = 256 << 10;
 
 /// The result of waiting for a line from the agent.
 #[derive(Debug)]
@@ -121,6 +124,23 @@ impl Client {
     pub fn ask_raw(&mut self, request: &Request) -> Result<String, Failure> {
         self.send(request)?;
         self.line()
+    }
+
+    /// Sends a request, and returns a reader for its answer, which may be too long to keep in memory. The reader ends after
+    /// the line feed, and fails if the agent does not send it.
+    ///
+    /// # Errors
+    /// The agent's refusal, or [`Code::Unreachable`].
+    pub fn ask_for_stream(&mut self, request: &Request) -> Result<impl Read + use<'_>, Failure> {
+        self.send(request)?;
+        let mut head = Vec::new();
+        let mut answer = LongLine { client: self, has_ended: false };
+        let read = answer.by_ref().take(REFUSAL_MAX).read_to_end(&mut head);
+        read.map_err(|error| error.downcast().map_or_else(Failure::from, |Broken(failure)| failure))?;
+        if answer.has_ended {
+            answer.client.unless_refused(String::from_utf8_lossy(&head).into_owned())?;
+        }
+        Ok(std::io::Cursor::new(head).chain(answer))
     }
 
     fn send(&mut self, request: &Request) -> Result<(), Failure> {
@@ -240,6 +260,49 @@ impl Client {
     /// Returns the failure for a request that the agent does not answer.
     pub fn silent(&self) -> Failure {
         silent(&self.path)
+    }
+}
+
+/// Reads one line of the agent in pieces.
+struct LongLine<'a> {
+    client: &'a mut Client,
+    has_ended: bool,
+}
+
+/// The reason why a line is incomplete.
+#[derive(Debug)]
+struct Broken(Failure);
+
+impl std::fmt::Display for Broken {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0.cause)
+    }
+}
+
+impl std::error::Error for Broken {}
+
+impl Read for LongLine<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> std::io::Result<usize> {
+        if self.has_ended {
+            return Ok(0);
+        }
+        let client = &mut *self.client;
+        let failure = match client.reader.fill_buf() {
+            Ok([]) => client.closed(),
+            Ok(arrived) => {
+                let fitting = &arrived[..arrived.len().min(bytes.len())];
+                let end = fitting.iter().position(|byte| *byte == b'\n');
+                let len = end.map_or(fitting.len(), |at| at + 1);
+                bytes[..len].copy_from_slice(&fitting[..len]);
+                client.reader.consume(len);
+                self.has_ended = end.is_some();
+                return Ok(len);
+            }
+            Err(error) if error.kind() == ErrorKind::Interrupted => return Err(error),
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => client.silent(),
+            Err(error) => unreachable(&client.path, &error),
+        };
+        Err(std::io::Error::other(Broken(failure)))
     }
 }
 

@@ -21,6 +21,7 @@ pub mod examination;
 pub mod framing;
 pub mod hex;
 pub mod keyring;
+pub mod listing;
 pub mod load;
 pub(crate) mod names;
 pub(crate) mod notice;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::hex::from_hex;
+use bruit_agent::protocol::listing::read_keys;
 use bruit_agent::protocol::state::asked::{self, Rule};
-use bruit_agent::protocol::state::documents::{Key, Keys, Said};
+use bruit_agent::protocol::state::documents::{Key, Said};
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, NOT_STARTED, Request};
 use bruit_terminal::failure::{Code, Failure};
@@ -20,7 +21,7 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 const LISTED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The keys that an agent holds.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Held {
     pub keys: BTreeMap<Vec<u8>, HeldKey>,
     /// The room that the present values of all keys take, also those of attributes.
@@ -55,30 +56,40 @@ pub fn ready(client: &mut Client, timeout: humantime::Duration, progress: &Line)
     }
 }
 
-/// Reads the keys.
-pub fn read(client: &mut Client, progress: &Line) -> Result<Held, Failure> {
+/// Reads the shared keys that `is_wanted` selects.
+pub fn read(client: &mut Client, progress: &Line, is_wanted: impl Fn(&[u8]) -> bool) -> Result<Held, Failure> {
+    let mut keys = BTreeMap::new();
+    let size = visit(client, progress, |name, key| {
+        if is_wanted(&name) {
+            keys.insert(name, key);
+        }
+    })?;
+    Ok(Held { keys, size })
+}
+
+/// Calls `each` with every shared key, in the order of their bytes. Returns [`Held::size`].
+pub fn visit(client: &mut Client, progress: &Line, mut each: impl FnMut(Vec<u8>, HeldKey)) -> Result<Size, Failure> {
     progress.show_text(|| "reading the keys of the agent".to_owned());
     client.patience(Some(LISTED_WITHIN))?;
-    let now = now_ms();
-    let listed: Keys = client.ask(&Request::Keys(asked::Keys::default()))?;
-    let mut held = Held::default();
-    for key in listed.keys {
+    let (now, mut size) = (now_ms(), Size::default());
+    read_keys(client.ask_for_stream(&Request::Keys(asked::Keys::default()))?, |own, key| {
         let name = key.key_hex.as_deref().and_then(from_hex).unwrap_or_else(|| key.key.clone().into_bytes());
         if !key.shared {
-            held.size += Size { keys: 1, entries: 1, bytes: name.len() + bytes(&key.said).len() };
-            continue;
+            size += Size { keys: 1, entries: 1, bytes: name.len() + bytes(&key.said).len() };
+            return Ok(());
         }
         let content = content(&key, now).ok_or_else(|| {
             Failure::new(Code::Failed, format_args!("this version cannot read the key {:?} of the agent", key.key))
                 .advise("use the `bruit` of the agent's version")
         })?;
-        held.size += Size::of(&name, &content, key.writers.len());
+        size += Size::of(&name, &content, key.writers.len());
         if !is_command(&name) {
-            let is_own = key.writers.iter().any(|writer| writer.writer == listed.own);
-            held.keys.insert(name, HeldKey { content, ttl_ms: key.ttl_ms, is_own });
+            let is_own = key.writers.iter().any(|writer| writer.writer == own);
+            each(name, HeldKey { content, ttl_ms: key.ttl_ms, is_own });
         }
-    }
-    Ok(held)
+        Ok(())
+    })?;
+    Ok(size)
 }
 
 fn bytes(said: &Said) -> Vec<u8> {

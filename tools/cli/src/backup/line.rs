@@ -8,9 +8,10 @@ use bruit::KEY_MAX;
 use bruit_agent::protocol::hex::from_hex;
 use bruit_agent::protocol::state::asked::Rule;
 use bruit_agent::protocol::state::spelling::spelled;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::room::PER_ELEMENT;
 use super::{Content, Expiry, FORMAT, Value, is_command, rule_name, rule_named, sort};
 use crate::commands::keys::shortened;
 use crate::commands::set::millis;
@@ -21,6 +22,8 @@ pub const TTL_MAX_MS: u64 = u32::MAX as u64;
 const ELEMENT_MAX: usize = 255;
 /// The highest value of `limits.state_value`.
 const VALUE_MAX: usize = 64_000;
+/// The most values of one conflict. Each has a writer of its own.
+const VALUES_MAX: usize = 65_536;
 /// The most fields of one object.
 const FIELDS_MAX: usize = 32;
 
@@ -39,8 +42,9 @@ pub enum Line {
     Key(Vec<u8>, Content),
 }
 
-/// Parses a line that is not empty. `has_end` says whether a line feed has followed it.
-pub fn parse(text: &str, has_end: bool) -> Result<Line, String> {
+/// Parses a line that is not empty. `has_end` says whether a line feed has followed it. A set may take
+/// `set_bytes_max` bytes at the agent.
+pub fn parse(text: &str, has_end: bool, set_bytes_max: usize) -> Result<Line, String> {
     if text.starts_with('[') {
         return Err(format!("a list begins here, but {EXAMPLE}; `jq -c '.[]'` converts a list"));
     }
@@ -63,7 +67,7 @@ pub fn parse(text: &str, has_end: bool) -> Result<Line, String> {
     if key[0] == 0 || is_command(&key) {
         return Err(format!("the key `{}` is reserved for bruit itself; remove the line", spelled(&key)));
     }
-    Ok(Line::Key(key, content(&fields)?))
+    Ok(Line::Key(key, content(&fields, set_bytes_max)?))
 }
 
 /// Returns the text of an error without its position.
@@ -86,7 +90,7 @@ fn head(fields: &Fields<'_>, format: &RawValue) -> Result<Line, String> {
     Ok(Line::Head { version, keys: number("keys")?.unwrap_or(0) })
 }
 
-fn content(fields: &Fields<'_>) -> Result<Content, String> {
+fn content(fields: &Fields<'_>, set_bytes_max: usize) -> Result<Content, String> {
     let unknown =
         |name: &str| format!("there is no rule `{}`; use conflict, latest, max, min, counter or set", shortened(name));
     let rule = fields.text("rule")?.map(|name| rule_named(&name).ok_or_else(|| unknown(&name))).transpose()?;
@@ -101,7 +105,7 @@ fn content(fields: &Fields<'_>) -> Result<Content, String> {
         return Err("only keys with the rule conflict or latest expire; remove \"expires\" or \"ttl\"".to_owned());
     }
     match (given, rule) {
-        ("elements", None | Some(Rule::Set)) => elements(fields),
+        ("elements", None | Some(Rule::Set)) => elements(fields, set_bytes_max),
         ("values", None | Some(Rule::Conflict)) => conflict(fields, expiry),
         ("value", Some(Rule::Counter)) => {
             let text = fields.text("value")?.unwrap_or_default();
@@ -140,27 +144,41 @@ fn item(raw: &RawValue, permitted: &[&str], of_key: Expiry) -> Result<Value, Str
     value(&fields, if own == Expiry::Never { of_key } else { own })
 }
 
-fn elements(fields: &Fields<'_>) -> Result<Content, String> {
-    let mut elements = BTreeSet::new();
-    for (nth, raw) in (1..).zip(fields.list("elements")?) {
+fn elements(fields: &Fields<'_>, bytes_max: usize) -> Result<Content, String> {
+    let (mut elements, mut bytes) = (BTreeSet::new(), 0);
+    fields.visit_list("elements", |nth, raw| {
         let element =
             item(raw, &OF_VALUE[..2], Expiry::Never).map_err(|cause| format!("element {nth}: {cause}"))?.bytes;
-        if element.len() > ELEMENT_MAX {
-            return Err(format!("element {nth} has {} bytes; it can have up to {ELEMENT_MAX}", element.len()));
+        let len = element.len();
+        if len > ELEMENT_MAX {
+            return Err(format!("element {nth} has {len} bytes; it can have up to {ELEMENT_MAX}"));
         }
-        elements.insert(element);
-    }
+        bytes += if elements.insert(element) { PER_ELEMENT + len } else { 0 };
+        if bytes > bytes_max {
+            return Err(format!("the set does not fit: limits.state_bytes is {bytes_max}; raise it at every agent"));
+        }
+        Ok(())
+    })?;
     Ok(Content::Set(elements))
 }
 
 fn conflict(fields: &Fields<'_>, expiry: Expiry) -> Result<Content, String> {
-    let (unsets, others): (Vec<_>, Vec<_>) = fields.list("values")?.into_iter().partition(|raw| raw.get() == "null");
-    let mut values = others.into_iter().map(|raw| item(raw, &OF_VALUE, expiry)).collect::<Result<Vec<_>, _>>()?;
+    let (mut values, mut has_unset) = (Vec::new(), false);
+    fields.visit_list("values", |nth, raw| {
+        if nth > VALUES_MAX {
+            return Err(format!("\"values\" has more than {VALUES_MAX} items; use \"elements\" for a set"));
+        } else if raw.get() == "null" {
+            has_unset = true;
+        } else {
+            values.push(item(raw, &OF_VALUE, expiry)?);
+        }
+        Ok(())
+    })?;
     if values.is_empty() {
         return Err("\"values\" has no value; remove the line".to_owned());
     }
     sort(&mut values);
-    Ok(Content::Values { rule: Some(Rule::Conflict), values, has_unset: !unsets.is_empty() })
+    Ok(Content::Values { rule: Some(Rule::Conflict), values, has_unset })
 }
 
 /// Returns a string, or a number or boolean exactly as it was typed.
@@ -215,9 +233,13 @@ impl<'a> Fields<'a> {
         self.get(name).map(|raw| text(name, raw)).transpose()
     }
 
-    fn list(&self, name: &str) -> Result<Vec<&'a RawValue>, String> {
-        let list = self.get(name).and_then(|raw| serde_json::from_str(raw.get()).ok());
-        list.ok_or_else(|| format!("\"{name}\" must be a list, such as [\"a\",\"b\"]"))
+    /// Calls `each` with every item of a list and its number, counted from 1, until it fails.
+    fn visit_list(&self, name: &str, each: impl FnMut(usize, &RawValue) -> Result<(), String>) -> Result<(), String> {
+        let mut items = Items { each, result: Ok(()) };
+        let list = self.get(name).map_or("", RawValue::get);
+        let is_list = serde_json::Deserializer::from_str(list).deserialize_seq(&mut items).is_ok();
+        items.result?;
+        if is_list { Ok(()) } else { Err(format!("\"{name}\" must be a list, such as [\"a\",\"b\"]")) }
     }
 
     /// Returns the bytes in the field `name`, or in the field `name_hex`.
@@ -278,5 +300,29 @@ impl<'de> Visitor<'de> for Fields<'de> {
             self.0.push((name, raw));
         }
         Ok(self)
+    }
+}
+
+/// Visits the items of a list without collecting them.
+struct Items<F> {
+    each: F,
+    result: Result<(), String>,
+}
+
+impl<'de, F: FnMut(usize, &RawValue) -> Result<(), String>> Visitor<'de> for &mut Items<F> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        let mut nth = 0;
+        while self.result.is_ok() {
+            let Some(raw) = list.next_element()? else { break };
+            nth += 1;
+            self.result = (self.each)(nth, raw);
+        }
+        Ok(())
     }
 }

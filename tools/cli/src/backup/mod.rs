@@ -60,6 +60,11 @@ pub enum Expiry {
 }
 
 impl Content {
+    /// Whether the time to live of all values is over.
+    fn is_over(&self, now: u64) -> bool {
+        matches!(self, Self::Values { values, .. } if values.iter().all(|value| value.is_over(now)))
+    }
+
     /// Returns the merge rule, if it is known.
     pub const fn rule(&self) -> Option<Rule> {
         match self {

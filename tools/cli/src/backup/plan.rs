@@ -77,8 +77,9 @@ type Ops<'a> = Vec<(usize, Op<'a>)>;
 pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Plan<'a>, Failure> {
     let planner = Planner { info, now };
     let (mut plan, mut mistakes, mut needed) = (Plan::default(), Mistakes::new(&file.name), Size::default());
+    plan.counts.expired = file.expired;
     for entry in &file.entries {
-        if matches!(&entry.content, Content::Values { values, .. } if values.iter().all(|value| value.is_over(now))) {
+        if entry.content.is_over(now) {
             plan.counts.expired += 1;
             continue;
         }
@@ -122,7 +123,7 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
 }
 
 impl Value {
-    fn is_over(&self, now: u64) -> bool {
+    pub(super) fn is_over(&self, now: u64) -> bool {
         matches!(self.expiry, Expiry::At(at) if at <= now)
     }
 

@@ -35,6 +35,15 @@ pub struct Size {
 }
 
 impl Size {
+    pub const UNLIMITED: Self = Self { keys: usize::MAX, entries: usize::MAX, bytes: usize::MAX };
+
+    /// Returns the size of an agent's store.
+    pub fn of_store(info: &Info) -> Self {
+        let max = |name| info.limits.0.iter().find(|(found, _)| found == name).map(|(_, usage)| usage.max as usize);
+        let keys = max("state_keys").unwrap_or(usize::MAX);
+        Self { keys, entries: keys, bytes: max("state_bytes").unwrap_or(usize::MAX) }
+    }
+
     /// Returns the least room that a key takes with so many contributions.
     pub fn of(key: &[u8], content: &Content, entries: usize) -> Self {
         let bytes = match content {
@@ -54,6 +63,18 @@ impl AddAssign for Size {
         self.entries += other.entries;
         self.bytes += other.bytes;
     }
+}
+
+/// Checks that the keys of a file up to a line would fit into an empty store.
+pub fn check_file(file: &str, line: usize, size: Size, store: Size) -> Result<(), Failure> {
+    let exceeded = [("state_keys", size.keys, store.keys), ("state_bytes", size.bytes, store.bytes)];
+    let Some((name, _, max)) = exceeded.into_iter().find(|(_, needed, max)| needed > max) else { return Ok(()) };
+    Err(too_large(&format!("limits.{name} is {max}, and {file} exceeds that in line {line}")))
+}
+
+fn too_large(why: &str) -> Failure {
+    Failure::new(Code::Failed, format_args!("the keys do not fit: {why}"))
+        .advise("nothing was written; raise the limit in the configuration of every agent, and leave a third to spare")
 }
 
 /// Checks that the agent has room for `needed` besides `held`. The agent's own count may be higher than `held`, because
@@ -79,6 +100,5 @@ pub fn check(info: &Info, held: Size, needed: Size) -> Result<(), Failure> {
     if short.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(Code::Failed, format_args!("the keys do not fit: {}", short.join("; ")))
-        .advise("nothing was written; raise the limit in the configuration of every agent, and leave a third to spare"))
+    Err(too_large(&short.join("; ")))
 }

@@ -6,20 +6,32 @@ use std::time::{Duration, UNIX_EPOCH};
 use bruit_agent::protocol::hex::to_hex;
 use bruit_terminal::screen::is_unprintable;
 
-use super::held::Held;
 use super::{Content, Expiry, FORMAT, VERSION, Value, rule_name};
 
 /// The last second that RFC 3339 can express.
 const SECONDS_MAX: u64 = 253_402_300_799;
 
-/// Writes the first line, and then one line for each key in the order of their bytes.
-pub fn export(out: &mut impl Write, held: &Held) -> io::Result<()> {
-    writeln!(out, r#"{{"format":"{FORMAT}","version":{VERSION},"keys":{}}}"#, held.keys.len())?;
-    for (key, held) in &held.keys {
-        let rule = held.content.rule().map(|rule| format!(r#","rule":"{}""#, rule_name(rule))).unwrap_or_default();
-        writeln!(out, "{{{}{rule},{}}}", field("key", key), content(&held.content))?;
+/// The lines of an export. They are collected, because the first line has their number.
+#[derive(Debug, Default)]
+pub struct Export {
+    lines: String,
+    pub keys: usize,
+}
+
+impl Export {
+    /// Adds the line for a key.
+    pub fn add(&mut self, key: &[u8], held: &Content) {
+        let rule = held.rule().map(|rule| format!(r#","rule":"{}""#, rule_name(rule))).unwrap_or_default();
+        self.lines += &format!("{{{}{rule},{}}}\n", field("key", key), content(held));
+        self.keys += 1;
     }
-    out.flush()
+
+    /// Writes the first line, and then those of the keys.
+    pub fn write(&self, mut out: impl Write) -> io::Result<()> {
+        writeln!(out, r#"{{"format":"{FORMAT}","version":{VERSION},"keys":{}}}"#, self.keys)?;
+        out.write_all(self.lines.as_bytes())?;
+        out.flush()
+    }
 }
 
 fn content(content: &Content) -> String {

@@ -1,7 +1,7 @@
 //! `bruit export`: writes all shared keys as JSON lines.
 
 use std::fs;
-use std::io::{self, BufWriter};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use bruit_agent::keys::private_file;
@@ -10,8 +10,8 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, count};
 use bruit_terminal::progress::Line;
 
-use crate::backup::held::{self, Held};
-use crate::backup::write::export;
+use crate::backup::held;
+use crate::backup::write::Export;
 
 /// Write all shared keys as JSON lines, for a backup or for another cluster
 ///
@@ -36,7 +36,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let progress = Line::new("export");
     let info = held::ready(&mut client, args.timeout, &progress)?;
-    let held = held::read(&mut client, &progress)?;
+    let mut export = Export::default();
+    held::visit(&mut client, &progress, |name, key| export.add(&name, &key.content))?;
     drop(progress);
     if let Some(stranded) = info.stranded {
         eprintln!(
@@ -45,31 +46,31 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         );
     }
     let Some(path) = args.file.as_deref().filter(|path| *path != Path::new("-")) else {
-        return Ok(export(&mut BufWriter::new(io::stdout().lock()), &held)?);
+        return Ok(export.write(io::stdout().lock())?);
     };
-    save(path, &held).map_err(|error| {
+    save(path, &export).map_err(|error| {
         Failure::new(Code::Failed, format_args!("cannot write {}: {error}", path.display()))
             .advise("name a file in a folder that you may write to and that has room")
     })?;
     if args.json {
         let file = path.display().to_string();
-        return output::print_json(&serde_json::json!({"schema": 1, "file": file, "keys": held.keys.len()}));
+        return output::print_json(&serde_json::json!({"schema": 1, "file": file, "keys": export.keys}));
     }
     // The summary must not become a line of the export, if the file is standard output under another name.
     if path.is_file() && !path.starts_with("/dev") {
-        output::print(&format!("wrote {} to {}\n", count(held.keys.len(), "key"), path.display()))?;
+        output::print(&format!("wrote {} to {}\n", count(export.keys, "key"), path.display()))?;
     }
     Ok(())
 }
 
 /// Writes a temporary file and renames it, so that a failure or a power cut never costs the previous backup.
-fn save(path: &Path, held: &Held) -> io::Result<()> {
+fn save(path: &Path, export: &Export) -> io::Result<()> {
     let former = fs::metadata(path).ok();
     if former.as_ref().is_some_and(|former| !former.is_file())
         || path.starts_with("/dev/fd")
         || path == Path::new("/dev/stdout")
     {
-        return export(&mut BufWriter::new(fs::File::create(path)?), held);
+        return export.write(fs::File::create(path)?);
     }
     let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
     let temporary = target.with_file_name(format!(".bruit-export-{}", std::process::id()));
@@ -78,7 +79,7 @@ fn save(path: &Path, held: &Held) -> io::Result<()> {
         // Ignore an error: only root can give a file away, and the file then stays private.
         let _ = private_file::copy_access(&file, former);
     }
-    let written = export(&mut BufWriter::new(&file), held).and_then(|()| file.sync_all());
+    let written = export.write(&file).and_then(|()| file.sync_all());
     drop(file);
     if let Err(error) = written.and_then(|()| fs::rename(&temporary, &target)) {
         // Ignore an error: the first one says more.

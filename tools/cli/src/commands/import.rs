@@ -1,5 +1,6 @@
 //! `bruit import`: writes the shared keys of a file.
 
+use std::collections::HashSet;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -15,6 +16,7 @@ use serde::Serialize;
 
 use super::set::millis;
 use crate::backup::plan::{self, Counts, Step};
+use crate::backup::room::Size;
 use crate::backup::{held, now_ms, read};
 use crate::holding::{self, Holding};
 
@@ -70,7 +72,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::new(Code::Usage, "no file is given").advise("name a file, or `-` for standard input"));
     }
     let progress = Line::new("import");
-    let file = read::file(args.file.as_deref().filter(|path| *path != Path::new("-")), &progress)?;
+    let limits = || {
+        let info = held::ready(&mut Client::connect(&args.control)?, args.holding.timeout, &progress)?;
+        Ok(Size::of_store(&info))
+    };
+    let file = read::file(args.file.as_deref().filter(|path| *path != Path::new("-")), &progress, limits)?;
     let mut client = Client::connect(&args.control)?;
     let info = held::ready(&mut client, args.holding.timeout, &progress)?;
     let can_wait = info.older_members.is_some();
@@ -78,7 +84,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::new(Code::Failed, "the agent is of an earlier version, and cannot wait for an import")
             .advise("nothing was written; leave out --wait, or restart the agent with this version"));
     }
-    let plan = plan::plan(&file, &held::read(&mut client, &progress)?, &info, now_ms())?;
+    let names: HashSet<&[u8]> = file.entries.iter().map(|entry| &entry.key[..]).collect();
+    let plan = plan::plan(&file, &held::read(&mut client, &progress, |name| names.contains(name))?, &info, now_ms())?;
     let mut held = None;
     if !args.dry_run {
         write(&mut client, &file.name, &plan.steps, *args.holding.timeout, &progress)?;
@@ -89,11 +96,16 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         if let Some(waits) = args.holding.waits().or(has_added.then_some(for_counters)) {
             progress.show_text(|| "waiting until the members hold the keys".to_owned());
             client.patience(Some(args.holding.patience()))?;
-            held = Some(client.ask::<Waited>(&Request::WaitHeld(waits))?.held);
+            let waited = client.ask::<Waited>(&Request::WaitHeld(waits)).map_err(|no| {
+                no.advise(
+                    "all keys were written, but not confirmed; a second import at this agent writes nothing twice",
+                )
+            });
+            held = Some(waited?.held);
         }
     }
     drop(progress);
-    let (dry_run, keys, writes) = (args.dry_run, file.entries.len(), plan.steps.len());
+    let (dry_run, keys, writes) = (args.dry_run, file.entries.len() + file.expired, plan.steps.len());
     let report = Report { schema: 1, dry_run, keys, counts: plan.counts, writes, held };
     if args.json { output::print_json(&report) } else { output::print(&text(&report)) }?;
     if plan.steps.iter().any(Step::is_new_counter) {

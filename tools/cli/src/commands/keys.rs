@@ -1,16 +1,21 @@
 //! `bruit keys`: lists all keys that an agent holds.
 
-use bruit_terminal::failure::Failure;
+use std::io::{Read, Write};
+
+use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, micros};
 
+use bruit_agent::protocol::listing::read_keys;
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::state::asked;
-use bruit_agent::protocol::state::documents::{Key, Keys, Said};
+use bruit_agent::protocol::state::documents::{Key, Said};
 use bruit_agent::protocol::state::spelling::{Spelled, shown};
-use bruit_agent::protocol::{Client, Control, Request, parse};
+use bruit_agent::protocol::{Client, Control, Request};
 
 /// The most characters of a value that the table shows. Longer values are cut off.
 const SHOWN: usize = 40;
+/// A longer table is printed in parts of this many rows. Its columns may become wider from one part to the next.
+const ROWS_AT_ONCE: usize = 5_000;
 
 /// List the keys that an agent holds: attributes of all members, and shared keys
 #[derive(Debug, clap::Args)]
@@ -36,22 +41,29 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let (prefix, prefix_hex) = args.prefix.fields();
     let asked = asked::Keys { prefix, prefix_hex, of: args.of, shared: args.shared };
-    let line = client.ask_raw(&Request::Keys(asked))?;
-    if args.json {
-        return output::print(&format!("{line}\n"));
+    let mut answer = client.ask_for_stream(&Request::Keys(asked))?;
+    if !args.json {
+        return print_table(answer, Paint::stdout());
     }
-    output::print(&table(&parse(&line)?, Paint::stdout()))
+    let mut piece = [0; 16 << 10];
+    loop {
+        match answer.read(&mut piece).map_err(|error| Failure::new(Code::Unreachable, error))? {
+            0 => return Ok(std::io::stdout().flush()?),
+            len => std::io::stdout().write_all(&piece[..len])?,
+        }
+    }
 }
 
-fn table(doc: &Keys, paint: Paint) -> String {
+fn print_table(answer: impl Read, paint: Paint) -> Result<(), Failure> {
     let mut table = Table::new(&["key", "value", "owner", "kind", ">version", ">age", ">left"]);
-    for key in &doc.keys {
-        table.row(row(key));
-    }
-    let shared = doc.keys.iter().filter(|key| key.shared).count();
-    let keys = output::count(doc.keys.len(), "key");
-    let foot = format!("{keys}, {shared} of them shared, as {} holds them", doc.own);
-    format!("{}{}\n", table.render(paint), paint.paint(DIM, &foot))
+    let (mut keys, mut shared) = (0, 0);
+    let own = read_keys(answer, |_, key| {
+        table.row(row(&key));
+        (keys, shared) = (keys + 1, shared + usize::from(key.shared));
+        if keys % ROWS_AT_ONCE == 0 { output::print(&table.take_part(paint)) } else { Ok(()) }
+    })?;
+    let foot = format!("{}, {shared} of them shared, as {own} holds them", output::count(keys, "key"));
+    output::print(&format!("{}{}\n", table.render(paint), paint.paint(DIM, &foot)))
 }
 
 fn row(key: &Key) -> Vec<Cell> {

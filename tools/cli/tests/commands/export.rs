@@ -229,3 +229,22 @@ fn a_file_of_another_kind_gets_one_cause() {
         assert_eq!((out.code, out.stderr.lines().count()), (1, 2), "{out:?}");
     }
 }
+
+#[test]
+fn a_long_file_is_refused_at_the_limits_of_the_agent() {
+    let agent = with_limits(&scratch("import-long"), "state_keys = 256\nstate_bytes = 65536");
+    let list = |name, item: &dyn Fn(usize) -> String, count| {
+        format!(r#"{{"key":"a","{name}":[{}]}}"#, (0..count).map(item).collect::<Vec<_>>().join(","))
+    };
+    let long = "x".repeat(200);
+    let keys: String = (0..20_000).map(|n| format!("{{\"key\":\"{n}\",\"value\":\"{long}\"}}\n")).collect();
+    let cases = [
+        (keys, "limits.state_keys is 256, and standard input exceeds that in line 257"),
+        (list("elements", &|n| format!("\"{long}{n}\""), 25_000), "the set does not fit"),
+        (list("values", &|_| "1".to_owned(), 70_000), "more than 65536 items"),
+    ];
+    for (text, cause) in cases {
+        let out = import(&agent, &text, &[]);
+        assert!(out.code == 1 && out.stderr.contains(cause) && out.stderr.lines().count() == 2, "{}", out.stderr);
+    }
+}

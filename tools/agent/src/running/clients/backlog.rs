@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::lines::Taken;
 use crate::running::threads::locked;
@@ -29,6 +29,8 @@ struct State {
     bytes: usize,
     /// The number of rumors that were dropped after the waiting ones.
     lost: u64,
+    /// Since when bytes wait and the reader has taken none.
+    unread_since: Option<Instant>,
     reader_sleeps: bool,
     is_closed: bool,
     is_cut: bool,
@@ -64,6 +66,9 @@ impl Backlog {
                 state.append(item, rumors);
             }
         }
+        if state.bytes > 0 {
+            state.unread_since.get_or_insert_with(Instant::now);
+        }
         let wakes = state.bytes > 0 && std::mem::take(&mut state.reader_sleeps);
         drop(state);
         if wakes {
@@ -88,6 +93,7 @@ impl Backlog {
         state = self.filled.wait_timeout_while(state, patience, sleeps).unwrap_or_else(PoisonError::into_inner).0;
         if let Some(chunk) = state.chunks.pop_front() {
             state.bytes -= chunk.bytes.len();
+            state.unread_since = (state.bytes > 0).then(Instant::now);
             return Ok(Taken::One(chunk.bytes));
         }
         match std::mem::take(&mut state.lost) {
@@ -103,20 +109,20 @@ impl Backlog {
         self.filled.notify_one();
     }
 
-    /// Accepts no more items, and counts those that wait as lost. An item of which a part was taken stays.
+    /// Counts the items that wait as lost. An item of which a part was taken stays.
+    pub fn shed(&self) {
+        locked(&self.state).shed();
+    }
+
+    /// Returns since when the reader has left bytes unread, unless they were shed.
+    pub fn unread_since(&self) -> Option<Instant> {
+        locked(&self.state).unread_since
+    }
+
+    /// Sheds the items that wait, and accepts no more.
     pub fn cut(&self) {
         let mut state = locked(&self.state);
-        let mut continues = true;
-        for mut chunk in std::mem::take(&mut state.chunks) {
-            state.lost = state.lost.saturating_add(chunk.rumors);
-            let kept = if continues { chunk.continued } else { 0 };
-            continues &= kept == chunk.bytes.len();
-            state.bytes -= chunk.bytes.len() - kept;
-            chunk.bytes.truncate(kept);
-            if kept > 0 {
-                state.chunks.push_back(Chunk { rumors: 0, ..chunk });
-            }
-        }
+        state.shed();
         (state.is_closed, state.is_cut) = (true, true);
         self.filled.notify_one();
     }
@@ -133,6 +139,21 @@ impl Backlog {
 }
 
 impl State {
+    fn shed(&mut self) {
+        self.unread_since = None;
+        let mut continues = true;
+        for mut chunk in std::mem::take(&mut self.chunks) {
+            self.lost = self.lost.saturating_add(chunk.rumors);
+            let kept = if continues { chunk.continued } else { 0 };
+            continues &= kept == chunk.bytes.len();
+            self.bytes -= chunk.bytes.len() - kept;
+            chunk.bytes.truncate(kept);
+            if kept > 0 {
+                self.chunks.push_back(Chunk { rumors: 0, ..chunk });
+            }
+        }
+    }
+
     fn append(&mut self, item: &[u8], rumors: u64) {
         self.bytes += item.len();
         let mut rest = item;

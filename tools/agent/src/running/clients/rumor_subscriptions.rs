@@ -20,6 +20,8 @@ use crate::running::threads::locked;
 
 /// The number of topics that the agent reserves in addition to `limits.topics`: one, for load tests.
 pub const OWN_TOPICS: u32 = 1;
+/// All subscribers together may leave this many times as much unread as one of them.
+const FULL_BACKLOGS_MAX: usize = 8;
 /// The most deliveries in a batch.
 const BATCH_MAX: usize = 1_024;
 /// A batch ends once it has this many bytes in one framing.
@@ -179,7 +181,7 @@ impl RumorSubscriptions {
     /// Begins to pass a batch of deliveries to the subscribers. None can come or go until it is finished.
     pub fn fan_out<'a>(&'a self, batch: &'a mut Batch) -> FanOut<'a> {
         batch.encoder.refresh();
-        FanOut { subscribers: locked(&self.all), batch, deliveries: 0 }
+        FanOut { subscribers: locked(&self.all), batch, deliveries: 0, bytes_max: self.bytes_max * FULL_BACKLOGS_MAX }
     }
 }
 
@@ -217,6 +219,8 @@ pub struct FanOut<'a> {
     subscribers: MutexGuard<'a, Subscribers>,
     batch: &'a mut Batch,
     deliveries: usize,
+    /// The most bytes that wait for all subscribers together.
+    bytes_max: usize,
 }
 
 impl FanOut<'_> {
@@ -254,6 +258,13 @@ impl FanOut<'_> {
             bytes.clear();
             items.clear();
         }
+        let backlogs = || self.subscribers.list.iter().map(|subscriber| &subscriber.backlog);
+        while backlogs().map(|backlog| backlog.unread_bytes()).sum::<usize>() > self.bytes_max {
+            // The subscriber that has stalled for longest makes room, so that those that read lose nothing.
+            let stalled = backlogs().filter_map(|backlog| Some((backlog.unread_since()?, backlog)));
+            let Some((_, backlog)) = stalled.min_by_key(|(since, _)| *since) else { return };
+            backlog.shed();
+        }
     }
 }
 
@@ -266,6 +277,31 @@ fn wanted(subscribers: &[Subscriber]) -> Topics {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::running::clients::lines::Taken;
+
+    #[test]
+    fn stalled_subscribers_share_one_bound() {
+        const BYTES_MAX: usize = 4 << 10;
+        let subscriptions = RumorSubscriptions::new(1, BYTES_MAX);
+        let backlogs: Vec<_> = (0..60).map(|_| Arc::new(Backlog::new(BYTES_MAX))).collect();
+        locked(&subscriptions.all).list.extend(backlogs.iter().map(|backlog| Subscriber {
+            number: 0,
+            topic: None,
+            order: Order::Arrival,
+            framing: Some(Framing::Json),
+            backlog: Arc::clone(backlog),
+        }));
+        let take = |backlog: &Backlog| backlog.take(Vec::new(), std::time::Duration::ZERO);
+        let mut batch = Batch::default();
+        for _ in 0..200 {
+            let mut fan_out = subscriptions.fan_out(&mut batch);
+            fan_out.add(&Delivery::Resync { lost: 1 }, &Names::default());
+            fan_out.finish();
+            assert!(subscriptions.unread_bytes() <= FULL_BACKLOGS_MAX * BYTES_MAX);
+            assert!(matches!(take(&backlogs[0]), Ok(Taken::One(_))), "a subscriber that reads loses nothing");
+        }
+        assert_eq!(take(&backlogs[1]), Ok(Taken::Lost(200)));
+    }
 
     #[test]
     fn each_topic_is_subscribed_once() {
