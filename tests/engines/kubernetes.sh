@@ -117,6 +117,21 @@ deploy() {
     check "a shared key is written" write_key first
 }
 
+# The second container has its own process ids, and shares only the folder of the socket.
+sidecar() {
+    local container='{image: "bruit:latest", imagePullPolicy: "Never", env: [{name: "BRUIT_CONTROL", value: "/run/bruit/bruit.sock"}],
+        volumeMounts: [{name: "run", mountPath: "/run/bruit"}], securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: ["ALL"]}}}'
+    jq -n "{apiVersion: \"v1\", kind: \"Pod\", metadata: {name: \"sidecar\"}, spec: {restartPolicy: \"Never\", enableServiceLinks: false,
+        securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: \"RuntimeDefault\"}},
+        volumes: [{name: \"run\", emptyDir: {}}],
+        containers: [$container + {name: \"agent\", args: [\"agent\", \"--name\", \"beside\"]},
+            $container + {name: \"client\", args: [\"wait\", \"--members\", \"1\", \"--json\", \"--timeout\", \"2m\"]}]}}" |
+        quietly kubectl apply -f -
+    check "a sidecar reaches the agent of its pod" within 300 sidecar_has_answer
+    quietly kubectl delete pod sidecar
+}
+sidecar_has_answer() { kubectl logs sidecar -c client | jq -se '.[0].self == "beside"'; }
+
 resize() {
     size=5 check "the cluster grows" works kubernetes Resize
     check "five agents have the shared key" is_whole 5 first
@@ -221,6 +236,7 @@ sysctls=$(machine_sysctls)
 start_kubernetes
 kubectl label namespace default pod-security.kubernetes.io/enforce=restricted >/dev/null
 image
+sidecar
 deploy
 resize
 replace_key
