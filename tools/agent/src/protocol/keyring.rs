@@ -60,8 +60,8 @@ pub struct Use {
     pub encrypting: usize,
     /// The names of the members that are known not to have the key.
     pub missing: Vec<String>,
-    /// The names of the members that do not encrypt with the key now, but will after a restart, because their files
-    /// begin with it.
+    /// The names of the members that do not encrypt with the key now, but will after a restart without a data folder,
+    /// because their files begin with it.
     pub first_in_file: Vec<String>,
     /// The names of the members that have forgotten the key, but will accept it again after a restart, because their
     /// files still have it.

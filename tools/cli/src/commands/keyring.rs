@@ -129,8 +129,10 @@ struct Outdated {
     remedy_for_secret: &'static str,
 }
 
-const STILL_FIRST: Outdated =
-    Outdated { effect: "will encrypt with it after a restart", remedy_for_secret: "move it to the end of the Secret" };
+const STILL_FIRST: Outdated = Outdated {
+    effect: "will encrypt with it after a restart without a data folder",
+    remedy_for_secret: "move it to the end of the Secret",
+};
 const STILL_THERE: Outdated =
     Outdated { effect: "will accept it again after a restart", remedy_for_secret: "remove it from the Secret" };
 
