@@ -19,7 +19,8 @@ use super::value::ViewValue;
 pub struct Json(String);
 
 impl Json {
-    /// Serializes a value.
+    /// Serializes a value. Finite floats are read back exactly. JSON has no NaN and no infinity: these become `null`,
+    /// which cannot be read as a float.
     ///
     /// # Errors
     /// If JSON cannot express the value, for example a map whose keys are lists.
