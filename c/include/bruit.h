@@ -580,6 +580,7 @@ bruit_status bruit_wait_stored(const bruit_node *node, double share, int timeout
 // Creates a node as bruit_core_new does, but one that hands out snapshots of its state. `snapshot` is the last one that
 // the program has stored; at the first start, `len` is 0. `wall_ms` is the time in milliseconds since 1970. Returns null
 // if the snapshot is truncated, of a newer format, or of another name or cluster; bruit_error says which.
+// A file of 0 bytes is a snapshot that was lost. This call cannot tell it from a first start, so check for that before.
 bruit_core *bruit_core_restore(const bruit_config *config, uint64_t boot, uint64_t seed, uint64_t now, uint64_t wall_ms, const void *snapshot, size_t len);
 
 // Returns the time from which bruit_core_snapshot has a part; UINT64_MAX if nothing has to be stored. Ask after each
@@ -620,6 +621,14 @@ uint64_t bruit_fence(const bruit_node *node);
 // Like bruit_fence. The clock of the program must include the time for which the machine is suspended, such as
 // CLOCK_BOOTTIME on Linux, and `now` must be read after the last datagram was received.
 uint64_t bruit_core_fence(bruit_core *core, uint64_t now);
+
+// Returns BRUIT_OK if a majority of the voters confirms that the member with this name holds no fence, so that its work
+// can be taken over. That also works for a member that has died before this node joined. Returns BRUIT_TIMEOUT if it may
+// hold one. Waits up to a second for the voters.
+bruit_status bruit_released(const bruit_node *node, const char *name);
+
+// Like bruit_released, but does not wait: if it returns BRUIT_TIMEOUT, call it again a round trip later.
+bruit_status bruit_core_released(bruit_core *core, uint64_t now, const char *name);
 
 // Declares another number and tag of the voters, as in bruit_config, while the node runs. Do so at every node, in any
 // order. The tag may be null: then all members vote. The node must have been started with voters.

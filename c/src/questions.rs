@@ -263,6 +263,10 @@ pub unsafe extern "C" fn bruit_reply(
     status(|| {
         // SAFETY: the caller passes null or valid pointers, and `len` bytes.
         let (reader, answer) = unsafe { (value("the questions", questions)?, bytes("the answer", data, len)?) };
+        if answer.len() > engine::QUESTION_PAYLOAD_MAX {
+            // The question stays, so that the program can give a shorter answer.
+            return Err(failed(QuestionError::TooLong { got: answer.len() }));
+        }
         let asked = reader.taken().1.remove(&id);
         asked.ok_or(QuestionError::Over).and_then(|asked| asked.reply(answer)).map_err(failed)
     })

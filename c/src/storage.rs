@@ -99,6 +99,7 @@ pub unsafe extern "C" fn bruit_wait_stored(node: *const bruit_node, share: f64, 
 /// Creates a node as bruit_core_new does, but one that hands out snapshots of its state. `snapshot` is the last one that
 /// the program has stored; at the first start, `len` is 0. `wall_ms` is the time in milliseconds since 1970. Returns null
 /// if the snapshot is truncated, of a newer format, or of another name or cluster; bruit_error says which.
+/// A file of 0 bytes is a snapshot that was lost. This call cannot tell it from a first start, so check for that before.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_core_restore(
     config: *const bruit_config,

@@ -2,15 +2,15 @@
 
 use std::ffi::c_char;
 
-use engine::Voters;
 use engine::net::SetVotersError;
+use engine::{NodeId, Voters};
 
-use crate::arguments::{optional_text, value};
+use crate::arguments::{optional_text, text, value};
 use crate::failure::{bruit_status, caught, fail, not_done, status};
 use crate::node::bruit_node;
 use crate::sans_io::{bruit_core, with};
 use crate::tags::pairs;
-use bruit_status::BRUIT_INVALID;
+use bruit_status::{BRUIT_INVALID, BRUIT_TIMEOUT};
 
 /// Returns `count` voters with the tag in `tag`, which may be empty. `None` if `count` is 0.
 pub(crate) fn declared(count: u32, tag: &str) -> Result<Option<Voters>, bruit_status> {
@@ -40,6 +40,32 @@ pub unsafe extern "C" fn bruit_core_fence(core: *mut bruit_core, now: u64) -> u6
     // SAFETY: the caller passes null or a core.
     let left = unsafe { with(core, now, |node, now, _| Ok(node.fence_deadline().since(now))) };
     left.map_or(0, |left| left.as_nanos())
+}
+
+/// Returns BRUIT_OK if a majority of the voters confirms that the member with this name holds no fence, so that its work
+/// can be taken over. That also works for a member that has died before this node joined. Returns BRUIT_TIMEOUT if it may
+/// hold one. Waits up to a second for the voters.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_released(node: *const bruit_node, name: *const c_char) -> bruit_status {
+    status(|| {
+        // SAFETY: the caller passes null or a node, and null or a string.
+        let (node, name) = unsafe { (value("the node", node)?, text("the name", name)?) };
+        released(name, node.handle.may_hold_fence(name).map_err(not_done)?)
+    })
+}
+
+/// Like bruit_released, but does not wait: if it returns BRUIT_TIMEOUT, call it again a round trip later.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_core_released(core: *mut bruit_core, now: u64, name: *const c_char) -> bruit_status {
+    // SAFETY: the caller passes null or a core, and null or a string.
+    status(|| unsafe {
+        let name = text("the name", name)?;
+        with(core, now, |node, now, _| released(name, node.may_hold_fence(now, NodeId::from_name(name))))
+    })
+}
+
+fn released(name: &str, may_hold_fence: bool) -> Result<(), bruit_status> {
+    if may_hold_fence { Err(fail(BRUIT_TIMEOUT, format_args!("{name} may still hold a fence"))) } else { Ok(()) }
 }
 
 /// Declares another number and tag of the voters, as in bruit_config, while the node runs. Do so at every node, in any

@@ -178,6 +178,10 @@ int main(void) {
     CHECK(failed[0] == 1 && failed[1] == 1);
     /* Two of three voters are a majority, so both may act, also for the dead member. */
     CHECK(released[0] == 1 && released[1] == 1 && bruit_core_fence(cores[0], now) > 0);
+    FAILS(bruit_core_released(cores[0], now, "never-seen"), BRUIT_TIMEOUT, "may still hold");
+    run(SECOND / 10);
+    CHECK(bruit_core_released(cores[0], now, "never-seen") == BRUIT_OK);
+    FAILS(bruit_core_released(cores[0], now, "node-1"), BRUIT_TIMEOUT, "may still hold");
     CHECK(bruit_core_set_voters(cores[0], now, 0, NULL) == BRUIT_INVALID);
     CHECK(bruit_core_set_voters(cores[0], now, 4, NULL) == BRUIT_OK && bruit_core_fence(cores[0], now) > 0);
     bruit_member members[2];

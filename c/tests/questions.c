@@ -31,6 +31,8 @@ static void with_nodes(void) {
     FAILS(bruit_next_answer(answers, 0, &event, data, sizeof data), BRUIT_TIMEOUT, "in time");
     CHECK(bruit_next_question(questions, PATIENCE, &event, data, sizeof data) == BRUIT_OK);
     CHECK(event.kind == BRUIT_ASKED && event.topic == bruit_topic("echo") && strcmp(data, payload) == 0);
+    static char too_long[65537];
+    CHECK(bruit_reply(questions, event.id, too_long, sizeof too_long) != BRUIT_OK);
     CHECK(bruit_reply(questions, event.id, "yes", 3) == BRUIT_OK);
     FAILS(bruit_reply(questions, event.id, "yes", 3), BRUIT_REFUSED, "has a reply");
     CHECK(bruit_next_answer(answers, PATIENCE, &event, data, sizeof data) == BRUIT_OK);

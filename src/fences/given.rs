@@ -1,6 +1,6 @@
 //! Remembers the votes that this node has given, so that it never gives two that contradict each other.
 
-use crate::types::{Instant, NodeId, Span};
+use crate::types::{BootId, Instant, NodeId, Span};
 
 /// The allowance for clock drift: how much longer a voter honours a vote than the requester may use it. Votes are safe
 /// as long as the voter's clock is not faster than the requester's by more than this.
@@ -43,6 +43,8 @@ pub(super) enum Vote {
 struct GivenVote {
     /// The member that the vote is about.
     member: NodeId,
+    /// The last instance of the member that got a vote for its fence.
+    instance: Option<BootId>,
     vote: Vote,
     /// Until this time, this node does not give the opposite vote about the member.
     until: Instant,
@@ -81,6 +83,32 @@ impl GivenVotes {
         now < self.releases_until
     }
 
+    /// Returns the number of votes that some member holds no fence, which still bind this node.
+    pub fn releases(&self, now: Instant) -> usize {
+        self.votes.iter().filter(|given| given.vote == Vote::Release && now < given.until).count()
+    }
+
+    /// Whether a vote of this node for the member's fence may still be valid.
+    pub fn backs_fence(&self, now: Instant, member: NodeId) -> bool {
+        self.position(member).is_some_and(|at| self.votes[at].vote == Vote::Fence && now < self.votes[at].until)
+    }
+
+    /// Whether this instance of the member has got a vote for its fence before.
+    pub fn knows(&self, member: NodeId, instance: BootId) -> bool {
+        self.position(member).is_some_and(|at| self.votes[at].instance == Some(instance))
+    }
+
+    /// Records the instance that has got the last vote for the member's fence.
+    pub fn note_instance(&mut self, member: NodeId, instance: BootId) {
+        if let Some(at) = self.position(member) {
+            self.votes[at].instance = Some(instance);
+        }
+    }
+
+    fn position(&self, member: NodeId) -> Option<usize> {
+        self.votes.binary_search_by_key(&member, |given| given.member).ok()
+    }
+
     pub const fn memory_bytes(max: usize) -> usize {
         max * size_of::<GivenVote>()
     }
@@ -94,10 +122,10 @@ impl GivenVotes {
         if self.votes.len() == self.max {
             self.votes.retain(|given| now < given.until);
         }
-        let new = GivenVote { member, vote, until: now + self.margin.binding_time(span) };
+        let new = GivenVote { member, instance: None, vote, until: now + self.margin.binding_time(span) };
         match self.votes.binary_search_by_key(&member, |given| given.member) {
             Ok(at) if self.votes[at].vote != vote && now < self.votes[at].until => return false,
-            Ok(at) => self.votes[at] = new,
+            Ok(at) => self.votes[at] = GivenVote { instance: self.votes[at].instance, ..new },
             Err(_) if self.votes.len() == self.max => return false,
             Err(at) => self.votes.insert(at, new),
         }

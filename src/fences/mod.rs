@@ -13,6 +13,7 @@
 //! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
 //! - `given`: the votes that this node has given to others.
 //! - `poll`: the votes that this node has received.
+//! - `releases`: asks for the release of members that are down. `inquiry` has the questions of the program.
 //! - `stored`: the seats in a snapshot.
 
 mod agreement;
@@ -20,8 +21,10 @@ mod choice;
 mod declaration;
 mod electorate;
 mod given;
+mod inquiry;
 pub(crate) mod messages;
 mod poll;
+mod releases;
 pub(crate) mod seating;
 pub(crate) mod stored;
 
@@ -32,9 +35,11 @@ use crate::events::Notice;
 use crate::members::table::MembershipChange;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId, Phase, Span};
+use crate::wire::State;
 use agreement::Agreement;
 use electorate::{Electorate, SEATS_VERSION, is_older};
 use given::{GivenVotes, Margin, Vote};
+use inquiry::Inquiry;
 use messages::seating::{OwnSeating, SeatingSection};
 use messages::seating_vote::RawSeatingVote;
 use messages::vote::RawVote;
@@ -53,6 +58,9 @@ const NEWS_INTERVALS: u32 = 4;
 /// The delay from a membership change to the recount of the voters, for each member in the table. So recounting takes a
 /// bounded share of the time while thousands of members join.
 const COUNT_DELAY: Span = Span::micros(10);
+/// A voter refuses to release a name that it does not know while this many of its releases bind it. So a program that
+/// asks about many names leaves room for the votes that members need.
+const UNKNOWN_RELEASES_MAX: usize = 64;
 
 /// The state of the [fence protocol](self): the voters, this node's lease from them (its *fence*), and the departed
 /// members that may still hold a lease.
@@ -92,6 +100,15 @@ pub(crate) struct Fences {
     release_subject: Option<NodeId>,
     /// The slots of the members that are down and may still hold a fence, except for `release_subject`.
     unreleased: SetQueue<MemberSlot>,
+    inquiry: Inquiry,
+}
+
+/// The purpose of a round of vote requests. Each has a [`Poll`] of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    OwnFence,
+    Release,
+    Inquiry,
 }
 
 impl Fences {
@@ -113,19 +130,24 @@ impl Fences {
             former_count: None,
             releases_from: Instant::ZERO,
             electorate: Electorate::new(voters, params.limits.members as usize),
-            given_votes: GivenVotes::new(members, now, ttl.unwrap_or_default(), margin),
+            given_votes: GivenVotes::new(Self::room_for_given_votes(params), now, ttl.unwrap_or_default(), margin),
             own_poll: Poll::new(members),
             valid_until: Instant::ZERO,
             was_valid: false,
             release_poll: Poll::new(members),
             release_subject: None,
             unreleased: SetQueue::new(members),
+            inquiry: Inquiry::new(members),
         }))
     }
 
     /// Returns the capacity of the vote tables: the limit on members, or 0 without a fence.
     const fn members_with_votes(params: &Params) -> usize {
         if params.fence.is_some() { params.limits.members as usize } else { 0 }
+    }
+
+    const fn room_for_given_votes(params: &Params) -> usize {
+        if params.fence.is_some() { params.limits.members as usize + UNKNOWN_RELEASES_MAX } else { 0 }
     }
 
     pub(crate) const fn memory_bytes(params: &Params) -> usize {
@@ -135,8 +157,8 @@ impl Fences {
         }
         size_of::<Self>()
             + Electorate::memory_bytes(params.limits.members as usize)
-            + GivenVotes::memory_bytes(members)
-            + 2 * Poll::memory_bytes(members)
+            + GivenVotes::memory_bytes(Self::room_for_given_votes(params))
+            + 3 * Poll::memory_bytes(members)
             + SetQueue::memory_bytes(members)
     }
 
@@ -194,7 +216,7 @@ impl Fences {
         }
     }
 
-    /// Takes over which of the proposed voters have left. A proposal travels with this knowledge, since it may outlive
+    /// Records the proposed voters that the sender has seen leave. A proposal travels with this knowledge, since it may outlive
     /// all members that have seen the departures.
     fn learn_departures(&mut self, members: &Members, section: &SeatingSection<'_>) {
         let was_lost = self.electorate.is_proposal_lost(&self.seating);
@@ -225,6 +247,7 @@ impl Fences {
         let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
         self.own_poll.retain(counts);
         self.release_poll.retain(counts);
+        self.inquiry.poll.retain(counts);
         if self.seating.is_void && self.electorate.counted() < counted {
             self.delay_releases(cx);
         }
@@ -260,6 +283,7 @@ impl Fences {
     /// Declares no member to be without a fence until all votes given so far have expired.
     fn delay_releases(&mut self, cx: &Context) {
         self.releases_from = cx.now() + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
+        self.inquiry.forget_releases();
     }
 
     /// Recounts the voters, reports a change of this node's fence, requests the next votes, and drives the agreement on
@@ -279,7 +303,7 @@ impl Fences {
         let polls = self.ttl.is_some() && now >= self.poll_at;
         if polls {
             self.give_up_lost_proposal(cx, members);
-            self.poll_at = now + self.request_votes(cx, members, Vote::Fence, me);
+            self.poll_at = now + self.request_votes(cx, members, Purpose::OwnFence, me);
         }
         if polls || self.agreement.retry_at.is_some_and(|at| at <= now) {
             self.tend_seats(cx, members);
@@ -297,61 +321,20 @@ impl Fences {
         }
     }
 
-    /// Requests votes which confirm that a member that is down holds no fence (its *release*). Such members are polled
-    /// round-robin, each until it is released, comes back or is forgotten.
-    pub(crate) fn on_release_timer(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now();
-        if !self.is_valid(cx) {
-            // Without a valid fence, this node probably reaches no majority of the voters. So it asks them later.
-            if cx.phase() == Phase::Joined && !(self.unreleased.is_empty() && self.release_subject.is_none()) {
-                cx.arm(Timer::Release, now + self.request_interval());
-            }
-            return;
-        }
-        self.refresh(cx, members);
-        if now < self.releases_from {
-            cx.arm(Timer::Release, self.releases_from);
-            return;
-        }
-        if self.release_poll.begins_anew() {
-            // All voters were asked, but no majority has confirmed that the member holds no fence. Move it to the end
-            // of the queue.
-            self.release_poll.clear();
-            if let Some(unreleased) = self.release_subject.take() {
-                self.await_release(members, unreleased);
-            }
-        }
-        let subject = loop {
-            if let Some(subject) = self.release_subject {
-                break subject;
-            }
-            let Some(slot) = self.unreleased.pop() else { return };
-            self.release_subject =
-                members.table.at(slot).filter(|_| !members.shown_state(slot).is_up()).map(|member| member.id);
-        };
-        let wait = self.request_votes(cx, members, Vote::Release, subject);
-        cx.arm_earlier(Timer::Release, now + wait);
-    }
-
-    /// Queues a member that is down for the vote that it holds no fence any more.
-    fn await_release(&mut self, members: &Members, id: NodeId) {
-        if let Some(slot) = members.table.find(id) {
-            self.unreleased.push(slot);
-        }
-    }
-
     fn request_interval(&self) -> Span {
         self.ttl.unwrap_or_default().permille(REQUEST_INTERVAL_PERMILLE)
     }
 
     /// Asks the next batch of voters for a vote about `subject`. Returns the wait before the following batch.
-    fn request_votes(&mut self, cx: &mut Context, members: &Members, vote: Vote, subject: NodeId) -> Span {
+    fn request_votes(&mut self, cx: &mut Context, members: &Members, purpose: Purpose, subject: NodeId) -> Span {
+        let vote = if purpose == Purpose::OwnFence { Vote::Fence } else { Vote::Release };
         let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
-        let may_vote = self.may_give(now, vote);
+        let may_vote = self.may_give(now, vote) && self.has_room_for(now, members, subject);
         let voters = self.electorate.up();
-        let turn = match vote {
-            Vote::Fence => self.own_poll.next_voters(voters.len()),
-            Vote::Release => self.release_poll.next_voters(voters.len()),
+        let turn = match purpose {
+            Purpose::OwnFence => self.own_poll.next_voters(voters.len()),
+            Purpose::Release => self.release_poll.next_voters(voters.len()),
+            Purpose::Inquiry => self.inquiry.poll.next_voters(voters.len()),
         };
         // The wait gets jitter, so that nodes that started together do not stay in step.
         let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
@@ -392,6 +375,22 @@ impl Fences {
         vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
     }
 
+    /// Whether this voter has room for a vote about `subject`; see [`UNKNOWN_RELEASES_MAX`].
+    fn has_room_for(&self, now: Instant, members: &Members, subject: NodeId) -> bool {
+        members.table.find(subject).is_some() || self.given_votes.releases(now) < UNKNOWN_RELEASES_MAX
+    }
+
+    /// Whether a member died before the one at `newcomer` had joined, and may still hold a fence by a vote of this node.
+    /// A newcomer never hears of such a member, so its first fence waits until that vote has expired.
+    fn has_missed_a_holder(&self, now: Instant, members: &Members, newcomer: MemberSlot) -> bool {
+        let joined_at = members.table.get(newcomer).settles_or_down_at;
+        members.roster.down().iter().map(|slot| members.table.get(*slot)).any(|member| {
+            member.state == State::Dead
+                && member.settles_or_down_at < joined_at
+                && self.given_votes.backs_fence(now, member.id)
+        })
+    }
+
     /// Gives the sender the vote that it requests, unless the member table or an earlier vote of this node contradicts
     /// it.
     pub(crate) fn on_vote_request(
@@ -406,7 +405,7 @@ impl Fences {
         // A member that asks about itself wants a fence. One that asks about another member wants it confirmed that the
         // other holds none.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
-        let is_up = members.table.find(subject).is_some_and(|slot| members.shown_state(slot).is_up());
+        let is_up = releases::is_up(members, subject);
         let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
         let misleads = if self.seating.is_void {
             // The requester may not know the voters across a partition, and mistake its side for a majority.
@@ -417,7 +416,13 @@ impl Fences {
             asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
         };
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
-        if may_vote && !misleads && self.may_give(now, vote) && self.given_votes.give(now, subject, vote, ttl) {
+        let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
+        let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(now, members, slot));
+        let may_give = self.may_give(now, vote) && self.has_room_for(now, members, subject);
+        if may_vote && !misleads && !waits && may_give && self.given_votes.give(now, subject, vote, ttl) {
+            if let (Vote::Fence, Some(slot)) = (vote, newcomer) {
+                self.given_votes.note_instance(subject, members.table.get(slot).boot);
+            }
             cx.counters.votes_given += 1;
             let answer = if self.knows_seats && self.is_informed && !asker_is_older {
                 RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
@@ -475,16 +480,8 @@ impl Fences {
             self.valid_until = self.valid_until.max(self.electorate.majority_until(&self.seating, &self.own_poll));
             self.is_informed |= self.is_valid(cx);
             self.notify_if_changed(cx);
-        } else if self.release_subject == Some(subject) {
-            self.release_poll.count_vote(vote);
-            if now >= self.releases_from && self.electorate.majority_until(&self.seating, &self.release_poll) > now {
-                self.release_subject = None;
-                self.release_poll.clear();
-                cx.arm(Timer::Release, now);
-                if let Some(slot) = members.table.find(subject).filter(|slot| !members.shown_state(*slot).is_up()) {
-                    cx.notify(Notice::Released(members.member_ref(cx, slot)));
-                }
-            }
+        } else {
+            self.count_release(cx, members, subject, vote);
         }
     }
 

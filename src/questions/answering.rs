@@ -1,7 +1,8 @@
 //! The answerer's side: admits offers, and takes the replies of the program.
 
+use super::buffer::Extent;
 use super::exchange::{Exchange, Peer, Step};
-use super::lane::{Env, Lane, Terms};
+use super::lane::{Answered, Env, Lane, Terms};
 use super::messages::question_offer::RawOffer;
 use super::messages::question_status::Status;
 use super::values::{QuestionError, QuestionId};
@@ -20,7 +21,7 @@ impl Lane {
             env.cx.refused.questions_busy += 1;
             return env.respond(peer, (from, 0), Status::Busy);
         };
-        if self.at(index).step == Step::Queued {
+        if matches!(self.at(index).step, Step::Deferred | Step::Queued) {
             env.cx.refused.questions_busy += 1;
             env.respond(peer, (from, 0), Status::Busy);
         } else if self.at(index).step == Step::Fetching {
@@ -43,8 +44,38 @@ impl Lane {
         let (number, peer_number, repeat_ms) = (self.new_number(index), offer.from.get(), offer.repeat_ms.get());
         *self.at(index) = Exchange { number, peer_number, peer, repeat_ms, ..Exchange::FREE };
         self.open += 1;
-        self.expect_payload(index, offer.len.get());
+        if self.has_free_handler(terms.topic) {
+            self.expect_payload(index, offer.len.get());
+        } else {
+            self.at(index).payload = Extent::of_len(offer.len.get());
+            self.enter(index, Step::Deferred);
+        }
         Some(index)
+    }
+
+    /// Returns the settings of a topic, if this node answers it.
+    pub(super) fn answered(&mut self, topic: Topic) -> Option<&mut Answered> {
+        self.topics.iter_mut().find(|answered| answered.topic == topic)
+    }
+
+    /// Returns the answerer's records for a topic, each with its index.
+    fn records_of(&self, topic: Topic) -> impl Iterator<Item = (&Exchange, u32)> {
+        let all = self.exchanges.iter().zip(0..).zip(&self.terms);
+        all.filter(move |(_, terms)| terms.topic == topic).map(|(record, _)| record)
+    }
+
+    fn has_free_handler(&mut self, topic: Topic) -> bool {
+        let Some(at_once) = self.answered(topic).and_then(|answered| answered.at_once) else { return true };
+        self.records_of(topic).filter(|(record, _)| record.step.takes_handler()).count() < at_once.into()
+    }
+
+    /// Gives the free handlers of a topic to the questions that have waited longest.
+    pub(super) fn begin_deferred(&mut self, topic: Topic) {
+        while self.answered(topic).is_some_and(|answered| answered.at_once.is_some()) && self.has_free_handler(topic) {
+            let deferred = self.records_of(topic).filter(|(record, _)| record.step == Step::Deferred);
+            let Some((record, index)) = deferred.min_by_key(|(record, _)| record.number) else { return };
+            self.expect_payload(index, record.payload.len);
+        }
     }
 
     /// Sends the program's answer to a question that it has taken. With `None`, tells the asker that none will come.

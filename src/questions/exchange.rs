@@ -37,7 +37,7 @@ impl Peer {
 ///
 /// ```text
 /// asker:     Unsent -> Offering -> Sending -> Waiting -> Queued -> Fetching -> Complete;  any -> Missing
-/// answerer:  Queued -> Fetching -> Complete -> Handling -> Sending, Refusing or Abandoned
+/// answerer:  (Deferred) -> Queued -> Fetching -> Complete -> Handling -> Sending, Refusing or Abandoned
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -52,6 +52,8 @@ pub(super) enum Step {
     Sending,
     /// The member has the question, and the asker waits for the answer.
     Waiting,
+    /// The question waits until a handler of its topic is free. The asker is told that this member is busy.
+    Deferred,
     /// The payload of the other side waits for room in the buffer.
     Queued,
     /// This side requests the pieces that it lacks.
@@ -67,6 +69,13 @@ pub(super) enum Step {
     Abandoned,
     /// The answerer repeats that there will be no answer, until the asker closes the exchange.
     Refusing(Status),
+}
+
+impl Step {
+    /// Whether the program of the answerer has the question, or is about to get it.
+    pub(super) const fn takes_handler(self) -> bool {
+        matches!(self, Self::Queued | Self::Fetching | Self::Complete | Self::Handling | Self::Abandoned)
+    }
 }
 
 /// One side of an exchange.

@@ -91,6 +91,14 @@ pub(super) struct Terms {
     pub is_message: bool,
 }
 
+/// A topic that this node answers.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Answered {
+    pub topic: Topic,
+    /// The number of questions that the program can handle at once, if it has told that.
+    pub at_once: Option<u16>,
+}
+
 /// The questions of one lane that this node asks and answers.
 #[derive(Debug)]
 pub(super) struct Lane {
@@ -98,7 +106,7 @@ pub(super) struct Lane {
     /// The last number that was given out, without its index.
     serial: u64,
     /// The topics that this node answers.
-    pub topics: Vec<Topic>,
+    pub topics: Vec<Answered>,
     /// The first `limits.handled` records are the answerer's, the others the asker's. Like the next two tables, this
     /// one is reserved at the start and filled as needed.
     pub exchanges: Vec<Exchange>,
@@ -168,7 +176,7 @@ impl Lane {
     /// Returns the number of bytes that [`Lane::new`] allocates.
     pub(super) fn memory_bytes(limits: &QuestionLimits, members: u32) -> usize {
         let (records, asked) = (record_counts(limits, members).1, limits.asked as usize);
-        limits.topics as usize * size_of::<Topic>()
+        limits.topics as usize * size_of::<Answered>()
             + records * size_of::<Exchange>()
             + limits.handled as usize * size_of::<Terms>()
             + asked * size_of::<Option<OwnQuestion>>()
@@ -243,8 +251,11 @@ impl Lane {
                 self.recycle(index);
                 false
             }
-            Step::Unsent | Step::Waiting | Step::Queued | Step::Handling | Step::Abandoned => false,
+            Step::Unsent | Step::Waiting | Step::Deferred | Step::Queued | Step::Handling | Step::Abandoned => false,
         };
+        if self.answers(index) && former.takes_handler() && !step.takes_handler() {
+            self.begin_deferred(self.terms[index as usize].topic);
+        }
     }
 
     fn recycle(&mut self, index: u32) {

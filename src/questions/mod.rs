@@ -35,7 +35,7 @@ use crate::members::Members;
 use crate::types::{Phase, Topic};
 use crate::wire::QUESTIONS_VERSION;
 use exchange::{Peer, Step};
-use lane::{Env, Lane, index_of, lane_of};
+use lane::{Answered, Env, Lane, index_of, lane_of};
 use messages::question_offer::RawOffer;
 use messages::question_piece::Piece;
 use messages::question_status::{RawStatus, Status};
@@ -90,17 +90,29 @@ impl Questions {
     /// Makes the node answer a topic.
     pub(crate) fn answer(&mut self, topic: &str) -> Result<(), QuestionError> {
         let lane = self.lanes.get_mut(usize::from(is_reserved(topic))).ok_or(QuestionError::Disabled)?;
-        if lane.topics.contains(&Topic::new(topic)) {
+        if lane.answered(Topic::new(topic)).is_some() {
             return Err(QuestionError::TopicTaken);
         } else if lane.topics.len() == lane.limits.topics as usize {
             return Err(QuestionError::TooManyTopics);
         }
-        lane.topics.push(Topic::new(topic));
+        lane.topics.push(Answered { topic: Topic::new(topic), at_once: None });
         Ok(())
     }
 
     pub(crate) fn stop_answering(&mut self, topic: Topic) {
-        self.lanes.iter_mut().for_each(|lane| lane.topics.retain(|other| *other != topic));
+        self.lanes.iter_mut().for_each(|lane| lane.topics.retain(|other| other.topic != topic));
+    }
+
+    /// Sets the number of questions on a topic that the program can handle at once. Further ones wait at their askers.
+    #[cfg(any(feature = "net", feature = "sim"))]
+    pub(crate) fn set_at_once(&mut self, cx: &mut Context, members: &Members, topic: Topic, at_once: u16) {
+        for lane in &mut self.lanes {
+            if let Some(answered) = lane.answered(topic) {
+                answered.at_once = Some(at_once);
+                lane.begin_deferred(topic);
+            }
+        }
+        self.settle_after_call(cx, members);
     }
 
     pub(crate) fn ask(
@@ -233,7 +245,7 @@ impl Questions {
 
     fn take_offer(&mut self, cx: &mut Context, members: &Members, peer: Peer, offer: &RawOffer) {
         let (env, topic) = (&mut Env { cx, members, statuses: &mut self.statuses }, Topic::from_u64(offer.topic.get()));
-        if let Some(lane) = self.lanes.iter_mut().find(|lane| lane.topics.contains(&topic)) {
+        if let Some(lane) = self.lanes.iter_mut().find(|lane| lane.topics.iter().any(|other| other.topic == topic)) {
             return lane.on_offer(env, peer, offer);
         }
         env.cx.refused.questions_without_handler += 1;
@@ -323,7 +335,7 @@ impl Lane {
         while let Some(index) = self.to_report.pop() {
             if !matches!(self.at(index).step, Step::Complete | Step::Missing(_)) {
                 continue;
-            } else if !self.answers(index) || self.topics.contains(&self.terms[index as usize].topic) {
+            } else if !self.answers(index) || self.answered(self.terms[index as usize].topic).is_some() {
                 return Some(index);
             }
             cx.refused.questions_without_handler += 1;

@@ -163,6 +163,7 @@ impl Lane {
             Step::Free
             | Step::Unsent
             | Step::Waiting
+            | Step::Deferred
             | Step::Queued
             | Step::Complete
             | Step::Missing(_)

@@ -151,7 +151,7 @@ pub enum Unanswered {
     Dead,
     /// The member does not answer the topic. It has not handled the question.
     NoHandler,
-    /// The member had no room for the question until the deadline. It has not handled the question.
+    /// The member had no room or no free handler for the question until the deadline. It has not handled the question.
     Busy,
     /// The member speaks a version of the protocol without questions. It was not asked.
     TooOld,

@@ -79,6 +79,9 @@ pub struct Checker {
     departed: u32,
     /// For each host, the most seats that its process has seen given up. Only hosts that have left may lose theirs.
     given_up: [usize; NODES],
+    /// How often a host has asked about the fence of another one, and when the next one does.
+    asked: usize,
+    asks_at: Instant,
     /// The number of members whose release has been reported.
     pub releases: u32,
     /// A valid fence of a host that no majority of the voters has answered lately enough. This is a fault only if
@@ -101,6 +104,23 @@ impl Checker {
         let end = world.now() + span;
         while world.now() < end && !ends(world) && world.step() {
             self.look(world, ttl);
+            if world.now() >= self.asks_at {
+                self.asks_at = world.now() + ttl / 5;
+                self.ask(world);
+            }
+        }
+    }
+
+    /// Lets a host ask whether another one may hold a fence. The pair changes after every third time.
+    fn ask(&mut self, world: &mut Cluster) {
+        let (hosts, pair): (Vec<HostId>, _) = (world.hosts().collect(), self.asked / 3);
+        let (host, subject) = (hosts[pair % NODES], hosts[(pair + 1 + pair / NODES % (NODES - 1)) % NODES]);
+        let id = world.id(subject);
+        self.asked += 1;
+        if world.call(host, |node, now| node.may_hold_fence(now, id)) == Some(false) && self.is_valid(world, subject) {
+            let what =
+                || format!("{:?}: {} denies the fence of {}", world.now(), world.name(host), world.name(subject));
+            self.early.get_or_insert_with(what);
         }
     }
 

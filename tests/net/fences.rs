@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use bruit::net::{self, Handle, Options};
+#[cfg(feature = "testing")]
+use bruit::testing::{self, Network};
 use bruit::{Config, Identity, Limits, Name, Notice, Params, Profile, SeenVoters, Voters, VotersError};
 
 use super::waiting::{PATIENCE, until};
@@ -60,4 +62,28 @@ fn nodes_without_fence_settings_hold_none() {
     assert!(!a.fence().is_valid() && a.fence().remaining().is_zero());
     let refused = a.set_voters(Voters::new(3).expect("not 0"));
     assert_eq!((refused, a.seen_voters()), (Err(net::SetVotersError::Voters(VotersError::Undeclared)), None));
+}
+
+#[cfg(feature = "testing")]
+#[test]
+fn a_newcomer_knows_whether_a_dead_member_may_hold_a_fence() {
+    let (network, ttl) = (Network::new(), Duration::from_secs(8));
+    let voters = Voters::new(3).expect("not 0").with_tag("votes", "yes");
+    let params = testing::params().with_fence(voters, ttl).expect("long enough");
+    let builder = |name| network.builder(name).params(params.clone());
+    let [a, b, c] = ["a", "b", "c"].map(|name| builder(name).tag("votes", "yes").start().expect("it starts"));
+    until("all have fences", || [&a, &b, &c].iter().all(|node| node.fence().remaining() > ttl * 7 / 8));
+    network.isolate("c");
+    until("c is dead", || a.view().member("c").is_none() && b.view().member("c").is_none());
+
+    let d = builder("d").seed(a.addr()).start().expect("it starts");
+    until("d has a fence", || d.is_ready() && d.fence().is_valid());
+    assert!(!c.fence().is_valid(), "the first fence of d waits for that of c");
+    assert!(d.members().iter().all(|member| member.id != c.id()), "d has never seen c");
+    until("d finds that c holds no fence", || d.may_hold_fence("c") == Ok(false));
+    assert_eq!([d.may_hold_fence("a"), c.may_hold_fence("a")], [Ok(true), Ok(true)]);
+
+    network.heal();
+    until("c has a fence again", || c.fence().is_valid());
+    assert_eq!(d.may_hold_fence("c"), Ok(true));
 }

@@ -10,7 +10,8 @@ use crate::views::{Views, Watch};
 
 /// # Views, attributes and shared keys
 ///
-/// Reads do not wait. A write returns when this node has stored it and its views show it.
+/// Reads do not wait. A write returns when this node has stored it and its views show it. The writes
+/// through one clone are made in the order of their calls, also if a future is dropped before its end.
 impl Node {
     /// Returns the usable members with their tags and attributes, and the shared keys; see [`Handle::view`].
     #[must_use]
@@ -37,7 +38,7 @@ impl Node {
     /// As [`Handle::set_attribute`].
     pub async fn set_attribute(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let (key, value) = (key.as_ref().to_vec(), value.as_ref().to_vec());
-        self.call(move |node| node.set_attribute(key, value)).await
+        self.call_in_order(move |node| node.set_attribute(key, value)).await
     }
 
     /// Returns an attribute of the member with this name, from the present view.
@@ -52,7 +53,7 @@ impl Node {
     /// As [`Handle::remove_attribute`].
     pub async fn remove_attribute(&self, key: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let key = key.as_ref().to_vec();
-        self.call(move |node| node.remove_attribute(key)).await
+        self.call_in_order(move |node| node.remove_attribute(key)).await
     }
 
     /// Changes several attributes at once: no view of any member shows a part of the change. `None` removes one.
@@ -65,7 +66,7 @@ impl Node {
     ) -> Result<(), CommandError> {
         let own = |(key, value): (K, Option<V>)| (key.as_ref().to_vec(), value.map(|value| value.as_ref().to_vec()));
         let changes: Vec<_> = changes.into_iter().map(own).collect();
-        self.call(move |node| node.set_attributes(changes)).await
+        self.call_in_order(move |node| node.set_attributes(changes)).await
     }
 
     /// Sets a shared key: a key that every member may write, and that outlives its writers.
@@ -74,7 +75,7 @@ impl Node {
     /// As [`Handle::set`].
     pub async fn set(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let (key, value) = (key.as_ref().to_vec(), value.as_ref().to_vec());
-        self.call(move |node| node.set(key, value)).await
+        self.call_in_order(move |node| node.set(key, value)).await
     }
 
     /// Like [`Node::set`], but chooses the merge rule of a new key, and may give the value a time to live.
@@ -89,7 +90,7 @@ impl Node {
         ttl: Option<Duration>,
     ) -> Result<(), CommandError> {
         let (key, value) = (key.as_ref().to_vec(), value.as_ref().to_vec());
-        self.call(move |node| node.set_with(key, value, rule, ttl)).await
+        self.call_in_order(move |node| node.set_with(key, value, rule, ttl)).await
     }
 
     /// Returns the value of a shared key, from the present view.
@@ -104,7 +105,7 @@ impl Node {
     /// As [`Handle::unset`].
     pub async fn unset(&self, key: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let key = key.as_ref().to_vec();
-        self.call(move |node| node.unset(key)).await
+        self.call_in_order(move |node| node.unset(key)).await
     }
 
     /// Adds to a shared counter, which begins at 0.
@@ -113,7 +114,7 @@ impl Node {
     /// As [`Handle::add`].
     pub async fn add(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<(), CommandError> {
         let key = key.as_ref().to_vec();
-        self.call(move |node| node.add(key, amount)).await
+        self.call_in_order(move |node| node.add(key, amount)).await
     }
 
     /// Inserts an element into a shared set, which begins empty.
@@ -122,7 +123,7 @@ impl Node {
     /// As [`Handle::insert`].
     pub async fn insert(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let (key, element) = (key.as_ref().to_vec(), element.as_ref().to_vec());
-        self.call(move |node| node.insert(key, element)).await
+        self.call_in_order(move |node| node.insert(key, element)).await
     }
 
     /// Removes an element from a shared set, if it is there.
@@ -131,7 +132,7 @@ impl Node {
     /// As [`Handle::discard`].
     pub async fn discard(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
         let (key, element) = (key.as_ref().to_vec(), element.as_ref().to_vec());
-        self.call(move |node| node.discard(key, element)).await
+        self.call_in_order(move |node| node.discard(key, element)).await
     }
 
     /// Tells all members that this node will leave, so that they stop sending it work. Call [`Node::shutdown`] later.
@@ -139,6 +140,6 @@ impl Node {
     /// # Errors
     /// As [`Handle::announce_departure`].
     pub async fn announce_departure(&self) -> Result<(), CommandError> {
-        self.call(Handle::announce_departure).await
+        self.call_in_order(Handle::announce_departure).await
     }
 }

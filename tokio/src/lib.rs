@@ -101,6 +101,8 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 pub struct Node {
     /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
     streamed: Mutex<Option<NextItem>>,
+    /// Is locked while a write of this clone is under way.
+    writing: Arc<tokio::sync::Mutex<()>>,
     signal: Arc<Signal>,
     handle: Handle,
 }
@@ -109,7 +111,7 @@ type NextItem = Pin<Box<dyn Future<Output = Option<Incoming>> + Send>>;
 
 impl Clone for Node {
     fn clone(&self) -> Self {
-        Self { streamed: Mutex::new(None), signal: Arc::clone(&self.signal), handle: self.handle.clone() }
+        Self::with_signal(self.handle.clone(), Arc::clone(&self.signal))
     }
 }
 
@@ -123,7 +125,8 @@ impl fmt::Debug for Node {
 #[derive(Debug)]
 enum Signal {
     #[cfg(unix)]
-    Pipe(pipe::Pipe),
+    /// The helper is started if the runtime that watches the pipe ends before the node.
+    Pipe(pipe::Pipe, std::sync::OnceLock<io::Result<Helper>>),
     Helper(Helper),
 }
 
@@ -133,7 +136,11 @@ impl Signal {
         coop::consume_budget().await;
         match self {
             #[cfg(unix)]
-            Self::Pipe(pipe) => pipe.next(handle).await,
+            Self::Pipe(pipe, helper) => match pipe.next(handle).await {
+                None if handle.wait_stopped(Duration::ZERO) => handle.try_next(),
+                None => helper.get_or_init(|| Helper::new(handle)).as_ref().ok()?.next(handle).await,
+                incoming => incoming,
+            },
             Self::Helper(helper) => helper.next(handle).await,
         }
     }
@@ -153,10 +160,10 @@ impl Node {
             return Self::with_thread(handle);
         }
         #[cfg(unix)]
-        let signal = Signal::Pipe(pipe::Pipe::new(&handle)?);
+        let signal = Signal::Pipe(pipe::Pipe::new(&handle)?, std::sync::OnceLock::new());
         #[cfg(not(unix))]
         let signal = Signal::Helper(Helper::new(&handle)?);
-        Ok(Self { streamed: Mutex::new(None), signal: Arc::new(signal), handle })
+        Ok(Self::with_signal(handle, Arc::new(signal)))
     }
 
     /// Like [`Node::new`], but a helper thread wakes the tasks that read, also on Unix. This needs no I/O driver of the
@@ -165,7 +172,12 @@ impl Node {
     /// # Errors
     /// When the thread cannot be started.
     pub fn with_thread(handle: Handle) -> io::Result<Self> {
-        Ok(Self { streamed: Mutex::new(None), signal: Arc::new(Signal::Helper(Helper::new(&handle)?)), handle })
+        let signal = Signal::Helper(Helper::new(&handle)?);
+        Ok(Self::with_signal(handle, Arc::new(signal)))
+    }
+
+    fn with_signal(handle: Handle, signal: Arc<Signal>) -> Self {
+        Self { streamed: Mutex::new(None), writing: Arc::default(), signal, handle }
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -185,6 +197,15 @@ impl Node {
     #[must_use]
     pub fn fence(&self) -> Fence {
         self.handle.fence()
+    }
+
+    /// Returns whether a member may hold a valid fence; see [`Handle::may_hold_fence`].
+    ///
+    /// # Errors
+    /// As [`Handle::may_hold_fence`].
+    pub async fn may_hold_fence(&self, name: &str) -> Result<bool, CommandError> {
+        let name = name.to_owned();
+        self.call(move |node| node.may_hold_fence(&name)).await
     }
 
     /// Returns all members that the node knows, itself included. Takes no lock and does not wait.
@@ -233,7 +254,7 @@ impl Node {
         payload: impl Into<Vec<u8>>,
     ) -> Result<RumorId, CommandError> {
         let payload = payload.into();
-        self.call(move |node| node.publish(topic, class, &payload)).await
+        self.call_in_order(move |node| node.publish(topic, class, &payload)).await
     }
 
     /// Subscribes to the rumors of a topic, or of all topics with `None`. [`Node::next`] returns them.
@@ -262,6 +283,17 @@ impl Node {
         blocking(move || ask(&handle)).await
     }
 
+    /// Like [`Node::call`], but begins only when the previous such call has ended. A call goes on if its future is
+    /// dropped, and must not overtake the next one then.
+    async fn call_in_order<T: Send + 'static>(&self, write: impl FnOnce(&Handle) -> T + Send + 'static) -> T {
+        let turn = Arc::clone(&self.writing).lock_owned().await;
+        self.call(move |node| {
+            let _turn = turn;
+            write(node)
+        })
+        .await
+    }
+
     /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended. After the time
     /// `timeout`, the node ends even if it has not left.
     ///
@@ -276,7 +308,7 @@ impl Stream for Node {
     type Item = Incoming;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Incoming>> {
-        let Self { streamed, signal, handle } = self.get_mut();
+        let Self { streamed, signal, handle, .. } = self.get_mut();
         let streamed = streamed.get_mut().unwrap_or_else(PoisonError::into_inner);
         let next = streamed.get_or_insert_with(|| {
             let (signal, handle) = (Arc::clone(signal), handle.clone());

@@ -28,10 +28,10 @@ impl Pipe {
         AsyncFd::with_interest(handle.readiness()?.as_fd().try_clone_to_owned()?, Interest::READABLE).map(Self)
     }
 
-    /// Waits for the next item. Any number of tasks may do so at the same time.
+    /// Waits for the next item. Any number of tasks may do so at the same time. Returns `None` if the node has ended, or
+    /// the runtime that watches the pipe.
     pub(crate) async fn next(&self, handle: &Handle) -> Option<Incoming> {
         loop {
-            // This fails only if the runtime ends, and then nobody awaits this future any more.
             let mut signal = self.0.readable().await.ok()?;
             match poll_queues(handle) {
                 Poll::Ready(incoming) => return incoming,

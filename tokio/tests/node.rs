@@ -456,3 +456,24 @@ fn a_node_can_be_shared_and_used_after_a_panic() {
     fn check<T: Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
     check::<bruit_tokio::Node>();
 }
+
+#[test]
+fn a_node_outlives_its_first_runtime() {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let [speaker, listener] = runtime().block_on(two(Node::new));
+    runtime().block_on(async {
+        let (heard, ()) = tokio::join!(hear(&listener), publish(&speaker, 3));
+        assert_eq!(heard, 3);
+    });
+}
+
+#[tokio::test]
+async fn a_cancelled_write_does_not_overtake_the_next_one() {
+    let [node, _other] = two(Node::new).await;
+    for round in 0..200 {
+        drop(cancelled(pin!(node.set_attribute("key", "cancelled"))).await);
+        node.set_attribute("key", round.to_string()).await.expect("room");
+        let held = node.handle().value(node.handle().id(), b"key").expect("it runs").expect("a value");
+        assert_eq!(held.value, round.to_string().as_bytes());
+    }
+}

@@ -59,6 +59,7 @@ pub(crate) enum Call {
     Ask(OwnedQuestion),
     Cancel(QuestionId),
     Answer(String),
+    SetAtOnce(String, u16),
     StopAnswering(String),
     Reply(QuestionId, Vec<u8>),
     Decline(QuestionId),
@@ -213,6 +214,7 @@ fn carry_out(now: Instant, node: &mut Node, call: &Call) -> CallResult {
         }
         Call::Cancel(id) => node.cancel_question(now, *id),
         Call::Answer(topic) => node.answer(topic)?,
+        Call::SetAtOnce(topic, at_once) => node.set_questions_at_once(now, topic, *at_once),
         Call::StopAnswering(topic) => node.stop_answering(topic),
         Call::Reply(id, answer) => node.reply(now, *id, answer)?,
         Call::Decline(id) => node.decline(now, *id),

@@ -9,9 +9,13 @@ use super::Handle;
 use crate::members::MemberView;
 use crate::net::channels::commands::{Request, SEEDS_PER_COMMAND};
 use crate::net::channels::member_snapshot;
+use crate::net::channels::state::calls::Query;
 use crate::net::error::CommandError;
 use crate::net::values::stats::Member;
 use crate::types::{Name, NodeId};
+
+/// The time for which [`Handle::may_hold_fence`] waits for the voters.
+const VOTES_WITHIN: Duration = Duration::from_secs(1);
 
 impl Handle {
     /// Returns every member in the table, this node included, in no particular order. Reads a snapshot that the event
@@ -130,6 +134,31 @@ impl Handle {
     #[must_use]
     pub fn stranded(&self) -> Option<crate::Stranded> {
         self.0.shared.vitals.stranded()
+    }
+
+    /// Returns whether the member with this name may hold a valid fence. `false` means that a majority of the voters has
+    /// confirmed that it held none during this call, so its work can be taken over. That is also right for a member that
+    /// has died before this node joined, and for which it gets no [`Notice::Released`](crate::Notice::Released).
+    ///
+    /// The answer is `true` for a member that is up, and while this node has no valid fence itself. For any other name,
+    /// the call asks the voters and waits up to a second for them. After their confirmation, that name gets no new fence
+    /// for 1.25 times the fence's time to live.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    pub fn may_hold_fence(&self, name: &str) -> Result<bool, CommandError> {
+        let (id, began) = (NodeId::from_name(name), std::time::Instant::now());
+        let mut pause = Duration::from_micros(250);
+        while !self.query(Query::MayHoldFence(id), &[])?.is_empty() {
+            let mut is_up = false;
+            self.visit_members(|member| is_up |= member.id == id && member.state.is_up());
+            if is_up || !self.fence().is_valid() || began.elapsed() >= VOTES_WITHIN {
+                return Ok(true);
+            }
+            std::thread::sleep(pause);
+            pause = (2 * pause).min(VOTES_WITHIN / 20);
+        }
+        Ok(false)
     }
 
     /// Accepts the smaller cluster: removes all members that are not up. Call this only if they are gone for good.

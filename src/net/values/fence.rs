@@ -36,12 +36,13 @@ use crate::net::system;
 ///
 /// A valid fence does not mean that no other node does the same work: all nodes of the majority hold one. If only one
 /// of them may work at a time, let it claim the work, for example under a shared key. [`Notice::Released`] reports when
-/// the work of a dead member can be claimed by others.
+/// the work of a dead member can be claimed by others, and [`Handle::may_hold_fence`] tells that at any time.
 ///
 /// The fence can expire between the check and the step that follows it. If a late step would do harm, its receiver has
 /// to refuse it. So tell the receiver how much time is [left](Fence::remaining).
 ///
 /// [`Handle::fence`]: crate::net::Handle::fence
+/// [`Handle::may_hold_fence`]: crate::net::Handle::may_hold_fence
 /// [`Notice::Released`]: crate::Notice::Released
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Fence {

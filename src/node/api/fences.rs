@@ -61,4 +61,17 @@ impl Node {
         let fences = self.fences.as_ref().filter(|_| self.cx.phase() == Phase::Joined);
         fences.map_or(Instant::ZERO, |fences| fences.valid_until)
     }
+
+    /// Returns whether a member may hold a valid fence now. `false` means that a majority of the voters has confirmed
+    /// that it holds none, so its work can be taken over. That is also right for a member that this node has never seen.
+    ///
+    /// The answer is `true` for a member that is up, and while this node has no valid fence itself. For any other member
+    /// the call asks the voters, and returns `true` until they have answered: call it again a round trip later. After
+    /// their confirmation, the member gets no new fence for 1.25 times the fence's time to live.
+    pub fn may_hold_fence(&mut self, now: Instant, member: NodeId) -> bool {
+        self.set_now(now);
+        let mut may_hold = true;
+        self.with_fences(|fences, cx, members| may_hold = fences.may_hold_fence(cx, members, member));
+        may_hold
+    }
 }

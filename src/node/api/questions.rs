@@ -35,6 +35,13 @@ impl Node {
         self.questions.stop_answering(Topic::new(topic));
     }
 
+    /// Sets the number of questions on a topic that the program can handle at once.
+    #[cfg(any(feature = "net", feature = "sim"))]
+    pub(crate) fn set_questions_at_once(&mut self, now: Instant, topic: &str, at_once: u16) {
+        self.set_now(now);
+        self.questions.set_at_once(&mut self.cx, &self.members, Topic::new(topic), at_once);
+    }
+
     /// Returns the next question for this node, or the next outcome of a question that it has asked. Drain these after
     /// the datagrams, like the events. None is lost if the program is slow: the node stops fetching payloads instead.
     #[must_use]

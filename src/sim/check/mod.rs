@@ -186,6 +186,11 @@ pub struct Checks {
 }
 
 impl Checks {
+    /// Notes that a node has told its program that a member holds no fence.
+    pub(in crate::sim) fn note_release(&mut self, host: HostId, member: crate::types::NodeId) {
+        self.note(host, Happening::Released(member));
+    }
+
     /// Creates checks that include the rule [`Check::Allocation`]. `count` must return how many allocations this thread
     /// has made so far. A test gets this number from a counting allocator.
     #[must_use]
@@ -292,7 +297,7 @@ impl Observer for Checks {
 
     fn noticed(&mut self, at: Instant, host: HostId, notice: &Notice) {
         if let Notice::Released(member) = notice {
-            self.note(host, Happening::Released(*member));
+            self.note(host, Happening::Released(member.id));
         } else if let Notice::Fence { .. } = notice {
             self.note(host, Happening::FenceChanged);
         } else if let Notice::WriteDropped { key, writer } = notice {

@@ -22,6 +22,8 @@ const AMPLE_DATAGRAMS_PER_SECOND: u32 = 1_000;
 const PAUSES: (Span, Span) = (Span::millis(20), Span::millis(500));
 /// Every host with this index modulo 5 has no handler.
 const WITHOUT_HANDLER: usize = 3;
+/// Hosts whose index leaves this remainder of 3 handle only one question on the first topic at a time.
+const WITH_FEW_HANDLERS: usize = 1;
 
 /// A question whose asker waits.
 #[derive(Debug)]
@@ -148,10 +150,14 @@ impl Quiz {
             let Some((boot, is_answering, events, local)) = world.call(host, |node, local| {
                 let has_handler = host.index() % 5 != WITHOUT_HANDLER;
                 let is_answering = has_handler && TOPICS.iter().all(|topic| node.answer(topic).is_ok());
+                if is_answering && host.index() % 3 == WITH_FEW_HANDLERS {
+                    node.set_questions_at_once(local, TOPICS[0], 1);
+                }
                 (node.me().boot, is_answering, take_events(node, local), local)
             }) else {
                 continue;
             };
+            self.ask_about_fence(world, host);
             self.answering_since.extend(is_answering.then_some((boot, now)));
             events.into_iter().for_each(|event| self.on_event(world, (host, boot), event));
             // A timer that is due now may not have run yet, so allow one pause more.
@@ -163,6 +169,17 @@ impl Quiz {
         }
         self.replies.retain(|reply| reply.at > now || !reply.give(world));
         self.next_at = now + if self.is_busy() { PAUSES.0 } else { PAUSES.1 };
+    }
+
+    /// Lets a program ask whether another host may hold a fence. The host changes with each question.
+    fn ask_about_fence(&self, world: &mut CheckedWorld, host: HostId) {
+        let nth = (host.index() + self.inquiries.len()) % world.hosts().count();
+        let Some(member) = world.hosts().nth(nth).filter(|other| world.id(*other) != world.id(host)) else { return };
+        let member = world.id(member);
+        if world.call(host, |node, local| node.may_hold_fence(local, member)) == Some(false) {
+            world.observer.1.count("question", "holds_no_fence");
+            world.observer.0.note_release(host, member);
+        }
     }
 
     fn on_event(&mut self, world: &mut CheckedWorld, (host, boot): (HostId, BootId), event: Taken) {

@@ -82,6 +82,8 @@ pub(crate) enum Query {
     Suspicions,
     Estimate,
     Folding,
+    /// Ask whether a member may hold a fence. The answer is one byte if it may, and empty otherwise.
+    MayHoldFence(NodeId),
     /// Read the packet counters of members. The payload is their ids, 8 bytes each.
     PacketCounters,
 }

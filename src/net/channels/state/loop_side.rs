@@ -120,7 +120,7 @@ const fn shared_op(op: OpKind, value: &[u8]) -> SharedOp<'_> {
 }
 
 /// Writes the answer to a query into `buffer`. Returns what [`Answer::result`] describes.
-fn answer(now: Instant, node: &Node, query: Query, payload: &[u8], buffer: &mut Vec<u8>) -> Option<u32> {
+fn answer(now: Instant, node: &mut Node, query: Query, payload: &[u8], buffer: &mut Vec<u8>) -> Option<u32> {
     let fits = match query {
         Query::ValuesFrom(slot) => return list(now, node, slot, payload, buffer),
         // These four answers grow with the cluster. If one does not fit, the handle asks again with a larger buffer.
@@ -135,6 +135,10 @@ fn answer(now: Instant, node: &Node, query: Query, payload: &[u8], buffer: &mut 
             // The handle took these bytes from a `str`, so they are valid UTF-8.
             let zone = if zone { core::str::from_utf8(name).ok() } else { None };
             put_aggregate(buffer, &node.aggregate(now, key, zone))
+        }
+        Query::MayHoldFence(id) => {
+            buffer.extend(node.may_hold_fence(now, id).then_some(1));
+            true
         }
         Query::Zones => put_zones(buffer, now, node),
         Query::Folding => put_folding(buffer, node.folding()),

@@ -5,10 +5,9 @@ use super::conditions::{Conditions, Instance};
 use super::seats::{Seats, declared, is_voter, voters};
 use super::{CheckedWorld, Promise, Verdicts};
 use crate::config::Voters;
-use crate::events::MemberRef;
 use crate::sim::HostId;
 use crate::sim::check::excuses::{Excuse, first_of};
-use crate::types::{Instant, Span};
+use crate::types::{Instant, NodeId, Span};
 
 /// The longest time for which a vote counts or binds, in thousandths of `fence_ttl`, if a clock is slow.
 const SLOWEST_TTL_PERMILLE: u64 = 1_500;
@@ -63,11 +62,11 @@ impl Fences {
         world: &CheckedWorld,
         conditions: &Conditions,
         host: HostId,
-        member: &MemberRef,
+        member: NodeId,
         verdicts: &mut Verdicts,
     ) {
-        let has_fence = world.hosts().any(|other| world.id(other) == member.id && is_valid(world, other));
-        let what = || format!("has released {}, whose fence is valid", member.name);
+        let has_fence = world.hosts().any(|other| world.id(other) == member && is_valid(world, other));
+        let what = || format!("has released {member}, whose fence is valid");
         let excuses = [
             Excuse::RELEASE_OF_NAMESAKE,
             Excuse::RELEASE_BY_NEW_CLUSTER,

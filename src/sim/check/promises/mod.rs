@@ -128,8 +128,8 @@ pub(super) enum Happening {
     Up(MemberRef),
     /// The node holds a member as dead.
     Failed(MemberRef),
-    /// The node has released a member.
-    Released(MemberRef),
+    /// The node has released a member, or has told its program that the member holds no fence.
+    Released(crate::types::NodeId),
     /// The fence of the node has become valid or invalid.
     FenceChanged,
     /// The node has reported lost rumors. The check of rumors judges the report, so it is only counted here.
@@ -231,7 +231,7 @@ impl Promises {
                     members::judge_death(world, conditions, host, &member, &mut verdicts);
                 }
                 Happening::Released(member) => {
-                    self.fences.judge_release(world, conditions, host, &member, &mut verdicts)
+                    self.fences.judge_release(world, conditions, host, member, &mut verdicts)
                 }
                 Happening::LossReported => verdicts.judge(Promise::NoEarlyLoss, host, None),
                 Happening::Dropped(key) => self.keys.note_dropped(key.as_bytes()),

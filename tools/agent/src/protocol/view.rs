@@ -561,6 +561,15 @@ pub struct RemovedZone {
     pub removed: Vec<String>,
 }
 
+/// The answer to the request `may_hold_fence`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FenceOfMember {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// `false` if a majority of the voters has confirmed that the member holds no fence.
+    pub may_hold_fence: bool,
+}
+
 /// The answer to `bruit remove --missing --json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RemovedMissing {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use bruit::Standing;
 use bruit::wire::State;
-use bruit_agent::protocol::view::{Info, Members};
+use bruit_agent::protocol::rumor::printable;
+use bruit_agent::protocol::view::{FenceOfMember, Info, Members};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Next, Request};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
@@ -20,7 +21,7 @@ pub struct Args {
     #[command(flatten)]
     control: Control,
     /// The number of members, including the agent itself
-    #[arg(long, value_name = "N", required_unless_present_any = ["standing", "fence"])]
+    #[arg(long, value_name = "N", required_unless_present_any = ["standing", "fence", "released"])]
     members: Option<usize>,
     /// Wait until the agent has this standing: majority, minority or undeclared. See `bruit agent --voters`
     #[arg(long, value_parser = named(&Standing::ALL, Standing::name), hide_possible_values = true)]
@@ -28,6 +29,9 @@ pub struct Args {
     /// Wait until the agent's fence is valid. See `bruit agent --fence-ttl`
     #[arg(long)]
     fence: bool,
+    /// Wait until the voters confirm that the member with this name holds no fence, so that its work can be taken over
+    #[arg(long, value_name = "NAME")]
+    released: Option<String>,
     /// The state of the members to count: alive, suspect, dead or left
     #[arg(long, default_value = "alive", value_parser = named(&State::ALL, State::name), hide_possible_values = true)]
     state: State,
@@ -53,6 +57,11 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Str
         if if args.exactly { seen != wanted } else { seen < wanted } {
             let (seen, state) = (output::count(seen, "member"), args.state.name());
             return Ok(Some(format!("{} sees {seen} {state} and not {wanted}", doc.own)));
+        }
+    }
+    if let Some(name) = &args.released {
+        if client.ask::<FenceOfMember>(&Request::MayHoldFence { node: name.clone() })?.may_hold_fence {
+            return Ok(Some(format!("{} may still hold a fence", printable(name))));
         }
     }
     if args.standing.is_none() && !args.fence {

@@ -32,6 +32,9 @@ fn fences_end_with_contact_to_the_majority() {
         // The other agents may have declared `c` dead during its pause, and released it.
         while agent.log("released")["name"] != "b" {}
     }
+    ["b", "never-seen"].iter().for_each(|name| c.wait(&["--released", name]));
+    let waited = c.ask(&["wait", "--released", "c", "--fence", "--timeout", "100ms"]);
+    assert_eq!(waited.code, 4, "{waited:?}");
     a.signal("KILL");
     assert_eq!(c.log("fence")["valid"], false);
     // On a busy machine, that may have been the end of an earlier fence.

@@ -231,3 +231,23 @@ fn an_older_agent_is_named_as_the_cause() {
     }
     older.join().expect("no panic");
 }
+
+#[test]
+fn a_question_that_waits_for_a_handler_is_busy() {
+    let dir = scratch("ask-busy");
+    let a = Agent::start(&dir, "a", &[]);
+    let (begun, go) = (dir.join("begun"), dir.join("go"));
+    let script = r#"echo $$ >"$0"; for _ in $(seq 6000); do [ -e "$1" ] && break; sleep 0.02; done; cat"#;
+    let _answerer = Answerer::start(&a, &["work", "--at-once", "1"], &["sh", "-c", script, text(&begun), text(&go)]);
+    std::thread::scope(|scope| {
+        let first = scope.spawn(|| ask(&a, &["work", "first"], ""));
+        assert!(runs(&begun));
+        let second = scope.spawn(|| ask(&a, &["work", "second"], ""));
+        let impatient = a.ask(&["ask", "work", "third", "--json", "--timeout", "2s"]).json();
+        std::fs::write(&go, "").expect("a file");
+        assert_eq!(impatient["missing"], json!([{"name": "a", "reason": "busy"}]));
+        for (asker, payload) in [(first, "first"), (second, "second")] {
+            assert_eq!(asker.join().expect("no panic").1["answers"][0]["payload"], payload);
+        }
+    });
+}

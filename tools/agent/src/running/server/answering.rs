@@ -46,7 +46,11 @@ pub fn begin(handle: &Handle, asked: &Answer) -> Result<(Questions, usize), Fail
     loop {
         match handle.answer(&asked.topic) {
             Err(QuestionError::TopicTaken) if Instant::now() < end => thread::sleep(FREED_WITHIN / 20),
-            begun => return begun.map(|questions| (questions, at_once.into())).map_err(refused),
+            Err(error) => return Err(refused(error)),
+            Ok(questions) => {
+                questions.set_at_once(at_once);
+                return Ok((questions, at_once.into()));
+            }
         }
     }
 }
@@ -114,12 +118,17 @@ impl Session<'_> {
     /// Sends questions while the client has fewer than `at_once`. The others wait in the node, which limits them.
     fn send_questions(&self, mut questions: Questions, at_once: usize) -> io::Result<()> {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
-        let mut id = 0;
+        let (mut id, mut for_questions) = (0, at_once);
         while !self.is_over() && !questions.has_ended() {
             let mut open = locked(&self.open);
             open.retain(|_, (_, until)| *until > Instant::now());
             let has_room = open.len() < at_once;
+            // The node does not know that a message, or a question whose time is over, still keeps a handler busy.
+            let unseen = open.values().filter(|(asked, _)| asked.is_message() || asked.time_left().is_zero()).count();
             drop(open);
+            if core::mem::replace(&mut for_questions, at_once - unseen) != for_questions {
+                questions.set_at_once(for_questions as u16);
+            }
             let next = if has_room { questions.poll_next(&mut Context::from_waker(&waker)) } else { Poll::Pending };
             match next {
                 Poll::Ready(Some(asked)) => {

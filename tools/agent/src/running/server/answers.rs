@@ -11,7 +11,8 @@ use bruit_terminal::failure::{Code, Failure};
 use serde_json::Value;
 
 use crate::protocol::view::{
-    Asked, Clients, Counts, Distribution, Fingerprints, Info, Member, Members, Pairs, Seal, Socket, Stat, Usage, Zones,
+    Asked, Clients, Counts, Distribution, FenceOfMember, Fingerprints, Info, Member, Members, Pairs, Seal, Socket,
+    Stat, Usage, Zones,
 };
 use crate::protocol::{Framing, Request, RumorOrder, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
@@ -253,4 +254,14 @@ pub fn subscribe<'a>(
 /// Returns the name of a topic, or an error if the name is empty.
 pub fn named(topic: &str) -> Result<&str, Failure> {
     if topic.is_empty() { Err(Failure::new(Code::Usage, "the topic is empty; give it a name")) } else { Ok(topic) }
+}
+
+/// Returns whether a member may still hold a fence.
+pub fn fence_of(shared: &Shared, name: &str) -> Result<FenceOfMember, Failure> {
+    if !shared.has_fence {
+        let cause = format!("{} has no fence, so it cannot ask the voters", shared.cx.handle.name());
+        return Err(Failure::new(Code::Failed, cause).advise("start it with --voters and --fence-ttl"));
+    }
+    let may_hold_fence = shared.cx.handle.may_hold_fence(name).map_err(refused)?;
+    Ok(FenceOfMember { schema: 1, may_hold_fence })
 }
