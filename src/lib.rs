@@ -104,6 +104,7 @@ mod context;
 mod events;
 mod fences;
 pub mod folder;
+mod life;
 mod measure;
 mod members;
 #[cfg(feature = "net")]

@@ -37,6 +37,7 @@ use std::sync::Arc;
 use crate::bounded::{Deadlines, Ring};
 use crate::config::{Limits, Params};
 use crate::events::{Event, Notice};
+use crate::life::Life;
 use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
 use crate::types::{BootId, ClusterKey, Instant, Name, NodeId, Phase, Rng, Span};
 use budgets::Budgets;
@@ -52,7 +53,7 @@ use timers::TimerKeys;
 pub(crate) struct Context {
     // Components can only read these fields.
     now: Instant,
-    phase: Phase,
+    pub life: ReadOnly<Life>,
     /// Whether the driver cannot send now, because the socket or the network has no room.
     congested: bool,
     /// The parameters. The nodes of one process can share them.
@@ -112,7 +113,7 @@ impl Context {
         let timer_keys = TimerKeys::new(limits);
         let cx = Self {
             now: me.started_at,
-            phase: Phase::Idle,
+            life: ReadOnly(Life::default()),
             congested: false,
             events: Events::new(limits, params.rumors_wait),
             notices: Ring::new(Notice::QUEUED),
@@ -156,7 +157,7 @@ impl Context {
 
     /// Whether this node is a member. This includes a node that is leaving.
     pub(crate) const fn is_member(&self) -> bool {
-        matches!(self.phase, Phase::Joined | Phase::Leaving)
+        matches!(self.phase(), Phase::Joined | Phase::Leaving)
     }
 
     /// Returns the number of bytes that [`Context::new`] allocates.

@@ -47,11 +47,11 @@ impl Context {
     }
 
     pub(crate) const fn phase(&self) -> Phase {
-        self.phase
+        self.life.0.phase()
     }
 
     pub(crate) const fn set_phase(&mut self, _: &mut PhaseAccess, phase: Phase) {
-        self.phase = phase;
+        self.life.0.enter(phase);
     }
 
     /// Whether the driver cannot send now, because the socket or the network has no room.

@@ -15,7 +15,7 @@ mod snapshots;
 mod timers;
 mod transmit;
 
-pub use lifecycle::handover::Handover;
+pub use crate::life::handover::Handover;
 pub use snapshots::SnapshotStatus;
 pub use snapshots::write::SnapshotPart;
 
@@ -27,6 +27,7 @@ use crate::config::{Identity, Params};
 use crate::context::{Context, Me, NodeAccess};
 use crate::events::{Event, Notice};
 use crate::fences::Fences;
+use crate::life::Life;
 use crate::members::Members;
 use crate::members::join::cookie::CookieIssuer;
 use crate::questions::Questions;
@@ -34,10 +35,6 @@ use crate::rumors::{Order, Publication, Rumors};
 use crate::seal::SealDrops;
 use crate::state::{SharedWrite, Stamp, States, Write};
 use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Refusal, Rng, Topic};
-use lifecycle::handover::Handing;
-use lifecycle::readiness::Readiness;
-use lifecycle::rumor_handover::RumorHandover;
-use lifecycle::stranding::Stranding;
 use snapshots::Snapshots;
 use transmit::recent::RecentReceivers;
 
@@ -153,12 +150,6 @@ pub struct Node {
     /// `None` if no voters are declared.
     fences: Option<Box<Fences>>,
     questions: Questions,
-    readiness: Readiness,
-    stranding: Stranding,
-    /// The last attempt to make sure that another member holds this node's keys before it stops, if there was one.
-    handing: Option<Handing>,
-    /// The same for the rumors that this node has published.
-    rumor_handover: Option<RumorHandover>,
     /// `None` unless [`Node::keep_snapshots`] was called.
     snapshots: Option<Box<Snapshots>>,
 }
@@ -210,10 +201,6 @@ impl Node {
             questions: Questions::new(params),
             cx,
             access,
-            readiness: Readiness::default(),
-            stranding: Stranding::default(),
-            handing: None,
-            rumor_handover: None,
             snapshots: None,
         };
         node.members.add_self(&mut node.cx, identity)?;
@@ -347,6 +334,10 @@ impl Node {
     /// Sets the current time. Every public call that takes `now` does this first.
     const fn set_now(&mut self, now: Instant) {
         self.cx.set_now(&self.access, now);
+    }
+
+    const fn life(&mut self) -> &mut Life {
+        self.cx.life.get_mut(&self.access)
     }
 
     /// Calls `call` if this node has declared voters.

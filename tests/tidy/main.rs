@@ -1,6 +1,7 @@
 //! Checks some rules for the text of this project. Every file must begin with a comment that says what it is for, and
 //! sentences must begin with their subject.
 
+mod calls;
 mod excuses;
 mod imports;
 mod markdown;

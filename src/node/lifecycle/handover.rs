@@ -1,65 +1,16 @@
-//! Makes sure that another member holds the replicated state before this node stops, so that no key is lost.
-//!
-//! The node sends hellos to its seeds and to recently departed members, which may have restarted and founded an empty
-//! cluster. It then compares its state with those that answer, or else with any member. `rumor_handover.rs` does the
-//! same for rumors.
-
-use arrayvec::ArrayVec;
+//! Connects the [rules of a handover](crate::life::handover) with the members, the replicated state and the rumors.
 
 use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::Timer;
+use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
 use crate::members::join::targets::TargetKind;
 use crate::node::Node;
 use crate::state::join::peer_check::Scope;
-use crate::types::{BootId, Instant, Phase, Span};
+use crate::types::{Instant, Phase, Refusal, Span};
 use crate::wire::SeedStatus;
 
-/// The maximum number of members that have to confirm that they hold the state.
-const HOLDERS_MAX: usize = 3;
-
-/// The status of a handover, see [`Node::hand_over`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Handover {
-    /// The handover is in progress.
-    Running,
-    /// Another member holds all keys that this node holds, or this node holds none that would outlive their owners.
-    /// The rumors of this node are sent.
-    Done,
-    /// No other member has confirmed in time that it holds the keys, or [rumors are unsent](Node::unsent_rumors). They
-    /// may be lost when this node stops.
-    Failed,
-}
-
-/// The progress of the last handover: the check that another member holds this node's keys before it stops.
-#[derive(Debug)]
-pub(crate) struct Handing {
-    status: Handover,
-    began_at: Instant,
-    until: Instant,
-    /// The last sign of progress: an answer of the member being checked, or of a node that is merging with this
-    /// cluster.
-    heard_at: Instant,
-    /// The instances that have confirmed that they hold the state.
-    holders: ArrayVec<BootId, HOLDERS_MAX>,
-    /// The number of writes that this node had made when the handover began.
-    written: u64,
-}
-
-/// A summary of the answers to the hellos with which a stopping node looks for members that hold its keys.
-#[derive(Default)]
-struct Answers {
-    /// The slot of a member that has answered, but has not confirmed yet that it holds the state.
-    unchecked: Option<MemberSlot>,
-    /// Whether a node has answered as a member, although it is not up in this node's table yet.
-    is_merging: bool,
-    /// Whether a node has answered that it is still joining.
-    is_joining: bool,
-    /// Whether a seed has not answered.
-    has_silent_seed: bool,
-    /// Whether any address has not answered.
-    has_silent: bool,
-}
+/// The time between two checks whether the rumors are handed over.
+const CHECK_EVERY: Span = Span::millis(10);
 
 impl Node {
     /// Begins to make sure that other members hold all keys that this node holds, and the rumors that it has published.
@@ -79,44 +30,39 @@ impl Node {
         let mut slots =
             core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
         let has_keys = self.cx.phase() == Phase::Joined && slots.any(|slot| !store.get(slot).is_ephemeral());
-        let status = if has_keys { Handover::Running } else { Handover::Done };
-        let (holders, written) = (ArrayVec::new(), self.cx.counters.state_written);
-        self.handing = Some(Handing { status, began_at: now, until: now + within, heard_at: now, holders, written });
+        let handing = Handing::new(now, within, has_keys, self.cx.counters.state_written, self.rumors.last_own());
+        self.life().handover = Some(handing);
         if has_keys {
             self.states.end_peer_check();
             self.members.greet_all(&mut self.cx);
             self.on_state_check_timer();
         }
-        self.begin_rumor_handover(within);
+        self.send_unsent_rumors();
+        self.continue_rumor_handover();
     }
 
     /// Returns the status of the last handover, or `None` if there was none.
     #[must_use]
     pub fn handover(&self) -> Option<Handover> {
-        let status = match (self.key_handover()?, self.rumor_handover?.succeeded) {
-            (Handover::Running, _) | (_, None) => Handover::Running,
-            (keys, Some(true)) => keys,
-            (_, Some(false)) => Handover::Failed,
-        };
+        let status = self.cx.life.handover.as_ref()?.status();
         // A node that has left runs no timers that could end the handover.
         let is_cut_short = status == Handover::Running && self.cx.phase() == Phase::Left;
         Some(if is_cut_short { Handover::Failed } else { status })
     }
 
-    fn key_handover(&self) -> Option<Handover> {
-        self.handing.as_ref().map(|handing| handing.status)
+    /// Returns the search for members that hold the keys, while it runs.
+    fn key_handover(&self) -> Option<&KeyHandover> {
+        self.cx.life.handover.as_ref().map(|handing| &handing.keys).filter(|keys| keys.is_running())
     }
 
     /// Whether another member has confirmed that it holds the state, and this node has written nothing since.
     pub(in crate::node) fn has_handed_over(&self) -> bool {
-        let is_current =
-            |handing: &Handing| !handing.holders.is_empty() && handing.written == self.cx.counters.state_written;
-        self.key_handover() == Some(Handover::Done) && self.handing.as_ref().is_some_and(is_current)
+        self.cx.life.handover.as_ref().is_some_and(|handing| handing.keys.covers(self.cx.counters.state_written))
     }
 
     /// Continues the search for a member that holds this node's keys at once, because a member has answered a hello.
     pub(super) fn hurry_handover(&mut self) {
-        if self.key_handover() == Some(Handover::Running) && self.cx.phase() != Phase::Left {
+        if self.key_handover().is_some() && self.cx.phase() != Phase::Left {
             self.cx.arm(Timer::StateCheck, self.cx.now());
         }
     }
@@ -125,57 +71,45 @@ impl Node {
     /// progress.
     pub(super) fn continue_handover(&mut self) -> bool {
         let now = self.cx.now();
-        let Some(mut handing) = self.handing.take_if(|handing| handing.status == Handover::Running) else {
-            return false;
-        };
+        let Some(mut keys) = self.key_handover().cloned() else { return false };
         if let Some(holder) = self.states.take_agreed_peer() {
-            let _has_enough = handing.holders.try_push(holder);
-            handing.heard_at = now;
+            keys.note_holder(now, holder);
         }
-        let goes_on = self.cx.phase() == Phase::Joined && now < handing.until && self.ask_for_holders(&mut handing);
+        let goes_on = self.cx.phase() == Phase::Joined && now < keys.until() && self.ask_for_holders(&mut keys);
         if goes_on {
-            self.cx.arm(Timer::StateCheck, handing.until.min(now + self.cx.params.hello_interval / 2));
+            self.cx.arm(Timer::StateCheck, keys.until().min(now + self.cx.params.hello_interval / 2));
         } else {
-            handing.status = if handing.holders.is_empty() { Handover::Failed } else { Handover::Done };
+            keys.end();
             self.states.end_peer_check();
         }
-        self.handing = Some(handing);
+        if let Some(handing) = &mut self.life().handover {
+            handing.keys = keys;
+        }
         goes_on
     }
 
     /// Asks the next member whether it holds the state. Returns `false` if there is nothing left to wait for.
-    fn ask_for_holders(&mut self, handing: &mut Handing) -> bool {
+    fn ask_for_holders(&mut self, keys: &mut KeyHandover) -> bool {
         let (now, prior, ceiling) = (self.cx.now(), self.cx.params.ack_prior, self.cx.params.ack_ceiling);
-        let (answers, has_holder) = (self.answers_since(handing), !handing.holders.is_empty());
-        handing.heard_at = handing.heard_at.max(self.states.peer_answered_at().unwrap_or(handing.began_at));
-        if answers.is_merging {
-            handing.heard_at = now;
-        }
-        if now.since(handing.heard_at) >= ceiling * 2 {
+        let (answers, mut peer) = self.answers_since(keys);
+        if !keys.progresses(now, ceiling * 2, answers, self.states.peer_answered_at()) {
             return false;
         }
-        let peer = match answers.unchecked {
-            Some(_) if handing.holders.is_full() => None,
-            None if !has_holder => self.states.peer_to_check(&mut self.cx, &self.members, prior),
-            unchecked => unchecked,
-        };
+        if peer.is_none() && !keys.has_holder() {
+            peer = self.states.peer_to_check(&mut self.cx, &self.members, prior);
+        }
         if let Some(slot) = peer {
             self.states.check_peer(&mut self.cx, &self.members, slot, Scope::AlsoYoung);
-            return true;
         }
-        let waited = now.since(handing.began_at);
-        if has_holder {
-            answers.is_merging || answers.has_silent_seed && waited < prior
-        } else {
-            answers.is_merging || answers.is_joining || answers.has_silent && waited < ceiling
-        }
+        peer.is_some() || keys.awaits(now, prior, ceiling, answers)
     }
 
-    /// Returns how the addresses that got a hello have answered since the handover of the keys began.
-    fn answers_since(&self, handing: &Handing) -> Answers {
-        let (members, mut answers) = (&self.members, Answers::default());
+    /// Returns how the addresses that got a hello have answered since the handover of the keys began, and a member among
+    /// them that has yet to confirm that it holds the state.
+    fn answers_since(&self, keys: &KeyHandover) -> (Answers, Option<MemberSlot>) {
+        let (members, mut answers, mut unchecked) = (&self.members, Answers::default(), None);
         for target in members.join.targets.iter() {
-            match target.answer.filter(|(id, at, _)| *at >= handing.began_at && *id != self.cx.me.id) {
+            match target.answer.filter(|(id, at, _)| *at >= keys.began_at() && *id != self.cx.me.id) {
                 None => {
                     answers.has_silent |= target.wanted;
                     answers.has_silent_seed |= target.wanted && target.kind == TargetKind::Seed;
@@ -183,13 +117,50 @@ impl Node {
                 Some((_, _, SeedStatus::Joining)) => answers.is_joining = true,
                 Some(_) if target.wanted => answers.is_merging = true,
                 Some((id, ..)) => {
-                    let is_unchecked = |slot: &MemberSlot| {
-                        members.roster.is_up(*slot) && !handing.holders.contains(&members.table.get(*slot).boot)
-                    };
-                    answers.unchecked = answers.unchecked.or_else(|| members.table.find(id).filter(is_unchecked));
+                    let is_wanted =
+                        |slot: &MemberSlot| members.roster.is_up(*slot) && keys.wants(members.table.get(*slot).boot);
+                    unchecked = unchecked.or_else(|| members.table.find(id).filter(is_wanted));
                 }
             }
         }
-        answers
+        (answers, unchecked)
+    }
+
+    /// Returns how many of the rumors that this node has published still wait to be sent. They are lost if the node
+    /// leaves or stops now; [`Node::hand_over`] waits for them. Rumors that another member has confirmed do not count,
+    /// and none does while no other member is up. The number is an upper bound: a member may have requested some of
+    /// them out of turn.
+    ///
+    /// This takes time in proportion to the number of retained rumors.
+    #[must_use]
+    pub fn unsent_rumors(&self) -> u32 {
+        self.rumors.unsent_up_to(&self.cx, &self.members, self.rumors.last_own())
+    }
+
+    /// Begins to leave the cluster. Unsent rumors get a last gossip round, ahead of the farewell.
+    pub(in crate::node) fn on_leave(&mut self) -> Result<(), Refusal> {
+        self.send_unsent_rumors();
+        self.members.on_leave_command(&mut self.cx)
+    }
+
+    fn send_unsent_rumors(&mut self) {
+        if self.cx.phase() == Phase::Joined && self.unsent_rumors() > 0 {
+            self.on_gossip_timer();
+        }
+    }
+
+    /// Ends the handover of the rumors if nothing is left to wait for, or if its time is over.
+    pub(in crate::node) fn continue_rumor_handover(&mut self) {
+        let Self { cx, members, rumors, access, .. } = self;
+        let Some(mut handover) = cx.life.handover.as_ref().map(|handing| handing.rumors) else { return };
+        let is_unsent = |last| rumors.unsent_up_to(cx, members, last) > 0;
+        let is_unconfirmed = |last, sent_at| rumors.awaits_confirmation(cx, members, last, sent_at);
+        match handover.next(cx.now(), cx.is_member(), is_unsent, is_unconfirmed) {
+            Some(until) => cx.arm(Timer::RumorHandover, until.min(cx.now() + CHECK_EVERY)),
+            None => cx.disarm(Timer::RumorHandover),
+        }
+        if let Some(handing) = &mut cx.life.get_mut(access).handover {
+            handing.rumors = handover;
+        }
     }
 }

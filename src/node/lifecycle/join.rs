@@ -133,7 +133,7 @@ impl Node {
 
     /// Makes this node the first member of a cluster.
     fn found_cluster(&mut self) {
-        self.readiness.witness = None;
+        self.life().change_source(|source| source.witness = None);
         self.become_member();
     }
 
@@ -227,7 +227,7 @@ impl Node {
         let now = self.cx.now();
         self.members.join.step = JoinStep::HELLOS;
         if self.cx.phase() == Phase::Joining {
-            self.readiness.witness = Some(walk.peer.0);
+            self.life().change_source(|source| source.witness = Some(walk.peer.0));
         }
         match self.cx.phase() {
             Phase::Joining if self.states.is_restored => self.finish_joining(),

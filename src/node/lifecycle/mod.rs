@@ -1,9 +1,8 @@
-//! The steps of joining and stopping that change several components.
+//! Carries out the steps of [a node's life](crate::life), which change several components.
 
 mod absences;
-pub(crate) mod handover;
+mod handover;
 mod join;
-pub(crate) mod readiness;
+mod readiness;
 mod rejoin;
-pub(crate) mod rumor_handover;
-pub(super) mod stranding;
+mod stranding;

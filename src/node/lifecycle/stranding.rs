@@ -12,25 +12,6 @@ use crate::state::EVERY_MISSING_MEMBER;
 use crate::types::{Instant, Phase, Refusal};
 use crate::wire::State;
 
-/// A node reports that it is stranded after this many probe intervals, so that members can start together in silence.
-const REPORTED_AFTER: u32 = 3;
-/// The report is repeated after this many probe intervals.
-const REPORTED_EVERY: u32 = 600;
-/// The longest pause between two messages about the missing members, in probe intervals.
-const TOLD_EVERY: u32 = 32;
-
-/// Records what this node has told its program and other members about being stranded.
-#[derive(Debug, Default)]
-pub(crate) struct Stranding {
-    /// The number of probe intervals for which the node has been stranded.
-    rounds: u32,
-    /// The number of probe intervals since the missing members changed, and their count of changes.
-    calm_rounds: u32,
-    changes: u64,
-    /// The earliest time at which another member that comes up is told at once.
-    greets_from: Instant,
-}
-
 impl Node {
     /// Returns `Some` if this node is *stranded*: it sees half of the members of its cluster or fewer. The others have
     /// failed, or run on the other side of a partition.
@@ -97,23 +78,17 @@ impl Node {
             self.states.folds.in_minority_at = Some(self.cx.now());
         }
         let (stranded, changes) = (self.stranded(), self.members.missing.changes());
-        let rounds = if stranded.is_some() { self.stranding.rounds.saturating_add(1) } else { 0 };
-        let rounds_before = core::mem::replace(&mut self.stranding.rounds, rounds);
+        let Some(member) = self.life().member() else { return };
+        let review = member.stranding.review(stranded.is_some(), changes);
         match stranded {
-            Some(stranded) if rounds % REPORTED_EVERY == REPORTED_AFTER => self.cx.notify(Notice::Stranded(stranded)),
-            None if rounds_before >= REPORTED_AFTER && self.minority().is_none() => {
-                self.cx.notify(Notice::StrandingEnded)
-            }
+            Some(stranded) if review.reports_begin => self.cx.notify(Notice::Stranded(stranded)),
+            None if review.has_ended && self.minority().is_none() => self.cx.notify(Notice::StrandingEnded),
             Some(_) | None => {}
         }
-        let has_changed = core::mem::replace(&mut self.stranding.changes, changes) != changes;
-        if rounds_before > 0 && (has_changed || rounds == 0) {
-            // A fold may be possible now, or wait for another member.
+        if review.affects_folds {
             self.states.on_member_change(&mut self.cx, &self.members, None);
         }
-        let calm_rounds = if has_changed { 1 } else { self.stranding.calm_rounds.wrapping_add(1) };
-        self.stranding.calm_rounds = calm_rounds;
-        if (calm_rounds.is_power_of_two() || calm_rounds % TOLD_EVERY == 0) && self.spreads_missing() {
+        if review.tells_member && self.spreads_missing() {
             let (members, mut peer) = (&self.members, [MemberSlot::NONE]);
             if members.roster.sample_all(&mut self.cx.rng, &mut peer, |slot| members.is_reachable(slot)) == 1 {
                 members.send_missing(&mut self.cx, peer[0]);
@@ -123,12 +98,8 @@ impl Node {
 
     /// Tells a member that has come up which members are missing. It may be the only one left after the next restart.
     pub(in crate::node) fn tell_if_stranded(&mut self, slot: MemberSlot) {
-        if !self.spreads_missing() {
-            return;
-        }
-        self.stranding.calm_rounds = 0;
-        if self.cx.now() >= self.stranding.greets_from {
-            self.stranding.greets_from = self.cx.now() + self.cx.params.gossip_interval;
+        let (now, pause) = (self.cx.now(), self.cx.params.gossip_interval);
+        if self.spreads_missing() && self.life().member().is_some_and(|member| member.stranding.greets(now, pause)) {
             self.members.send_missing(&mut self.cx, slot);
         }
     }

@@ -16,6 +16,7 @@ impl Node {
         let refused_before = self.cx.counters.state_refused;
         self.on_sections(*sender, sections, counts);
         if self.cx.counters.state_refused > refused_before {
+            self.life().change_source(|source| source.has_refused_entry = true);
             self.states.report_full_state(&mut self.cx, &self.members, sender.id);
         }
         // A section may have removed the sender from the table, and a later one may have added it again.

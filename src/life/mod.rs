@@ -1,0 +1,135 @@
+//! The life of a node, from its creation to its farewell, as one state machine.
+//!
+//! ```text
+//!  Idle --> Joining ------------> Member --------------------------------> Leaving --> Left
+//!           |  ^  hellos          |  Founded --> CatchingUp --> Ready        |
+//!           |  |  member list     |     `------------------------^           |
+//!           |  |  copy of keys    |  in each of these: stranded or not,      |
+//!           |  |                  |  and handing over or not                 |
+//!           |  `--- name is lost -'                                          |
+//!           |  `--- the others have no room for this member -----------------'
+//!           `--> Left
+//! ```
+//!
+//! The rules here read plain values and return a decision. `src/node/lifecycle` gathers those values from the components,
+//! and carries the decision out. The steps within `Joining` belong to `src/members/join` and `src/state/join`, because a
+//! member takes them too when it unites with another part of its cluster.
+
+pub(crate) mod handover;
+pub(crate) mod readiness;
+pub(crate) mod stranding;
+
+use crate::types::Phase;
+use handover::Handing;
+use readiness::{Readiness, Source};
+use stranding::Stranding;
+
+/// The stage of a node, and its last handover.
+#[derive(Debug, Default)]
+pub(crate) struct Life {
+    stage: Stage,
+    /// A handover can be asked for in any stage, and its result is still read when the node has left.
+    pub handover: Option<Handing>,
+}
+
+// The tag is read for every datagram, so it must not be hidden in the data of a variant.
+#[derive(Clone, Copy, Debug, Default)]
+#[repr(u8)]
+enum Stage {
+    #[default]
+    Idle,
+    /// The node looks for a member, and copies the list of members and the keys from it.
+    Joining(Source),
+    Member(Member),
+    /// The node tells the others that it leaves. It may join again, if they had no room for it.
+    Leaving(Member),
+    Left,
+}
+
+/// The data of a node that is a member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Member {
+    pub readiness: Readiness,
+    pub stranding: Stranding,
+}
+
+impl Life {
+    /// Returns the stage as programs see it.
+    pub const fn phase(&self) -> Phase {
+        match self.stage {
+            Stage::Idle => Phase::Idle,
+            Stage::Joining(_) => Phase::Joining,
+            Stage::Member(_) => Phase::Joined,
+            Stage::Leaving(_) => Phase::Leaving,
+            Stage::Left => Phase::Left,
+        }
+    }
+
+    /// Moves to another stage. A new member is not ready before [`Readiness::begin`] says so.
+    pub const fn enter(&mut self, phase: Phase) {
+        let source = match self.stage {
+            Stage::Idle | Stage::Left => Source::NONE,
+            Stage::Joining(source) => source,
+            Stage::Member(member) | Stage::Leaving(member) => member.readiness.source.for_next_join(),
+        };
+        let new = Member { readiness: Readiness::new(source), stranding: Stranding::NEW };
+        debug_assert!(!matches!(self.stage, Stage::Left) || matches!(phase, Phase::Left), "no node returns");
+        self.stage = match (phase, self.stage) {
+            (Phase::Idle, _) => Stage::Idle,
+            (Phase::Joining, _) => Stage::Joining(source),
+            (Phase::Joined, _) => Stage::Member(new),
+            (Phase::Leaving, Stage::Member(member)) => Stage::Leaving(member),
+            // An event loop for rumors follows the first one, and can miss a stage.
+            (Phase::Leaving, _) => Stage::Leaving(new),
+            (Phase::Left, _) => Stage::Left,
+        };
+    }
+
+    /// Whether the node is a member, or a leaving one, that has stopped waiting for the keys of its cluster.
+    pub const fn has_caught_up(&self) -> bool {
+        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.readiness.is_ready())
+    }
+
+    /// Returns the data of a member that is not leaving.
+    pub const fn member(&mut self) -> Option<&mut Member> {
+        if let Stage::Member(member) = &mut self.stage { Some(member) } else { None }
+    }
+
+    /// Returns where the keys of this node come from.
+    pub const fn source(&self) -> &Source {
+        match &self.stage {
+            Stage::Joining(source) => source,
+            Stage::Member(member) | Stage::Leaving(member) => &member.readiness.source,
+            Stage::Idle | Stage::Left => &Source::NONE,
+        }
+    }
+
+    /// Changes where the keys of this node come from, if it is joining or a member.
+    pub fn change_source(&mut self, change: impl FnOnce(&mut Source)) {
+        match &mut self.stage {
+            Stage::Joining(source) => change(source),
+            Stage::Member(member) => change(&mut member.readiness.source),
+            Stage::Idle | Stage::Leaving(_) | Stage::Left => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_membership_catches_up_anew() {
+        let mut life = Life::default();
+        life.enter(Phase::Joining);
+        life.change_source(|source| source.has_refused_entry = true);
+        life.enter(Phase::Joined);
+        assert!(life.source().has_refused_entry && !life.has_caught_up());
+        life.member().expect("a member").readiness.finish();
+        life.enter(Phase::Leaving);
+        assert!(life.has_caught_up() && life.member().is_none());
+        life.enter(Phase::Joining);
+        life.enter(Phase::Joined);
+        assert!(!life.source().has_refused_entry && !life.has_caught_up());
+    }
+}
