@@ -2,8 +2,7 @@
 //! these tests have a program of their own.
 #![cfg(all(feature = "net", feature = "tracing"))]
 
-#[path = "net/waiting.rs"]
-mod waiting;
+mod common;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,7 +16,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-use waiting::until;
+use common::waiting::until;
 
 /// The fields of an event as text, and its level under the name `level`.
 #[derive(Default)]

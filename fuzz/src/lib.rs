@@ -3,16 +3,10 @@
 
 #[path = "../body/capture.rs"]
 pub mod capture;
-#[path = "../../tests/common/cast.rs"]
-mod cast;
 #[path = "../body/config.rs"]
 pub mod config;
 #[path = "../body/decode.rs"]
 pub mod decode;
-#[path = "../../tests/common/envelope.rs"]
-mod envelope;
-#[path = "../../tests/common/generate.rs"]
-mod generate;
 #[path = "../body/http.rs"]
 pub mod http;
 #[path = "../body/key_file.rs"]
@@ -21,13 +15,19 @@ pub mod key_file;
 mod key_text;
 #[path = "../body/node.rs"]
 pub mod node;
-#[path = "../../tests/common/open.rs"]
-mod open;
-#[path = "../../tests/common/record.rs"]
-mod record;
 #[path = "../body/requests.rs"]
 pub mod requests;
-#[path = "../../tests/common/reseal.rs"]
-mod reseal;
-#[path = "../../tests/common/seal_bytes.rs"]
-mod seal_bytes;
+
+/// The part of the kit of the tests that writes and reads datagrams.
+#[path = "../../tests/common"]
+mod common {
+    pub mod cast;
+    pub mod envelope;
+    pub mod generate;
+    pub mod open;
+    pub mod record;
+    pub mod reseal;
+    pub mod seal_bytes;
+}
+
+use common::{cast, envelope, generate, open, record, reseal, seal_bytes};

@@ -3,8 +3,8 @@
 use bruit::wire::{Binding, Header, Writer};
 use bruit::{BootId, ClusterKey};
 
-use crate::cast::{Actor, LABEL};
-use crate::record::Record;
+use super::cast::{Actor, LABEL};
+use super::record::Record;
 
 /// The data of a datagram's header and checksum: everything apart from its records.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -13,8 +13,8 @@ use bruit::wire::{
 };
 use bruit::{BootId, Class, Incarnation, Mode, NodeId, RumorId, Span, Topic};
 
-use crate::cast::CAST;
-use crate::record::{Averaged, Heard, Member, Record, Tone, Written};
+use super::cast::CAST;
+use super::record::{Averaged, Heard, Member, Record, Tone, Written};
 
 /// Generates up to `max` records of random kinds.
 pub fn records(u: &mut Unstructured<'_>, max: usize) -> Result<Vec<Record>> {

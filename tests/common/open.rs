@@ -3,8 +3,8 @@
 use bruit::wire::{Binding, Datagram, Header};
 use bruit::{ClusterKey, DropReason};
 
-use crate::cast::{CAST, LABEL};
-use crate::record::Record;
+use super::cast::{CAST, LABEL};
+use super::record::Record;
 
 /// Reads a datagram as the node `CAST[0]` would. This node knows all other nodes of `CAST`, and none of them has sent
 /// so many datagrams that its counter needs more than 32 bits.

@@ -1,6 +1,6 @@
 //! Gives an altered datagram a valid checksum, so that tests reach the checks that follow the checksum.
 
-use crate::envelope::Envelope;
+use super::envelope::Envelope;
 
 /// The length of the checksum in bytes.
 pub const CHECK: usize = 8;

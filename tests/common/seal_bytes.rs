@@ -6,8 +6,8 @@ use aegis::aegis256::Aegis256;
 use bruit::seal::{Key, TAG_LEN};
 use bruit::wire::{FLAG_INTRO, OVERHEAD, OVERHEAD_INTRO, SUITE_SEALED};
 
-use crate::envelope::Envelope;
-use crate::reseal::CHECK;
+use super::envelope::Envelope;
+use super::reseal::CHECK;
 
 /// Returns the length of the header of a datagram.
 fn header_len(bytes: &[u8]) -> usize {

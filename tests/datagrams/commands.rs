@@ -2,8 +2,8 @@
 
 use bruit::{Class, DropReason, Order, Phase, Publication, Refusal, SharedOp, SharedWrite, Stamp, Topic, Write};
 
-use crate::anna::{self, NOW};
-use crate::cast::CAST;
+use super::anna::{self, NOW};
+use crate::common::cast::CAST;
 
 #[test]
 fn each_call_returns_what_belongs_to_it() {

@@ -4,12 +4,12 @@
 use bruit::wire::{Datagram, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, SECTION_HEADER, StateHead};
 use bruit::{BootId, DropReason, Input, Node, NodeId};
 
-use crate::anna::{drain, feed, from, idle, introduce, with_one_member};
-use crate::cast::{Actor, CAST};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::Record;
-use crate::reseal::{CHECK, reseal};
+use super::anna::{drain, feed, from, idle, introduce, with_one_member};
+use super::golden;
+use crate::common::cast::{Actor, CAST};
+use crate::common::envelope::Envelope;
+use crate::common::record::Record;
+use crate::common::reseal::{CHECK, reseal};
 
 fn ping(envelope: Envelope) -> Vec<u8> {
     envelope.seal(&[Record::Ping { nonce: 5 }], MIN_MAX_DATAGRAM).0

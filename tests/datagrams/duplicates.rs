@@ -7,12 +7,12 @@ use bruit::{
     Class, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, Rng, RumorId, Span, Topic,
 };
 
-use crate::anna;
-use crate::cast::CAST;
-use crate::envelope::Envelope;
-use crate::record::{Heard, Record};
-use crate::reseal::{CHECK, reseal};
-use crate::rumor_letters::opened;
+use super::anna;
+use super::rumor_letters::opened;
+use crate::common::cast::CAST;
+use crate::common::envelope::Envelope;
+use crate::common::record::{Heard, Record};
+use crate::common::reseal::{CHECK, reseal};
 
 /// A node, and the one other member of its cluster, whose datagrams the test writes.
 struct Pair {

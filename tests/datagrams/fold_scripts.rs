@@ -6,10 +6,10 @@ use bruit::{
     SharedWrite, Span, Stamp,
 };
 
-use crate::anna::{NOW, feed, from, with_one_member};
-use crate::cast::{CAST, LABEL};
-use crate::node::folds::{Reached, run};
-use crate::record::{Record, Written};
+use super::anna::{NOW, feed, from, with_one_member};
+use super::node::folds::{Reached, run};
+use crate::common::cast::{CAST, LABEL};
+use crate::common::record::{Record, Written};
 
 fn play(seed: u64) -> Reached {
     let mut rng = Rng::from_seed(seed);
@@ -139,7 +139,7 @@ fn every_entry_that_is_accepted_is_restored() {
     let accepted = (150..180).filter(|len| {
         let mut node = small();
         node.join(NOW, &[]).expect("a fresh node may join");
-        crate::anna::introduce(&mut node, CAST[1]);
+        super::anna::introduce(&mut node, CAST[1]);
         let (owner, generation) = (CAST[2].id(), 1);
         let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
         let entry =

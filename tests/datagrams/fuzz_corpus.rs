@@ -6,7 +6,7 @@ use bruit::seal::{SealDrop, SealDrops};
 use bruit::wire::Kind;
 use bruit::{Counters, DropReason};
 
-use crate::{decode, node};
+use super::{decode, node};
 
 /// Runs a fuzz target on each of its stored inputs, in the order of the file names. Fails if there are fewer than
 /// `least`.

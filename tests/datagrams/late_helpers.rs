@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use bruit::wire::{Binding, Datagram, MIN_MAX_DATAGRAM};
 use bruit::{ClusterKey, Config, Identity, Input, Instant, Limits, Name, Node, Params, Profile};
 
-use crate::anna;
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::Record;
+use super::anna;
+use super::golden;
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::Record;
 
 /// The node `anna`, and the number of datagrams that the others have sent to it.
 struct Village {

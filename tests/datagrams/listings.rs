@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use bruit::wire::{BUCKETS, Binding, Claim, Datagram, MIN_MAX_DATAGRAM, bucket_of};
 use bruit::{ClusterKey, Config, Identity, Input, Instant, Limits, Name, Node, NodeId, Params, Span};
 
-use crate::anna;
-use crate::cast::{CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::{Member, Record};
+use super::anna;
+use super::golden;
+use crate::common::cast::{CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::{Member, Record};
 
 /// The node `anna` with a large table, and its peer `berta`, which lacks the members of that table.
 struct Comparison {

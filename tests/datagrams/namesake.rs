@@ -4,11 +4,11 @@
 use bruit::wire::{Datagram, Kind, LogDigest, MIN_MAX_DATAGRAM, RawStateListing, StateWant, state_bucket_of};
 use bruit::{Mode, Node, NodeId};
 
-use crate::anna::{drain, feed, from, with_one_member};
-use crate::cast::CAST;
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::Record;
+use super::anna::{drain, feed, from, with_one_member};
+use super::golden;
+use crate::common::cast::CAST;
+use crate::common::envelope::Envelope;
+use crate::common::record::Record;
 
 fn say(node: &mut Node, record: Record) {
     // The sender holds entries that the node lacks, so the header has another state fingerprint than the node.

@@ -4,11 +4,11 @@
 use bruit::wire::{Claim, Kind, MIN_MAX_DATAGRAM, State};
 use bruit::{Config, Event, Identity, Incarnation, Input, Limits, Name, Node, Params, Profile};
 
-use crate::anna::{self, NOW};
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::{Member, Record};
+use super::anna::{self, NOW};
+use super::golden;
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::{Member, Record};
 
 fn tell(node: &mut Node, from: Actor, counter: u64, records: &[Record]) {
     let envelope = Envelope { introduces: true, counter, ..anna::from(from) };

@@ -3,11 +3,11 @@
 use bruit::wire::{Claim, MIN_MAX_DATAGRAM, State};
 use bruit::{BootId, Config, Identity, Input, Instant, Limits, Name, Node, Params, Profile, Span};
 
-use crate::anna;
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::{Member, Record};
+use super::anna;
+use super::golden;
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::{Member, Record};
 
 /// The number of members that are suspected.
 const SUSPECTS: usize = 12;

@@ -7,9 +7,9 @@ use bruit::{
     Profile, Publication, Rng, RumorId, Span, Topic,
 };
 
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::record::{Heard, Member, Record};
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::{Heard, Member, Record};
 
 /// Runs the node under test. The other members do not run: the tests write their datagrams.
 struct Desk {

@@ -9,9 +9,9 @@ use bruit::{
     BootId, ClusterKey, Config, Identity, Incarnation, Input, Instant, Limits, Name, Node, NodeId, Params, Profile,
 };
 
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::record::{Member, Record};
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::{Member, Record};
 
 fn founder() -> Node {
     let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(256)).expect("good parameters");

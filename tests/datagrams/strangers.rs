@@ -5,11 +5,11 @@ use core::net::SocketAddr;
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
 use bruit::{BootId, DropReason, Identity, Input, Instant, Name, Node, Phase, Span};
 
-use crate::anna::{NOW, feed, from, idle, with_one_member};
-use crate::cast::{CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::Record;
+use super::anna::{NOW, feed, from, idle, with_one_member};
+use super::golden;
+use crate::common::cast::{CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::Record;
 
 /// The address from which the strangers' datagrams seem to come. No member is in this network.
 const STRANGER: SocketAddr = SocketAddr::new(core::net::IpAddr::V4(core::net::Ipv4Addr::new(192, 0, 2, 7)), 4_100);

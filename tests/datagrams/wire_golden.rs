@@ -15,11 +15,11 @@ use bruit::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM};
 use bruit::{ClusterKey, Incarnation};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::cast::{CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::open::open;
-use crate::record::Record;
+use super::golden;
+use crate::common::cast::{CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::open::open;
+use crate::common::record::Record;
 
 /// An example in docs/wire.md. Some examples show a whole datagram, the others only its sections.
 struct Golden {

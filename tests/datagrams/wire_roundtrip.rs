@@ -9,13 +9,13 @@ use bruit::wire::{
 };
 use quickcheck::{Gen, QuickCheck, Testable};
 
-use crate::cast::{self, CAST};
-use crate::envelope::Envelope;
-use crate::generate;
-use crate::golden;
-use crate::open::open;
-use crate::record::{Record, Written};
-use crate::reseal::{CHECK, reseal};
+use super::golden;
+use crate::common::cast::{self, CAST};
+use crate::common::envelope::Envelope;
+use crate::common::generate;
+use crate::common::open::open;
+use crate::common::record::{Record, Written};
+use crate::common::reseal::{CHECK, reseal};
 
 /// The seed of all generated inputs. It is fixed, so that a failure can be reproduced.
 const SEED: u64 = 2002;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bruit::net::{self, Builder, CommandError, Handle, Loop, Options, Shutdown};
 use bruit::{Class, Config, Event, Identity, Name, Params, Phase, Profile, Refusal, Topic, Write};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 /// The environment variable that holds the seed for the process that a test starts.
 const SEED: &str = "BRUIT_TEST_SEED";

@@ -7,7 +7,7 @@ use bruit::seal::{Key, Keyring, Sealing};
 use bruit::testing::{self, Network};
 use bruit::{Limits, MergeRule, Notice, Params, Phase, Profile, Voters};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 const TTL: Duration = Duration::from_secs(3);
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bruit::net::{Builder, Delivery, Handle, Options};
 use bruit::{Class, Config, Order, Params, Profile, Publication, Topic};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 fn start(name: &str, seeds: &[SocketAddr], config: &Config, options: Options) -> Handle {
     let params = Params::try_from(config.clone()).expect("consistent");

@@ -9,7 +9,7 @@ use bruit::folder::{FILES, FolderError};
 use bruit::net::{Builder, Handle, Loops, Shutdown, StartError};
 use bruit::{Class, Config, Inability, Limits, Notice, Params, Profile, RestoreError, Write};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 /// A folder for one test, which is removed afterwards.
 struct Scratch(PathBuf);

@@ -7,7 +7,7 @@ use bruit::net::{self, Handle, Options};
 use bruit::testing::{self, Network};
 use bruit::{Config, Identity, Limits, Name, Notice, Params, Profile, SeenVoters, Voters, VotersError};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 const TTL: Duration = Duration::from_secs(1);
 

@@ -10,7 +10,7 @@ use bruit::net::{self, CommandError, Handle, IoMode, Loop, Options, StartError, 
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
 use bruit::{Config, DropReason, Event, Identity, Limits, Name, NodeId, Params, Phase, Profile, Refusal};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 fn addr(text: &str) -> SocketAddr {
     text.parse().expect("an address")

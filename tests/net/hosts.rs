@@ -26,7 +26,7 @@ impl Host {
     pub fn several<const N: usize>(needed: &[&str]) -> Option<[Self; N]> {
         for program in needed {
             if Command::new(program).arg("-V").output().is_err() {
-                crate::not_run::not_run(&format!("needs {program}"));
+                crate::common::not_run::not_run(&format!("needs {program}"));
                 return None;
             }
         }
@@ -47,7 +47,7 @@ impl Host {
             to_do.into_iter().for_each(|job| job());
         });
         let Some(network) = entered.recv().expect("the thread says how it went") else {
-            crate::not_run::not_run("only root may have a network of its own");
+            crate::common::not_run::not_run("only root may have a network of its own");
             return None;
         };
         let host = Self { network, jobs: Some(jobs), thread: Some(thread) };

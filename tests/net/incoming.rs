@@ -11,7 +11,7 @@ use bruit::{Class, Event, FastSuspicion, Order, Profile, Topic, Write};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 const TOPIC: &str = "incoming";
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use bruit::net::{Builder, Handle, Incoming};
 use bruit::{Config, Limits, Notice, Params, Phase, Profile};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 fn builder(name: &str) -> Builder {
     Builder::new(name).expect("a name").bind(([127, 0, 0, 1], 0).into()).cluster("joining").profile(Profile::Local)

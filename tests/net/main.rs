@@ -4,6 +4,8 @@
 mod builder;
 mod builder_settings;
 mod bursts;
+#[path = "../common/mod.rs"]
+mod common;
 mod data_dir;
 mod fences;
 mod handle;
@@ -13,8 +15,6 @@ mod joining;
 #[cfg(feature = "seal")]
 mod keyring;
 mod networks;
-#[path = "../common/not_run.rs"]
-mod not_run;
 mod owners;
 mod printing;
 mod questions;
@@ -26,7 +26,6 @@ mod state;
 mod testing;
 mod turns;
 mod views;
-mod waiting;
 mod waits;
 mod zones;
 

@@ -60,7 +60,7 @@ fn flood(shaper: &str, options: &Options) {
     let Some([a, b]) = Host::several(&["ip", "tc"]) else { return };
     a.join(&b, "eth0", 1_500, [&["10.0.0.1/24"], &["10.0.0.2/24"]]);
     if !a.can(&format!("tc qdisc add dev eth0 root {shaper}")) {
-        crate::not_run::not_run("this kernel does not slow links down");
+        crate::common::not_run::not_run("this kernel does not slow links down");
         return;
     }
     let fast = start(&b, "b", "10.0.0.2:4100", &[], &crate::defaults());

@@ -6,7 +6,7 @@ use bruit::sim::{Spec, World};
 use bruit::testing::{self, Network};
 use bruit::{Class, NodeId, Span, Write};
 
-use super::waiting::until;
+use crate::common::waiting::until;
 
 /// The name, the zone and the role of each member. The last one announces its departure.
 const MEMBERS: [[&str; 3]; 5] =

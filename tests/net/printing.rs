@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use bruit::net::{Builder, Options, Shutdown, Usage};
 use bruit::{Counters, Limits, NodeId, Proposal, Summary};
 
-use super::waiting::PATIENCE;
+use crate::common::waiting::PATIENCE;
 
 #[test]
 fn outcomes_are_printed_for_people() {

@@ -9,7 +9,7 @@ use bruit::{
     Class, Config, Event, Identity, Limits, Name, NodeId, Order, Params, Profile, Publication, Refusal, RumorId, Topic,
 };
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 /// The longest payload that the nodes accept. It is short, so that the test can cheaply exceed it.
 const PAYLOAD_MAX: u32 = 100;

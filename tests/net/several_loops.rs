@@ -10,7 +10,7 @@ use bruit::net::{self, Builder, Delivery, Handle, Incoming, Loop, Loops, Options
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{Class, Config, Event, Identity, Limits, Name, NodeId, Notice, Order, Params, Phase, Profile, Topic};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 /// The number of rumors that each node publishes.
 const RUMORS: u64 = 200;

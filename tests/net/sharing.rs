@@ -9,7 +9,7 @@ use bruit::net::{self, CommandError, Delivery, Handle, Loop, Options, StartError
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
 use bruit::{Class, Config, DropReason, Event, Identity, Limits, Name, Order, Params, Phase, Profile, Topic};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 fn options() -> Options {
     Options { bind: ([127, 0, 0, 1], 0).into(), ..crate::defaults() }

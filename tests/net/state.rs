@@ -5,7 +5,7 @@ use bruit::{
     Class, Config, Identity, Limits, MergeRule, Name, NodeId, Params, Profile, Refusal, SharedOp, SharedWrite, Write,
 };
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 fn start(name: &str, seeds: &[core::net::SocketAddr], options: Options) -> Handle {
     let bind = ([127, 0, 0, 1], 0).into();

@@ -9,7 +9,7 @@ use bruit::net::{CommandError, Handle, Surveyed};
 use bruit::testing::{self, Network};
 use bruit::{NodeId, Voters};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 fn form(nodes: &[&Handle]) {
     until("all are ready", || nodes.iter().all(|node| node.is_ready() && node.view().members().len() == nodes.len()));

@@ -5,7 +5,7 @@ use std::thread::JoinHandle;
 use bruit::net::{self, Delivery, Handle, Loop, Options};
 use bruit::{Class, Config, Identity, Limits, Name, Order, Params, Profile, Topic};
 
-use super::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 const ZONES: [&str; 3] = ["eu", "us", "ap"];
 /// The number of nodes in each zone.

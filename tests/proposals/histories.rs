@@ -8,7 +8,7 @@ use core::time::Duration;
 use bruit::sim::{Death, HostId, Latency, Link, Spec, World};
 use bruit::{Config, Limits, NodeId, Params, Profile, ProposalRules, Span, Voters};
 
-use crate::group::{Group, Seen};
+use super::group::{Group, Seen};
 
 /// The length of a history with faults, and the time that the group then has to recover, in seconds.
 const FAULTS: u32 = 1_800;

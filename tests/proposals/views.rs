@@ -7,7 +7,7 @@ use bruit::wire::State;
 use bruit::{ConsensusGroup, Incarnation, Instant, NodeId, Rng, Span, Standing};
 use bruit::{Proposal, ProposalOutcome, ProposalRules, Proposals};
 
-use crate::allocations::counted;
+use crate::common::allocations::counted;
 
 const MEMBERS: usize = 7;
 const VOTERS: u32 = 3;
@@ -201,7 +201,7 @@ impl Run {
         let outcomes = [ProposalOutcome::CarriedOut, ProposalOutcome::Refused, ProposalOutcome::GivenUp];
         let outcome = outcomes[(self.rng.below(6) as usize).saturating_sub(3)];
         if let (Some(proposal), ProposalOutcome::CarriedOut) = (self.proposals.open(), outcome) {
-            crate::group::apply(proposal, &mut self.voters, &mut self.learners);
+            super::group::apply(proposal, &mut self.voters, &mut self.learners);
         }
         self.proposals.finish(outcome);
         self.open = false;

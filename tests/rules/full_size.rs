@@ -7,7 +7,7 @@ use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Config, Limits, Params, Profile, Span};
 
-use crate::large_cluster;
+use crate::common::large_cluster;
 use crate::rules::support::{
     cluster, conflicts, incarnation_at, name, own_incarnation, params, run_until_all_see, small_limits,
 };

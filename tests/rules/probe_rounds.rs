@@ -4,7 +4,7 @@
 use bruit::wire::{Datagram, Section, Sections};
 use bruit::{Config, Instant, Limits, Node, Params, Phase, Profile, Span};
 
-use crate::pair::Pair;
+use crate::common::pair::Pair;
 
 /// The time at which the node joins.
 const JOINED: Instant = Instant::from_nanos(3);

@@ -4,7 +4,7 @@ use bruit::seal::Sealing;
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Notice, Span};
 
-use crate::{key, params, sealing};
+use super::{key, params, sealing};
 
 const NODES: usize = 9;
 
@@ -143,7 +143,7 @@ fn members_without_the_new_key_know_that_they_are_locked_out() {
 #[test]
 fn forged_key_ids_neither_lock_out_nor_change_the_key() {
     let (mut world, hosts) = cluster(9, sealing(&[0, 1]), false);
-    let recorded = crate::record_all(&mut world);
+    let recorded = super::record_all(&mut world);
     world.run_for(Span::secs(3));
     // Four members leave, and two of the other five crash.
     hosts[5..].iter().for_each(|host| world.leave(*host).expect("a member"));

@@ -3,9 +3,9 @@
 use bruit::seal::Key;
 use bruit::wire::{Datagram, MIN_MAX_DATAGRAM, Sections, Writer};
 
-use crate::cast::CAST;
-use crate::envelope::Envelope;
-use crate::record::Record;
+use crate::common::cast::CAST;
+use crate::common::envelope::Envelope;
+use crate::common::record::Record;
 
 /// The keys in the document, in the order of their examples.
 const KEYS: [&str; 2] = [

@@ -3,8 +3,8 @@
 use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit::{Class, Config, Input, Instant, Limits, Params, Publication, Topic};
 
-use crate::pair::Pair;
-use crate::sealing;
+use super::sealing;
+use crate::common::pair::Pair;
 
 /// Right after a join, datagrams have the longest header, and may be at most [`MIN_MAX_DATAGRAM`] bytes long.
 #[test]

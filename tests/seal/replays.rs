@@ -8,8 +8,8 @@ use bruit::sim::{Death, Fate, HostId, Spec, World};
 use bruit::wire::Datagram;
 use bruit::{Event, Identity, Instant, Node, Phase, Span};
 
-use crate::pair::{Pair, addr};
-use crate::{Recorded, params, record_all, sealing};
+use super::{Recorded, params, record_all, sealing};
+use crate::common::pair::{Pair, addr};
 
 fn start(world: &mut World, name: &str, seeds: &[SocketAddr]) -> HostId {
     world.start(&Spec::new(name, params(sealing(&[0]))), seeds).expect("a good spec")

@@ -4,7 +4,7 @@ use bruit::seal::Sealing;
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Notice, Params, Phase, Publication, Span, Topic};
 
-use crate::{key, params, plain_params, sealing};
+use super::{key, params, plain_params, sealing};
 
 const NODES: usize = 8;
 

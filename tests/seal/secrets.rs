@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bruit::{BootId, Identity, Instant, Node, Notice, Params, Span};
 
-use crate::pair::{Pair, addr};
-use crate::{key, params, plain_params, sealing};
+use super::{key, params, plain_params, sealing};
+use crate::common::pair::{Pair, addr};
 
 fn node(params: impl Into<Arc<Params>>, nth: usize, boot: BootId) -> Node {
     let name = ["anna", "berta"][nth].parse().expect("a name");

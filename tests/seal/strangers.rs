@@ -4,11 +4,11 @@ use bruit::seal::SealDrop;
 use bruit::wire::{Datagram, MIN_MAX_DATAGRAM};
 use bruit::{Class, Input, Instant, Node, Order, Phase, Publication, Span, Topic, Write};
 
-use crate::cast::CAST;
-use crate::envelope::Envelope;
-use crate::pair::{Pair, addr};
-use crate::record::Record;
-use crate::{params, sealing};
+use super::{params, sealing};
+use crate::common::cast::CAST;
+use crate::common::envelope::Envelope;
+use crate::common::pair::{Pair, addr};
+use crate::common::record::Record;
 
 /// Text that the nodes send each other, and that nobody else may read.
 const SECRET: &[u8] = b"the meeting is at noon";
@@ -66,7 +66,7 @@ fn nothing_is_readable_or_dropped() {
     let (pair, sent) = session();
     assert!(sent.len() > 200, "{}", sent.len());
     for (_, bytes) in &sent {
-        assert_eq!(Datagram::parse(bytes).expect("a header").sealed_by(), Some(crate::key(0).id()));
+        assert_eq!(Datagram::parse(bytes).expect("a header").sealed_by(), Some(super::key(0).id()));
         assert!(!bytes.windows(8).any(|part| SECRET.windows(8).any(|secret| part == secret)));
     }
     for node in &pair.nodes {

@@ -4,8 +4,6 @@
 mod checkers;
 mod experiments;
 mod flat;
-#[path = "../interpreter/mod.rs"]
-mod interpreter;
 mod late_mail;
 mod mongering_against_paper;
 mod plan_detection;

@@ -7,7 +7,7 @@ use bruit::sim::check::Promise;
 use bruit::sim::swarm::{Act, History, Report, Setup, Size, Step, run};
 use bruit::wire::Kind;
 
-use crate::simulator::interpreter::Interpreter;
+use crate::interpreter::Interpreter;
 
 /// The counters and events that must occur at least once, so that the histories cover them. Commands and drop reasons
 /// are checked too, but are not listed here. Two counters of rumors are missing, because no node sends implausible

@@ -7,7 +7,7 @@ use bruit::sim::{Bounds, Death, HostId, Latency, Link, Observer, Passing, Spec, 
 use bruit::wire::Kind;
 use bruit::{Config, Event, Instant, Limits, NodeId, Params, Span};
 
-use crate::large_cluster;
+use crate::common::large_cluster;
 use crate::rules::support::small_limits;
 
 /// The probe interval of the default configuration.

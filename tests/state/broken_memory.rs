@@ -5,7 +5,7 @@ use bruit::extensions::state_fetch::{StateFetch, StateRange};
 use bruit::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, STATE_BUCKETS, Section, Writer};
 use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Params, Span, Write};
 
-use crate::pair::{Pair, addr};
+use crate::common::pair::{Pair, addr};
 
 const KEY: &[u8] = b"load";
 const VALUE: &[u8] = b"0.75";

@@ -12,7 +12,7 @@ use bruit::{
 };
 
 use super::forge::{LABEL, Party};
-use super::support::allocations::counted;
+use crate::common::allocations::counted;
 
 /// The number of real nodes. Two of them have the same name.
 pub const HOSTS: usize = 9;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bruit::net::Handle;
 use bruit::testing::Network;
 
-use crate::PATIENCE;
+use crate::net::PATIENCE;
 
 const NAMES: [&str; 4] = ["in-memory-a", "in-memory-b", "in-memory-c", "in-memory-d"];
 

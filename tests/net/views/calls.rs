@@ -7,7 +7,7 @@ use bruit::testing::{self, Network};
 use bruit::{Class, Identity, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
 use super::{attribute, cluster, ready, wait, with_keys};
-use crate::waiting::{PATIENCE, until};
+use crate::common::waiting::{PATIENCE, until};
 
 #[test]
 fn a_node_reads_its_own_writes() {

@@ -7,7 +7,7 @@ use bruit::net::{Handle, Merged, Options, Watch};
 use bruit::testing::Network;
 use bruit::{Class, Name, Rng, SharedOp, SharedWrite, Span, Write};
 
-use crate::waiting::PATIENCE;
+use crate::common::waiting::PATIENCE;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const STEPS: u32 = 250;

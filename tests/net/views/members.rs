@@ -8,7 +8,7 @@ use bruit::{Class, Span, Write};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{attribute, cluster, ready, wait};
-use crate::waiting::PATIENCE;
+use crate::common::waiting::PATIENCE;
 
 #[test]
 fn attributes_stay_while_tags_change() {

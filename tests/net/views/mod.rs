@@ -11,7 +11,7 @@ use bruit::net::{Builder, Handle, View, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Limits, Params};
 
-use crate::waiting::PATIENCE;
+use crate::common::waiting::PATIENCE;
 
 fn ready(builder: Builder) -> Handle {
     let node = builder.start().expect("it starts");

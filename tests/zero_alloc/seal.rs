@@ -1,21 +1,12 @@
 //! Tests that sealed nodes allocate no memory after their start, the C code of the cipher included as far as it uses the
 //! allocator of the program.
 
-#[path = "../benches/support/allocations.rs"]
-#[expect(dead_code, reason = "other programs use the rest")]
-mod allocations;
-#[path = "common/pair.rs"]
-#[expect(dead_code, reason = "other programs use the rest")]
-mod pair;
-
-use allocations::{Counting, counted};
 use bruit::seal::{Cipher, Key, Keyring, Sealing};
 use bruit::wire::MAX_MAX_DATAGRAM;
 use bruit::{Config, Input, Instant, Limits, Params, Span};
-use pair::{Pair, addr};
 
-#[global_allocator]
-static COUNTING: Counting = Counting;
+use crate::common::allocations::counted;
+use crate::common::pair::{Pair, addr};
 
 #[test]
 fn sealed_datagrams_allocate_nothing() {

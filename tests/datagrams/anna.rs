@@ -4,10 +4,10 @@
 use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit::{Config, Identity, Input, Instant, Limits, Name, Node, Params, Profile};
 
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::golden;
-use crate::record::Record;
+use super::golden;
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::envelope::Envelope;
+use crate::common::record::Record;
 
 pub const NOW: Instant = Instant::ZERO;
 

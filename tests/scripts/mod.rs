@@ -8,15 +8,13 @@
 //! > until all-see 3 up within 10s
 //! after 0.015s
 //! ```
-//! `BRUIT_REGENERATE=1 cargo test --test scripts` writes the printed lines anew. Review the difference before you
-//! commit it. The commands are listed in `tests/interpreter/mod.rs`.
-
-mod interpreter;
+//! `BRUIT_REGENERATE=1 cargo test --test virtual_clusters scripts::` writes the printed lines anew. Review the
+//! difference before you commit it. The commands are listed in `tests/interpreter/mod.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use interpreter::Interpreter;
+use crate::interpreter::Interpreter;
 
 /// Runs all commands of a script. Returns the script with the lines that its commands have printed now.
 fn played(text: &str) -> String {

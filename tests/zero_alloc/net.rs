@@ -4,9 +4,7 @@
 //! shared loop. Meanwhile the nodes join,
 //! idle, lose a member, receive invalid datagrams, answer their handles, feed views and a tap, and publish, forward and deliver rumors of
 //! every class. One node does not read its rumors. Four nodes have data folders, and the disk of one of them fails.
-#![cfg(feature = "net")]
 
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -20,17 +18,13 @@ use bruit::{
     Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Question, Topic, Voters, Write,
 };
 
-#[cfg(target_os = "linux")]
-#[path = "zero_alloc/in_memory.rs"]
-mod in_memory;
-
 const NODES: usize = 32;
 /// The number of nodes with data folders.
 const WITH_FOLDERS: usize = 4;
 /// How long the nodes run after all have joined. Optimized builds run for longer, and so handle many more rumors.
 const RUN: Duration = Duration::from_secs(if cfg!(debug_assertions) { 1 } else { 10 });
 /// The time limit for each condition.
-const PATIENCE: Duration = Duration::from_secs(300);
+pub const PATIENCE: Duration = Duration::from_secs(300);
 
 static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
 
@@ -40,41 +34,12 @@ thread_local! {
     static COUNTED: Cell<bool> = const { Cell::new(false) };
 }
 
-struct Counting;
-
-fn count() {
-    #[cfg(target_os = "linux")]
-    in_memory::count();
+/// Counts an allocation if this thread runs an event loop of this test.
+pub fn count() {
     if COUNTED.get() {
         ALLOCATIONS.fetch_add(1, Relaxed);
     }
 }
-
-// SAFETY: every call goes to the system's allocator with unchanged arguments. Counting does not touch the memory.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count();
-        // SAFETY: the caller of this method upholds the conditions of the system's allocator, because they are the
-        // same.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        // SAFETY: the caller of this method upholds the conditions of the system's allocator, because they are the
-        // same.
-        unsafe { System.dealloc(at, layout) }
-    }
-
-    unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count();
-        // SAFETY: the caller of this method upholds the conditions of the system's allocator, because they are the
-        // same.
-        unsafe { System.realloc(at, layout, size) }
-    }
-}
-
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
 
 fn loopback() -> SocketAddr {
     "127.0.0.1:0".parse().expect("an address")

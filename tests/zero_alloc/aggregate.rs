@@ -1,17 +1,12 @@
 //! Tests that aggregates cause no memory allocation after a node's start. The nodes contribute and withdraw numbers,
 //! and read all results, while the network loses datagrams.
 
-#[path = "../benches/support/allocations.rs"]
-mod allocations;
-
 use std::net::SocketAddr;
 
-use allocations::{Counting, Tally, counted};
 use bruit::wire::Kind;
 use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Name, Node, Params, Rng, Sketch, Span, Write};
 
-#[global_allocator]
-static COUNTING: Counting = Counting;
+use crate::common::allocations::{Tally, counted};
 
 const NODES: usize = 12;
 const STEPS: u32 = 6_000;

@@ -9,8 +9,8 @@ use bruit::{Class, Incarnation, Mode, NodeId, RumorId, Span, Topic};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::cast::{Actor, CAST};
-use crate::record::{Averaged, Heard, Member, Record, Tone, Written};
+use crate::common::cast::{Actor, CAST};
+use crate::common::record::{Averaged, Heard, Member, Record, Tone, Written};
 
 /// Returns the records of the example datagram in docs/wire.md for a kind of section. There are usually two records if
 /// such a section can have several.

@@ -2,16 +2,8 @@
 //! keys and stops.
 
 mod away;
-#[path = "../common/cast.rs"]
-mod cast;
-#[path = "../common/envelope.rs"]
-mod envelope;
 mod golden;
 mod long_rumors;
-#[path = "../common/pair.rs"]
-mod pair;
-#[path = "../common/record.rs"]
-mod record;
 mod replays;
 mod rollout;
 mod secrets;

@@ -4,13 +4,6 @@
 //! All random choices follow from [`SEEDS`], so each run is the same. The test counts each kind of event, fault, command
 //! and dropped datagram, and fails if one of them never occurred.
 
-#[path = "zero_alloc/forge.rs"]
-mod forge;
-#[path = "zero_alloc/hosts.rs"]
-mod hosts;
-#[path = "../benches/support/mod.rs"]
-mod support;
-
 use std::collections::BTreeMap;
 
 use bruit::{
@@ -19,12 +12,9 @@ use bruit::{
 };
 
 use bruit::wire::MAX_MAX_DATAGRAM;
-use forge::forge;
-use hosts::{HOSTS, Hosts, LONG_RUMOR, is_long};
-use support::allocations::Counting;
 
-#[global_allocator]
-static COUNTING: Counting = Counting;
+use crate::forge::forge;
+use crate::hosts::{HOSTS, Hosts, LONG_RUMOR, is_long};
 
 /// The seeds of the random choices. Each gives one cluster, and all clusters run at the same time.
 const SEEDS: [u64; 2] = [20_27, 20_28];

@@ -1,17 +1,11 @@
 //! Checks that `Node::memory_bytes` predicts exactly how much memory a node allocates.
 
-#[path = "../benches/support/mod.rs"]
-mod support;
-
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bruit::{BootId, Config, Identity, Instant, Limits, Name, Node, Params, Profile, Voters};
 
-use support::allocations::{Counting, counted};
-
-#[global_allocator]
-static COUNTING: Counting = Counting;
+use crate::common::allocations::counted;
 
 fn identity() -> Identity<'static> {
     Identity {

@@ -1,15 +1,10 @@
 //! Tests that nodes allocate no memory during random histories of faults and use. The test counts allocations only
 //! while a node handles a call, because the simulation around the nodes may allocate.
 
-#[path = "../benches/support/mod.rs"]
-mod support;
-
 use bruit::sim::check::Check;
 use bruit::sim::swarm::{History, Plan, Size, play};
-use support::allocations::{Counting, tally};
 
-#[global_allocator]
-static COUNTING: Counting = Counting;
+use crate::common::allocations::tally;
 
 #[test]
 fn random_histories_never_allocate() {

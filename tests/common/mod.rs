@@ -1,0 +1,21 @@
+//! The kit of all test programs. The fuzz targets compile the modules that write and read datagrams too.
+#![allow(dead_code, reason = "each program uses another part of it")]
+
+// Datagrams.
+pub mod cast;
+pub mod envelope;
+pub mod generate;
+pub mod open;
+pub mod record;
+pub mod reseal;
+pub mod seal_bytes;
+
+// Nodes and clusters.
+pub mod pair;
+
+// The machine that runs the tests.
+#[path = "../../benches/support/allocations.rs"]
+pub mod allocations;
+pub mod large_cluster;
+pub mod not_run;
+pub mod waiting;
