@@ -11,12 +11,14 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bruit::net::{Builder, Handle};
-use bruit::{Config, Limits, Params, Profile, Voters};
+use bruit::{Profile, Voters};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
 use common::waiting::until;
+
+use crate::common::params::params;
 
 /// The fields of an event as text, and its level under the name `level`.
 #[derive(Default)]
@@ -64,7 +66,7 @@ fn count(fields: &[(&str, &str)]) -> usize {
 }
 
 fn start(name: &str, seeds: &[SocketAddr]) -> Handle {
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent");
+    let params = params(Profile::Local, 8);
     let voters = Voters::new(2).expect("not 0");
     let params = params.with_fence(voters, Duration::from_secs(2)).expect("longer than a probe interval");
     let bind = "127.0.0.1:0".parse().expect("an address");

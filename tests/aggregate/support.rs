@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::Section;
-use bruit::{Config, Limits, Params, Span};
+use bruit::{Profile, Span};
+
+use crate::common::clusters::formed;
+use crate::common::params::params;
 
 pub const NAME: &[u8] = b"load";
 
@@ -28,7 +31,7 @@ impl Observer for Watch {
 pub type Cluster = World<Watch>;
 
 pub fn spec(nth: usize, zone: &str, room: u32) -> Spec {
-    let params = Params::new(&Config::default(), &Limits::for_members(room)).expect("consistent");
+    let params = params(Profile::Lan, room);
     Spec { zone: zone.into(), ..Spec::new(&format!("n{nth}"), params) }
 }
 
@@ -38,16 +41,16 @@ pub fn cluster(seed: u64, nodes: usize) -> (Cluster, Vec<HostId>) {
     let room = nodes as u32 + 32;
     let specs: Vec<Spec> = (0..nodes).map(|n| spec(n, if n % 3 == 0 { "b" } else { "a" }, room)).collect();
     let bounds = Bounds { hosts: room, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    let mut world = World::watched(seed, bounds, Watch::default());
-    set_loss(&mut world, 0);
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    formed(seed, bounds, link(0), &specs)
+}
+
+fn link(loss_permille: u32) -> Link {
+    let latency = Latency::Uniform(Span::micros(100), Span::micros(400));
+    Link { latency, loss_permille, duplicate_permille: 10, ..Link::default() }
 }
 
 pub fn set_loss(world: &mut Cluster, loss_permille: u32) {
-    let latency = Latency::Uniform(Span::micros(100), Span::micros(400));
-    world.network.set_all(Link { latency, loss_permille, duplicate_permille: 10, ..Link::default() });
+    world.network.set_all(link(loss_permille));
 }
 
 /// Runs the simulation for `n` gossip rounds of 100 ms.

@@ -11,7 +11,10 @@ pub mod reseal;
 pub mod seal_bytes;
 
 // Nodes and clusters.
+pub mod clusters;
 pub mod pair;
+pub mod params;
+pub mod real;
 
 // The machine that runs the tests.
 #[path = "../../benches/support/allocations.rs"]

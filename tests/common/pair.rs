@@ -3,7 +3,9 @@
 
 use core::net::SocketAddr;
 
-use bruit::{BootId, Identity, Input, Instant, Name, Node, Params};
+use bruit::{BootId, Input, Instant, Node, Params};
+
+use super::params::identity;
 
 /// Two members of one cluster.
 pub struct Pair {
@@ -21,9 +23,7 @@ impl Pair {
     /// first node before that.
     pub fn joined(params: &Params, seed: u64, now: Instant, prepare: impl FnOnce(&mut Node)) -> Self {
         let node = |nth: usize| {
-            let name = Name::new(["anna", "berta"][nth]).expect("a name");
-            let (boot, addr) = (BootId::from_u64(7 + nth as u64), addr(nth));
-            let identity = Identity { name, cluster: "pair", addr, boot, zone: "", tags: &[] };
+            let identity = identity(["anna", "berta"][nth], "pair", addr(nth), BootId::from_u64(7 + nth as u64));
             Node::new(params.clone(), &identity, seed + nth as u64, Instant::ZERO).expect("an identity")
         };
         let mut pair = Self { nodes: [node(0), node(1)], now };

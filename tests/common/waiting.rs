@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Waits until the condition is true. Panics with the text `what` if this takes longer than [`PATIENCE`].
+#[track_caller]
 pub fn until(what: &str, mut come_true: impl FnMut() -> bool) {
     let began = Instant::now();
     while !come_true() {

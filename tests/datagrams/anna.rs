@@ -2,23 +2,34 @@
 //! another node, `berta`.
 
 use bruit::wire::MIN_MAX_DATAGRAM;
-use bruit::{Config, Identity, Input, Instant, Limits, Name, Node, Params, Profile};
+use bruit::{Config, Identity, Input, Instant, Limits, Node, Params, Profile};
 
 use super::golden;
 use crate::common::cast::{Actor, CAST, LABEL};
 use crate::common::envelope::Envelope;
+use crate::common::params::{identity, params_with};
 use crate::common::record::Record;
 
 pub const NOW: Instant = Instant::ZERO;
 
+/// Creates the node `anna` with these parameters and in this zone, without starting it.
+pub fn node_with(params: Params, zone: &str) -> Node {
+    let [me, ..] = CAST;
+    let identity = Identity { zone, ..identity(me.name, LABEL, me.addr, me.boot) };
+    Node::new(params, &identity, 1, NOW).expect("a good identity")
+}
+
+/// Creates the node `anna` with these parameters and in this zone, as the founder of a cluster.
+pub fn founder_with(params: Params, zone: &str) -> Node {
+    let mut node = node_with(params, zone);
+    node.handle_input(NOW, Input::Join(&[])).expect("a fresh node may join");
+    node
+}
+
 /// Creates the node `anna` without starting it.
 pub fn idle() -> Node {
     let config = Config { strangers_per_second: 80, ..Config::new(Profile::Local) };
-    let params = Params::new(&config, &Limits::for_members(8)).expect("good parameters");
-    let [me, ..] = CAST;
-    let name = Name::new(me.name).expect("a good name");
-    let identity = Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "", tags: &[] };
-    Node::new(params, &identity, 1, NOW).expect("a good identity")
+    node_with(params_with(&config, &Limits::for_members(8)), "")
 }
 
 /// Creates the node `anna` as the founder of a cluster, with `CAST[1]` as the only other member.

@@ -2,13 +2,13 @@
 
 use bruit::wire::{MIN_MAX_DATAGRAM, Nature, StateHead};
 use bruit::{
-    Class, Config, Identity, Input, Limits, Name, Node, NodeId, Params, Profile, Rng, SharedOp, SharedValue,
-    SharedWrite, Span, Stamp,
+    Class, Config, Input, Limits, Node, NodeId, Profile, Rng, SharedOp, SharedValue, SharedWrite, Span, Stamp,
 };
 
-use super::anna::{NOW, feed, from, with_one_member};
+use super::anna::{NOW, feed, from, node_with, with_one_member};
 use super::node::folds::{Reached, run};
-use crate::common::cast::{CAST, LABEL};
+use crate::common::cast::CAST;
+use crate::common::params::params_with;
 use crate::common::record::{Record, Written};
 
 fn play(seed: u64) -> Reached {
@@ -95,10 +95,8 @@ fn a_contribution_that_names_its_successor_takes_it_along() {
 /// Returns the node `anna` with a small store, before its start.
 fn small() -> Node {
     let limits = Limits { state_keys: 16, state_bytes: 2_400, state_value: 100, ..Limits::for_members(8) };
-    let params = Params::new(&Config::new(Profile::Local), &limits).expect("good limits");
-    let (name, me) = (Name::new(CAST[0].name).expect("a good name"), CAST[0]);
-    let identity = Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "", tags: &[] };
-    let mut node = Node::new(params, &identity, 1, NOW).expect("a good identity");
+    let params = params_with(&Config::new(Profile::Local), &limits);
+    let mut node = node_with(params, "");
     node.keep_snapshots();
     node
 }

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use bruit::wire::{Binding, Datagram, MIN_MAX_DATAGRAM};
-use bruit::{ClusterKey, Config, Identity, Input, Instant, Limits, Name, Node, Params, Profile};
+use bruit::{ClusterKey, Config, Input, Instant, Limits, Node, Profile};
 
 use super::anna;
 use super::golden;
 use crate::common::cast::{Actor, CAST, LABEL};
 use crate::common::envelope::Envelope;
+use crate::common::params::params_with;
 use crate::common::record::Record;
 
 /// The node `anna`, and the number of datagrams that the others have sent to it.
@@ -23,12 +24,8 @@ impl Village {
     /// Lets `anna` found a cluster in which it probes through groups of `helpers` helpers, and adds the other members.
     fn new(others: &[Actor], helpers: u32) -> Self {
         let config = Config { helpers, helper_rounds: 2, ..Config::new(Profile::Lan) };
-        let params = Params::new(&config, &Limits::for_members(8)).expect("good parameters");
-        let [me, ..] = CAST;
-        let name = Name::new(me.name).expect("a good name");
-        let identity = Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "", tags: &[] };
-        let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
-        node.handle_input(Instant::ZERO, Input::Join(&[])).expect("a fresh node may join");
+        let params = params_with(&config, &Limits::for_members(8));
+        let node = anna::founder_with(params, "");
         let mut village = Self { node, now: Instant::ZERO, sent: 0 };
         for other in others {
             village.tell(*other, true, &[Record::Ping { nonce: 1 }, Record::Profile(golden::profile(other))]);

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use bruit::wire::{BUCKETS, Binding, Claim, Datagram, MIN_MAX_DATAGRAM, bucket_of};
-use bruit::{ClusterKey, Config, Identity, Input, Instant, Limits, Name, Node, NodeId, Params, Span};
+use bruit::{ClusterKey, Input, Instant, Node, NodeId, Profile, Span};
 
 use super::anna;
 use super::golden;
 use crate::common::cast::{CAST, LABEL};
 use crate::common::envelope::Envelope;
+use crate::common::params::params;
 use crate::common::record::{Member, Record};
 
 /// The node `anna` with a large table, and its peer `berta`, which lacks the members of that table.
@@ -23,12 +24,9 @@ struct Comparison {
 impl Comparison {
     /// Gives `anna` `count` further members, whose ids are in the first `buckets` buckets.
     fn new(count: usize, buckets: usize) -> Self {
-        let params = Params::new(&Config::default(), &Limits::for_members(2 * count as u32)).expect("good parameters");
-        let [me, berta, ..] = CAST;
-        let name = Name::new(me.name).expect("a good name");
-        let identity = Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "z1", tags: &[] };
-        let mut node = Node::new(params, &identity, 1, anna::NOW).expect("a good identity");
-        node.handle_input(anna::NOW, Input::Join(&[])).expect("a fresh node may join");
+        let params = params(Profile::Lan, 2 * count as u32);
+        let [_, berta, ..] = CAST;
+        let mut node = anna::founder_with(params, "z1");
         anna::introduce(&mut node, berta);
         let mut comparison = Self { node, now: anna::NOW, sent: 1, lacking: BTreeSet::new() };
         let names = (0..u32::MAX).map(|number| format!("m{number}"));

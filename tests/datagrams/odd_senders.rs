@@ -2,12 +2,13 @@
 //! and one whose packet counter is at its end.
 
 use bruit::wire::{Claim, Kind, MIN_MAX_DATAGRAM, State};
-use bruit::{Config, Event, Identity, Incarnation, Input, Limits, Name, Node, Params, Profile};
+use bruit::{Event, Incarnation, Input, Node, Profile};
 
 use super::anna::{self, NOW};
 use super::golden;
-use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::cast::{Actor, CAST};
 use crate::common::envelope::Envelope;
+use crate::common::params::params;
 use crate::common::record::{Member, Record};
 
 fn tell(node: &mut Node, from: Actor, counter: u64, records: &[Record]) {
@@ -27,12 +28,9 @@ fn tagged(actor: Actor, generation: u32, tag: u8) -> Member {
 
 #[test]
 fn a_sender_removed_midway_changes_nothing() {
-    let [anna, berta, carla, ..] = CAST;
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(3)).expect("good parameters");
-    let name = Name::new(anna.name).expect("a good name");
-    let identity = Identity { name, cluster: LABEL, addr: anna.addr, boot: anna.boot, zone: "", tags: &[] };
-    let mut node = Node::new(params, &identity, 1, NOW).expect("a good identity");
-    node.handle_input(NOW, Input::Join(&[])).expect("a fresh node may join");
+    let [_, berta, carla, ..] = CAST;
+    let params = params(Profile::Local, 3);
+    let mut node = anna::founder_with(params, "");
     let held = tagged(berta, 1, 100);
     tell(&mut node, berta, 1, &[Record::Profile(held.clone())]);
     tell(&mut node, carla, 1, &[Record::Profile(tagged(carla, 1, 10))]);

@@ -1,12 +1,13 @@
 //! Tests how many random members a node probes at once. This depends on how many members are suspected.
 
 use bruit::wire::{Claim, MIN_MAX_DATAGRAM, State};
-use bruit::{BootId, Config, Identity, Input, Instant, Limits, Name, Node, Params, Profile, Span};
+use bruit::{BootId, Config, Input, Instant, Limits, Node, Profile, Span};
 
 use super::anna;
 use super::golden;
-use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::cast::Actor;
 use crate::common::envelope::Envelope;
+use crate::common::params::params_with;
 use crate::common::record::{Member, Record};
 
 /// The number of members that are suspected.
@@ -26,11 +27,8 @@ fn member(n: u16, zone: &str) -> (Actor, Member) {
 fn probes_at_once(records: u32, members: &[(Actor, Member)]) -> u64 {
     let config = Config::new(Profile::Lan);
     let limits = Limits { suspects: records, probes: 64, ..Limits::for_members(64) };
-    let params = Params::new(&config, &limits).expect("good parameters");
-    let name = Name::new(CAST[0].name).expect("a good name");
-    let identity = Identity { name, cluster: LABEL, addr: CAST[0].addr, boot: CAST[0].boot, zone: "near", tags: &[] };
-    let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
-    node.handle_input(Instant::ZERO, Input::Join(&[])).expect("a fresh node may join");
+    let params = params_with(&config, &limits);
+    let mut node = anna::founder_with(params, "near");
     let mut counter = 0;
     let mut tell = |node: &mut Node, from: Actor, records: &[Record]| {
         counter += 1;

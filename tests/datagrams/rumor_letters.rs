@@ -3,12 +3,14 @@
 
 use bruit::wire::{Binding, Claim, Datagram, Digest, Header, RumorIds, State};
 use bruit::{
-    BootId, Class, ClusterKey, Config, Event, Identity, Incarnation, Input, Instant, Limits, Name, Node, Order, Params,
-    Profile, Publication, Rng, RumorId, Span, Topic,
+    BootId, Class, ClusterKey, Config, Event, Incarnation, Input, Instant, Limits, Node, Order, Profile, Publication,
+    Rng, RumorId, Span, Topic,
 };
 
+use super::anna::node_with;
 use crate::common::cast::{Actor, CAST, LABEL};
 use crate::common::envelope::Envelope;
+use crate::common::params::params_with;
 use crate::common::record::{Heard, Member, Record};
 
 /// Runs the node under test. The other members do not run: the tests write their datagrams.
@@ -28,11 +30,9 @@ use Told::{Came, Lost};
 
 impl Desk {
     fn new(limits: Limits) -> Self {
-        let params = Params::new(&Config::new(Profile::Local), &limits).expect("good limits");
-        let [anna, berta, carla, ..] = CAST;
-        let name = Name::new(anna.name).expect("a name");
-        let identity = Identity { name, cluster: LABEL, addr: anna.addr, boot: anna.boot, zone: "z", tags: &[] };
-        let node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
+        let params = params_with(&Config::new(Profile::Local), &limits);
+        let [_, berta, carla, ..] = CAST;
+        let node = node_with(params, "z");
         let mut desk = Self { node, now: Instant::from_nanos(1), counter: 0 };
         desk.node.handle_input(desk.now, Input::Join(&[])).expect("a fresh node may join");
         desk.node

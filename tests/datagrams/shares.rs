@@ -5,22 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use bruit::wire::{Binding, Claim, Datagram, MIN_MAX_DATAGRAM, State};
-use bruit::{
-    BootId, ClusterKey, Config, Identity, Incarnation, Input, Instant, Limits, Name, Node, NodeId, Params, Profile,
-};
+use bruit::{BootId, ClusterKey, Incarnation, Input, Instant, Node, NodeId, Profile};
 
-use crate::common::cast::{Actor, CAST, LABEL};
+use super::anna::founder_with;
+use crate::common::cast::{CAST, LABEL};
 use crate::common::envelope::Envelope;
+use crate::common::params::params;
 use crate::common::record::{Member, Record};
 
 fn founder() -> Node {
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(256)).expect("good parameters");
-    let [Actor { name, boot, addr, .. }, ..] = CAST;
-    let name = Name::new(name).expect("a good name");
-    let identity = Identity { name, cluster: LABEL, addr, boot, zone: "", tags: &[] };
-    let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
-    node.handle_input(Instant::ZERO, Input::Join(&[])).expect("a fresh node may join");
-    node
+    founder_with(params(Profile::Local, 256), "")
 }
 
 /// Returns the profile of the member with this number. Its name, address and boot id follow from the number.

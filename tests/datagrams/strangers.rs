@@ -3,12 +3,13 @@
 use core::net::SocketAddr;
 
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
-use bruit::{BootId, DropReason, Identity, Input, Instant, Name, Node, Phase, Span};
+use bruit::{BootId, DropReason, Input, Instant, Node, Phase, Span};
 
 use super::anna::{NOW, feed, from, idle, with_one_member};
 use super::golden;
 use crate::common::cast::{CAST, LABEL};
 use crate::common::envelope::Envelope;
+use crate::common::params::identity;
 use crate::common::record::Record;
 
 /// The address from which the strangers' datagrams seem to come. No member is in this network.
@@ -58,9 +59,7 @@ fn boot_ids_do_not_amplify() {
 fn noisy_networks_keep_nobody_out() {
     let mut seed = with_one_member();
     let mut joiner = {
-        let (name, addr) = (Name::new("gerda").expect("a good name"), SocketAddr::from(([198, 51, 100, 9], 4_100)));
-        let identity =
-            Identity { name, cluster: LABEL, addr, boot: BootId::from_u64(0x9e4d_a111), zone: "", tags: &[] };
+        let identity = identity("gerda", LABEL, ([198, 51, 100, 9], 4_100).into(), BootId::from_u64(0x9e4d_a111));
         Node::new(idle().params().clone(), &identity, 2, NOW).expect("a good identity")
     };
     let (seed_addr, joiner_addr) = (CAST[0].addr, SocketAddr::from(([198, 51, 100, 9], 4_100)));

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use bruit::sim::{Bounds, Build, Fate, HostId, Spec};
 use bruit::{Config, Params, Phase, Profile, Rng, Span, Voters};
 
+use crate::common::params::{params_with, small_limits};
 use crate::rules::graphs::{Graph, NODES, shapes};
-use crate::rules::support::small_limits;
 use checker::{Checker, Cluster};
 
 const TTL: Span = Span::secs(3);
@@ -25,7 +25,7 @@ const TTL: Span = Span::secs(3);
 const SLEW_PPM: i32 = 100_500;
 
 fn params(voters: Voters, ttl: Span) -> Arc<Params> {
-    let params = Params::new(&Config::new(Profile::Local), &small_limits(8)).expect("consistent");
+    let params = params_with(&Config::new(Profile::Local), &small_limits(8));
     Arc::new(params.with_fence(voters, ttl.into()).expect("long enough"))
 }
 

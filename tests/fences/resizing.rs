@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bruit::sim::{Build, Death, HostId, Spec, World};
-use bruit::{Config, Instant, NodeId, Params, Phase, Profile, Span, Standing, Voters, VotersError};
+use bruit::{Config, Instant, NodeId, Phase, Profile, Span, Standing, Voters, VotersError};
 
-use crate::rules::support::small_limits;
+use crate::common::params::{params_with, small_limits};
 
 const TTL: Span = Span::secs(2);
 /// The time after which a new voter has a seat.
@@ -29,7 +29,7 @@ struct Site {
 fn spec(n: usize, (count, has_fence): (u32, bool), votes: bool) -> Spec {
     let mut config = Config::new(Profile::Lan);
     config.down_retention = RETENTION.into();
-    let params = Params::new(&config, &small_limits(16)).expect("consistent").with_voters(voters(count));
+    let params = params_with(&config, &small_limits(16)).with_voters(voters(count));
     let params = if has_fence { params.with_fence(voters(count), TTL.into()).expect("long enough") } else { params };
     let tags = if votes { vec![(TAG.0.to_owned(), TAG.1.to_owned())] } else { Vec::new() };
     Spec { tags, ..Spec::new(&format!("n{n}"), Arc::new(params)) }
@@ -358,7 +358,7 @@ fn voters_of_an_unreachable_zone_do_not_count() {
 fn wrong_declarations_are_refused() {
     let mut world = World::new(1);
     let fenced = world.start(&spec(0, (3, true), true), &[]).expect("a good spec");
-    let plain = Params::new(&Config::new(Profile::Lan), &small_limits(16)).expect("consistent");
+    let plain = params_with(&Config::new(Profile::Lan), &small_limits(16));
     let plain = world.start(&Spec::new("plain", Arc::new(plain)), &[]).expect("a good spec");
     assert_eq!(world.set_voters(plain, &voters(3)), Err(VotersError::Undeclared));
     assert_eq!(world.set_voters(fenced, &voters(17)), Err(VotersError::TooMany { got: 17, max: 16 }));

@@ -5,16 +5,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use bruit::net::{self, Builder, CommandError, Handle, Loop, Options, Shutdown};
-use bruit::{Class, Config, Event, Identity, Name, Params, Phase, Profile, Refusal, Topic, Write};
+use bruit::{Class, Config, Event, Identity, Params, Phase, Profile, Refusal, Topic, Write};
 
+use crate::common::real::{fresh_identity, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The environment variable that holds the seed for the process that a test starts.
 const SEED: &str = "BRUIT_TEST_SEED";
-
-fn loopback() -> SocketAddr {
-    ([127, 0, 0, 1], 0).into()
-}
 
 fn builder(name: &str, seeds: &[SocketAddr]) -> Builder {
     let builder = Builder::new(name).expect("a name").bind(loopback()).seeds(seeds.iter().copied());
@@ -78,8 +75,7 @@ fn dropping_the_last_handle_leaves_the_cluster() {
 
 /// Returns all parts of a node, for those who start it without a builder.
 fn parts(name: &str) -> (Params, Identity<'static>, Options) {
-    let (name, boot) = (Name::new(name).expect("a name"), net::fresh_boot().expect("random bits"));
-    let identity = Identity { name, cluster: "builder", addr: loopback(), boot, zone: "", tags: &[] };
+    let identity = fresh_identity(name, "builder", loopback());
     let params = Params::try_from(Config::new(Profile::Local)).expect("consistent");
     (params, identity, Options { bind: loopback(), ..Options::default() })
 }

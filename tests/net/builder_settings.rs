@@ -5,8 +5,9 @@ use std::time::Duration;
 use bruit::net::{Builder, Handle};
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::testing::{self, Network};
-use bruit::{Limits, MergeRule, Notice, Params, Phase, Profile, Voters};
+use bruit::{Limits, MergeRule, Notice, Phase, Profile, Voters};
 
+use crate::common::params::params_with;
 use crate::common::waiting::{PATIENCE, until};
 
 const TTL: Duration = Duration::from_secs(3);
@@ -43,7 +44,7 @@ fn no_call_undoes_another_one() {
             it.params(testing::params().with_sealing(Sealing::new(Keyring::new([key()]).expect("one"))).expect("valid"))
         },
         |it| it.params(testing::params().with_fence(voters(), TTL).expect("valid")),
-        |it| it.params(Params::new(&testing::config(), &limits()).expect("valid")),
+        |it| it.params(params_with(&testing::config(), &limits())),
     ];
     let others: [Call; 2] = [|it| it.profile(Profile::Local), |it| it.params(testing::params())];
     for (calls, nth) in [short, long].into_iter().flat_map(|calls| (0..120).map(move |nth| (calls, nth))) {

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use bruit::folder::{FILES, FolderError};
 use bruit::net::{Builder, Handle, Loops, Shutdown, StartError};
-use bruit::{Class, Config, Inability, Limits, Notice, Params, Profile, RestoreError, Write};
+use bruit::{Class, Config, Inability, Limits, Notice, Profile, RestoreError, Write};
 
+use crate::common::params::params_with;
 use crate::common::waiting::{PATIENCE, until};
 
 /// A folder for one test, which is removed afterwards.
@@ -258,7 +259,7 @@ fn a_large_store_is_kept_while_it_changes() {
     const KEYS: u32 = 10_000;
     let scratch = Scratch::new("large");
     let limits = Limits { state_keys: KEYS, state_bytes: 8 << 20, ..Limits::for_members(8) };
-    let builder = scratch.builder("large").params(Params::new(&Config::default(), &limits).expect("consistent"));
+    let builder = scratch.builder("large").params(params_with(&Config::default(), &limits));
     let node = start(&builder);
     let value = "v".repeat(300);
     (0..KEYS).for_each(|nth| write(&node, &format!("k{nth}"), &value));

@@ -2,26 +2,25 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::net::{self, Handle, Options};
+use bruit::net::{self, Handle};
 #[cfg(feature = "testing")]
 use bruit::testing::{self, Network};
-use bruit::{Config, Identity, Limits, Name, Notice, Params, Profile, SeenVoters, Voters, VotersError};
+use bruit::{Notice, Profile, SeenVoters, Voters, VotersError};
 
+use crate::common::params::params;
+use crate::common::real::{fresh_identity, loopback, on_loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 const TTL: Duration = Duration::from_secs(1);
 
 fn start(name: &str, seed: Option<&Handle>, fenced: bool) -> Handle {
-    let addr = "127.0.0.1:0".parse().expect("an address");
-    let name = Name::new(name).expect("a name");
-    let boot = net::fresh_boot().expect("random bits");
-    let identity = Identity { name, cluster: "fences", addr, boot, zone: "", tags: &[] };
-    let mut params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent");
+    let identity = fresh_identity(name, "fences", loopback());
+    let mut params = params(Profile::Local, 8);
     if fenced {
         params = params.with_fence(Voters::new(3).expect("not 0"), TTL).expect("longer than a probe interval");
     }
     let seeds: Vec<_> = seed.iter().map(|seed| seed.addr()).collect();
-    net::start(params, &identity, &seeds, &Options { bind: addr, ..crate::defaults() }).expect("a free port")
+    net::start(params, &identity, &seeds, &on_loopback()).expect("a free port")
 }
 
 fn wait_notice(node: &Handle, what: &str, is: impl Fn(&Notice) -> bool) {

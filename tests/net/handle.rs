@@ -8,47 +8,30 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{self, CommandError, Handle, IoMode, Loop, Options, StartError, Stats};
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
-use bruit::{Config, DropReason, Event, Identity, Limits, Name, NodeId, Params, Phase, Profile, Refusal};
+use bruit::{Config, DropReason, Event, Identity, Limits, NodeId, Params, Phase, Profile, Refusal};
 
+use crate::common::params::{params, params_with};
+use crate::common::real::{alive, counter, fresh_identity, io, loopback, on_loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 fn addr(text: &str) -> SocketAddr {
     text.parse().expect("an address")
 }
 
-fn loopback() -> SocketAddr {
-    addr("127.0.0.1:0")
-}
-
-fn options() -> Options {
-    Options { bind: loopback(), ..crate::defaults() }
-}
-
-fn params() -> Params {
-    Params::new(&Config::new(Profile::Local), &Limits::for_members(32)).expect("a profile is consistent")
+fn local() -> Params {
+    params(Profile::Local, 32)
 }
 
 fn identity(name: &str, addr: SocketAddr) -> Identity<'static> {
-    Identity {
-        name: Name::new(name).expect("a name"),
-        cluster: "net_loop",
-        addr,
-        boot: net::fresh_boot().expect("random bits"),
-        zone: "z",
-        tags: &[("k", "v")],
-    }
+    Identity { zone: "z", tags: &[("k", "v")], ..fresh_identity(name, "net_loop", addr) }
 }
 
 fn try_start(name: &str, seeds: &[SocketAddr], options: &Options) -> Result<Handle, StartError> {
-    net::start(params(), &identity(name, options.bind), seeds, options)
+    net::start(local(), &identity(name, options.bind), seeds, options)
 }
 
 fn start(name: &str, seeds: &[SocketAddr], options: &Options) -> Handle {
     try_start(name, seeds, options).expect("a free port")
-}
-
-fn alive(node: &Handle) -> usize {
-    node.members().iter().filter(|m| m.state == State::Alive).count()
 }
 
 fn wait_alive(nodes: &[&Handle]) {
@@ -65,14 +48,6 @@ fn wait_event(node: &Handle, what: &str, is: impl Fn(&Event) -> bool) -> Event {
     panic!("{what}: no such event within {PATIENCE:?}");
 }
 
-fn io(stats: &Stats, name: &str) -> u64 {
-    stats.io.iter().find(|(n, _)| *n == name).unwrap_or_else(|| panic!("no counter {name}")).1
-}
-
-fn counter(stats: &Stats, name: &str) -> u64 {
-    stats.counters.iter().find(|(n, _)| *n == name).unwrap_or_else(|| panic!("no counter {name}")).1
-}
-
 fn dropped(stats: &Stats, reason: DropReason) -> u64 {
     stats.drops.iter().find(|(r, _)| *r == reason).expect("every reason is listed").1
 }
@@ -80,10 +55,10 @@ fn dropped(stats: &Stats, reason: DropReason) -> u64 {
 #[test]
 fn nodes_join_in_every_io_mode() {
     let ways = [
-        ("batches", Options { mmsg: true, ..options() }, IoMode::Mmsg),
-        ("one by one", Options { mmsg: false, ..options() }, IoMode::Single),
-        ("batches of one", Options { mmsg: true, batch: 1, ..options() }, IoMode::Mmsg),
-        ("spinning", Options { mmsg: true, spin: Duration::from_millis(2), ..options() }, IoMode::Mmsg),
+        ("batches", Options { mmsg: true, ..on_loopback() }, IoMode::Mmsg),
+        ("one by one", Options { mmsg: false, ..on_loopback() }, IoMode::Single),
+        ("batches of one", Options { mmsg: true, batch: 1, ..on_loopback() }, IoMode::Mmsg),
+        ("spinning", Options { mmsg: true, spin: Duration::from_millis(2), ..on_loopback() }, IoMode::Mmsg),
     ];
     for (way, options, mode) in ways {
         let options = Options { bind: loopback(), ..options };
@@ -109,9 +84,9 @@ fn nodes_join_in_every_io_mode() {
 
 #[test]
 fn only_received_datagrams_count_as_heard() {
-    let a = start("a", &[], &options());
+    let a = start("a", &[], &on_loopback());
     assert_eq!(a.last_heard(), [], "neither itself nor anybody else");
-    let b = start("b", &[a.addr()], &options());
+    let b = start("b", &[a.addr()], &on_loopback());
     wait_alive(&[&a, &b]);
     until("a has heard from b", || a.last_heard().iter().any(|(id, _)| *id == b.id()));
     b.stop();
@@ -124,7 +99,7 @@ fn only_received_datagrams_count_as_heard() {
 
 #[test]
 fn stopped_nodes_free_their_port() {
-    let a = start("a", &[], &Options { bind: crate::address_of(2), ..options() });
+    let a = start("a", &[], &Options { bind: crate::address_of(2), ..on_loopback() });
     wait_event(&a, "founded", |e| matches!(e, Event::Joined { .. }));
     a.stop();
     assert!(a.wait_stopped(PATIENCE));
@@ -138,7 +113,7 @@ fn stopped_nodes_free_their_port() {
 
 #[test]
 fn dropping_the_last_handle_ends_the_loop() {
-    let a = start("a", &[], &Options { bind: crate::address_of(3), ..options() });
+    let a = start("a", &[], &Options { bind: crate::address_of(3), ..on_loopback() });
     let at = a.local_addr();
     let clone = a.clone();
     drop(a);
@@ -149,9 +124,9 @@ fn dropping_the_last_handle_ends_the_loop() {
 
 #[test]
 fn ports_are_reusable_immediately() {
-    let alone = Options { bind: crate::address_of(1), ..options() };
+    let alone = Options { bind: crate::address_of(1), ..on_loopback() };
     let first = start("a", &[], &alone);
-    let again = Options { bind: first.local_addr(), ..options() };
+    let again = Options { bind: first.local_addr(), ..on_loopback() };
     let mut node = Some(first);
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -180,8 +155,8 @@ fn ports_are_reusable_immediately() {
 
 #[test]
 fn a_handle_prints_one_line() {
-    let a = start("a", &[], &options());
-    let b = start("b", &[a.addr()], &options());
+    let a = start("a", &[], &on_loopback());
+    let b = start("b", &[a.addr()], &on_loopback());
     wait_alive(&[&a, &b]);
     until("the phase is shown", || a.info().phase == Phase::Joined);
     let expected = format!("Handle {{ name: {:?}, addr: {:?}, phase: Joined, members: 2, .. }}", a.name(), a.addr());
@@ -190,8 +165,8 @@ fn a_handle_prints_one_line() {
 
 #[test]
 fn refusals_reach_the_caller() {
-    let a = start("a", &[], &options());
-    let b = start("b", &[a.addr()], &options());
+    let a = start("a", &[], &on_loopback());
+    let b = start("b", &[a.addr()], &on_loopback());
     wait_alive(&[&a, &b]);
     assert_eq!(a.remove(NodeId::from_name("nobody")), Err(CommandError::Refused(Refusal::UnknownMember)));
     assert_eq!(a.remove(b.id()), Err(CommandError::Refused(Refusal::StillAlive)));
@@ -201,8 +176,8 @@ fn refusals_reach_the_caller() {
 
 #[test]
 fn a_departed_node_stays_readable() {
-    let a = start("a", &[], &options());
-    let b = start("b", &[a.addr()], &options());
+    let a = start("a", &[], &on_loopback());
+    let b = start("b", &[a.addr()], &on_loopback());
     wait_alive(&[&a, &b]);
     assert_eq!(b.leave(), Ok(()));
     wait_event(&b, "told", |e| matches!(e, Event::LeaveDone { .. }));
@@ -214,8 +189,8 @@ fn a_departed_node_stays_readable() {
 
 #[test]
 fn closed_ports_reveal_dead_nodes() {
-    let a = start("a", &[], &options());
-    let b = start("b", &[a.addr()], &Options { bind: crate::address_of(7), ..options() });
+    let a = start("a", &[], &on_loopback());
+    let b = start("b", &[a.addr()], &Options { bind: crate::address_of(7), ..on_loopback() });
     wait_alive(&[&a, &b]);
     b.stop();
     assert!(b.wait_stopped(PATIENCE));
@@ -229,8 +204,8 @@ fn closed_ports_reveal_dead_nodes() {
 
 #[test]
 fn lost_events_leave_one_marker() {
-    let a = start("a", &[], &Options { events: 2, ..options() });
-    let others: Vec<_> = (0..6).map(|i| start(&format!("n{i}"), &[a.addr()], &options())).collect();
+    let a = start("a", &[], &Options { events: 2, ..on_loopback() });
+    let others: Vec<_> = (0..6).map(|i| start(&format!("n{i}"), &[a.addr()], &on_loopback())).collect();
     let mut all: Vec<_> = others.iter().collect();
     all.push(&a);
     wait_alive(&all);
@@ -247,7 +222,8 @@ fn lost_events_leave_one_marker() {
 #[test]
 fn a_stuck_loop_stays_readable() {
     let at = identity("wedged", loopback());
-    let (looped, handle) = Loop::new(params(), &at, &[], &Options { commands: 1, ..options() }).expect("a free port");
+    let (looped, handle) =
+        Loop::new(local(), &at, &[], &Options { commands: 1, ..on_loopback() }).expect("a free port");
     let members = handle.members();
     assert_eq!(members.iter().map(|m| (m.name, m.is_self)).collect::<Vec<_>>(), [(handle.name(), true)]);
     assert_eq!(members[0].addr, handle.local_addr());
@@ -263,8 +239,8 @@ fn a_stuck_loop_stays_readable() {
 
 #[test]
 fn long_and_lost_datagrams_are_counted() {
-    let small = Options { recv_buffer: 4_096, ..options() };
-    let (looped, handle) = Loop::new(params(), &identity("a", loopback()), &[], &small).expect("a free port");
+    let small = Options { recv_buffer: 4_096, ..on_loopback() };
+    let (looped, handle) = Loop::new(local(), &identity("a", loopback()), &[], &small).expect("a free port");
     let stranger = UdpSocket::bind(loopback()).expect("a free port");
     let max = MAX_MAX_DATAGRAM;
     // Nothing reads the socket yet, and its receive buffer is as small as possible. So the kernel drops all but the
@@ -277,7 +253,7 @@ fn long_and_lost_datagrams_are_counted() {
         stranger.send_to(&vec![0; max + 1], handle.local_addr()).expect("loopback takes it");
         let stats = handle.stats();
         // The functions that every system has do not tell how many datagrams the kernel has dropped.
-        let drops_are_known = io(&stats, "kernel_drops") > 0 || !options().mmsg;
+        let drops_are_known = io(&stats, "kernel_drops") > 0 || !on_loopback().mmsg;
         drops_are_known && dropped(&stats, DropReason::Long) > 0
     });
     let stats = handle.stats();
@@ -289,17 +265,17 @@ fn long_and_lost_datagrams_are_counted() {
 
 #[test]
 fn one_socket_serves_ipv4_and_ipv6() {
-    let both = Options { bind: addr("[::]:0"), ..options() };
-    let a = match net::start(params(), &identity("a", loopback()), &[], &both) {
+    let both = Options { bind: addr("[::]:0"), ..on_loopback() };
+    let a = match net::start(local(), &identity("a", loopback()), &[], &both) {
         Ok(a) => a,
         // The machine has no IPv6, so there is nothing to test.
         Err(StartError::Os { .. } | StartError::NotOurAddress(_)) => return,
         Err(error) => panic!("{error}"),
     };
-    let b = start("b", &[a.addr()], &options());
+    let b = start("b", &[a.addr()], &on_loopback());
     wait_alive(&[&a, &b]);
     assert!(a.members().iter().chain(&b.members()).all(|m| m.addr.is_ipv4()), "IPv4 has one form");
-    let c = net::start(params(), &identity("c", addr("[::1]:0")), &[a.addr()], &both).expect("as a did");
+    let c = net::start(local(), &identity("c", addr("[::1]:0")), &[a.addr()], &both).expect("as a did");
     // Node `a` reaches node `c` over IPv6. Node `b` has only IPv4, so it cannot send to `c`, and counts these datagrams
     // as lost.
     until("a and c meet", || a.members().iter().any(|m| m.addr == c.addr() && m.verified));
@@ -309,40 +285,39 @@ fn one_socket_serves_ipv4_and_ipv6() {
 
 #[test]
 fn members_of_another_family_are_accused_only_when_silent() {
-    let both = Options { bind: addr("[::]:0"), ..options() };
-    let a = net::start(params(), &identity("a", addr("[::1]:0")), &[], &both).expect("loopback has IPv6");
-    let b = start("b", &[SocketAddr::from(([127, 0, 0, 1], a.addr().port()))], &options());
-    let counter = |name: &str| b.stats().counters.iter().find(|(of, _)| *of == name).expect("a counter").1;
-    until("b has probed a several times", || counter("probes") >= 4);
+    let both = Options { bind: addr("[::]:0"), ..on_loopback() };
+    let a = net::start(local(), &identity("a", addr("[::1]:0")), &[], &both).expect("loopback has IPv6");
+    let b = start("b", &[SocketAddr::from(([127, 0, 0, 1], a.addr().port()))], &on_loopback());
+    until("b has probed a several times", || counter(&b.stats(), "probes") >= 4);
     assert!(io(&b.stats(), "lost_family") > 0);
-    assert_eq!(counter("accusations"), 0);
+    assert_eq!(counter(&b.stats(), "accusations"), 0);
     a.stop();
     until("b notices the crash", || b.members().iter().any(|member| member.state == State::Dead));
 }
 
 #[test]
 fn start_errors_say_what_to_change() {
-    let a = start("a", &[], &options());
-    let taken = try_start("b", &[], &Options { bind: a.local_addr(), ..options() }).expect_err("taken");
+    let a = start("a", &[], &on_loopback());
+    let taken = try_start("b", &[], &Options { bind: a.local_addr(), ..on_loopback() }).expect_err("taken");
     assert_eq!(
         taken.to_string(),
         format!("{} is already in use; stop the program that listens there, or bind another port", a.local_addr())
     );
-    let error = try_start("b", &[], &Options { batch: 0, ..options() }).expect_err("no batch");
+    let error = try_start("b", &[], &Options { batch: 0, ..on_loopback() }).expect_err("no batch");
     assert_eq!(error.to_string(), "options.batch is 0; it can be 1 to 1024");
     let seeds = vec![a.addr(); 17];
-    let error = try_start("b", &seeds, &options()).expect_err("17 seeds");
+    let error = try_start("b", &seeds, &on_loopback()).expect_err("17 seeds");
     assert_eq!(error.to_string(), "seeds is 17; it can be 0 to 16");
-    let error = net::start(params(), &identity("b", addr("[::1]:0")), &[], &options()).expect_err("two kinds");
+    let error = net::start(local(), &identity("b", addr("[::1]:0")), &[], &on_loopback()).expect_err("two kinds");
     assert!(matches!(error, StartError::FamiliesDiffer { .. }), "{error}");
-    let error = net::start(params(), &identity("b", addr("0.0.0.0:0")), &[], &options()).expect_err("nobody's");
+    let error = net::start(local(), &identity("b", addr("0.0.0.0:0")), &[], &on_loopback()).expect_err("nobody's");
     assert!(matches!(error, StartError::Config(_)), "{error}");
 }
 
 #[test]
 fn ranges_count_the_same_durations_as_summaries() {
-    let a = start("a", &[], &options());
-    let b = start("b", &[a.local_addr()], &options());
+    let a = start("a", &[], &on_loopback());
+    let b = start("b", &[a.local_addr()], &on_loopback());
     wait_alive(&[&a, &b]);
     until("pings have been answered", || {
         let stats = a.stats();
@@ -361,9 +336,9 @@ fn ranges_count_the_same_durations_as_summaries() {
 fn suspicions_name_the_accusers() {
     // Without the kernel's evidence, and with a long timeout, the suspicion lasts long enough to be seen.
     let config = Config { kernel_evidence: false, suspicion_factor: 100, ..Config::new(Profile::Local) };
-    let params = Params::new(&config, &Limits::for_members(32)).expect("a profile is consistent");
+    let params = params_with(&config, &Limits::for_members(32));
     let start = |name, seeds: &[SocketAddr]| {
-        net::start(params.clone(), &identity(name, loopback()), seeds, &options()).expect("a free port")
+        net::start(params.clone(), &identity(name, loopback()), seeds, &on_loopback()).expect("a free port")
     };
     let a = start("a", &[]);
     let [b, c] = ["b", "c"].map(|name| start(name, &[a.local_addr()]));

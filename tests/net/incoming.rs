@@ -11,13 +11,14 @@ use bruit::{Class, Event, FastSuspicion, Order, Profile, Topic, Write};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
+use crate::common::real::loopback;
 use crate::common::waiting::{PATIENCE, until};
 
 const TOPIC: &str = "incoming";
 
 fn start(name: &str, seeds: &[SocketAddr], options: Options) -> Handle {
     let builder = Builder::new(name).expect("a name").cluster("incoming").profile(Profile::Local).options(options);
-    let node = builder.bind(([127, 0, 0, 1], 0).into()).seeds(seeds.iter().copied()).start().expect("a free port");
+    let node = builder.bind(loopback()).seeds(seeds.iter().copied()).start().expect("a free port");
     assert!(node.wait_joined(PATIENCE));
     node
 }
@@ -165,7 +166,7 @@ fn the_descriptor_is_readable_while_something_waits() {
 fn pings_do_not_make_the_descriptor_readable() {
     let start = |name: &str, seeds: &[SocketAddr]| {
         let builder = Builder::new(name).expect("a name").cluster("pings").fast_suspicion(FastSuspicion::default());
-        builder.bind(([127, 0, 0, 1], 0).into()).seeds(seeds.iter().copied()).start().expect("a free port")
+        builder.bind(loopback()).seeds(seeds.iter().copied()).start().expect("a free port")
     };
     let a = start("a", &[]);
     let b = start("b", &[a.addr()]);

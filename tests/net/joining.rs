@@ -6,12 +6,14 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex};
 
 use bruit::net::{Builder, Handle, Incoming};
-use bruit::{Config, Limits, Notice, Params, Phase, Profile};
+use bruit::{Config, Limits, Notice, Phase, Profile};
 
+use crate::common::params::params_with;
+use crate::common::real::loopback;
 use crate::common::waiting::{PATIENCE, until};
 
 fn builder(name: &str) -> Builder {
-    Builder::new(name).expect("a name").bind(([127, 0, 0, 1], 0).into()).cluster("joining").profile(Profile::Local)
+    Builder::new(name).expect("a name").bind(loopback()).cluster("joining").profile(Profile::Local)
 }
 
 fn joined(builder: Builder) -> Handle {
@@ -107,7 +109,7 @@ fn a_program_refuses_a_node() {
 fn tags_beyond_the_own_limit_stay_whole() {
     let small = joined(builder("small"));
     let limits = Limits { profile_bytes: 1_000, ..Limits::default() };
-    let params = Params::new(&Config::new(Profile::Local), &limits).expect("consistent");
+    let params = params_with(&Config::new(Profile::Local), &limits);
     let tags: Vec<_> = (10..40).map(|nth| (format!("key-{nth}"), "0123456789abcdef".to_owned())).collect();
     let (zone, big) = ("z".repeat(255), builder("big").params(params).seed(small.addr()));
     let big = joined(tags.iter().fold(big.zone(&zone), |builder, (key, value)| builder.tag(key, value)));

@@ -8,7 +8,8 @@ use bruit::seal::{Key, KeyId, Keyring, Sealing};
 use bruit::testing::{self, Network};
 use bruit::{Name, Params};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+use crate::common::waiting::PATIENCE;
+
 const OLD: u8 = 1;
 const NEW: u8 = 2;
 

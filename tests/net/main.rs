@@ -34,9 +34,3 @@ mod zones;
 fn address_of(test: u8) -> std::net::SocketAddr {
     ([127, 0, 7, test], 0).into()
 }
-
-/// Returns the default options. With `BRUIT_TEST_PORTABLE` in the environment, all nodes send and receive by the code
-/// for systems other than Linux.
-fn defaults() -> bruit::net::Options {
-    bruit::net::Options { mmsg: std::env::var_os("BRUIT_TEST_PORTABLE").is_none(), ..<_>::default() }
-}

@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use bruit::net::{self, Delivery, Handle, Options, Stats};
+use bruit::net::{self, Delivery, Handle, Options};
 use bruit::wire::State;
-use bruit::{Class, Config, Event, Identity, Limits, Name, Notice, Order, Params, Profile, Topic, Write};
+use bruit::{Class, Config, Event, Limits, Notice, Order, Profile, Topic, Write};
 
 use super::hosts::Host;
-
-/// The time limit of each step. It suffices even on a machine that is short of CPU time.
-const PATIENCE: Duration = Duration::from_secs(120);
+use crate::common::params::params_with;
+use crate::common::real::{alive, defaults, fresh_identity, io};
+use crate::common::waiting::PATIENCE;
 
 /// Starts a node on a host.
 fn start(host: &Host, name: &'static str, at: &str, seeds: &[&str], options: &Options) -> Handle {
@@ -27,12 +27,10 @@ fn start_with(
     let addr = |text: &str| -> SocketAddr { text.parse().expect("an address") };
     let (at, seeds, options) = (addr(at), seeds.iter().copied().map(addr).collect::<Vec<_>>(), options.clone());
     host.run(move || {
-        let boot = net::fresh_boot().expect("random bits");
-        let name = Name::new(name).expect("a name");
-        let identity = Identity { name, cluster: "networks", addr: at, boot, zone: "", tags: &[] };
+        let identity = fresh_identity(name, "networks", at);
         let longest = if config.max_datagram > 4_200 { 4_000 } else { 1_024 };
         let limits = Limits { rumors: 4_096, state_value: longest, rumor_payload: longest, ..Limits::for_members(8) };
-        let params = Params::new(&config, &limits).expect("consistent");
+        let params = params_with(&config, &limits);
         net::start(params, &identity, &seeds, &Options { bind: at, ..options }).expect("a free port")
     })
 }
@@ -45,14 +43,6 @@ fn until(what: &str, mut come_true: impl FnMut() -> bool) {
     }
 }
 
-fn alive(node: &Handle) -> usize {
-    node.members().iter().filter(|member| member.state == State::Alive).count()
-}
-
-fn io(stats: &Stats, name: &str) -> u64 {
-    stats.io.iter().find(|(known, _)| *known == name).unwrap_or_else(|| panic!("no counter {name}")).1
-}
-
 /// Publishes far more at once than a link carries in a second. Datagrams for which the kernel has no room must wait,
 /// and none may be lost. No member may be declared dead because probes wait behind other datagrams.
 fn flood(shaper: &str, options: &Options) {
@@ -63,7 +53,7 @@ fn flood(shaper: &str, options: &Options) {
         crate::common::not_run::not_run("this kernel does not slow links down");
         return;
     }
-    let fast = start(&b, "b", "10.0.0.2:4100", &[], &crate::defaults());
+    let fast = start(&b, "b", "10.0.0.2:4100", &[], &defaults());
     let slow = start(&a, "a", "10.0.0.1:4100", &["10.0.0.2:4100"], options);
     until("both see both", || alive(&slow) == 2 && alive(&fast) == 2);
     fast.subscribe(None, Order::Arrival).expect("room");
@@ -90,12 +80,12 @@ fn flood(shaper: &str, options: &Options) {
 #[test]
 fn a_full_socket_buffer_loses_nothing() {
     // The queue of the device holds more than the socket's buffer, so the buffer is full first.
-    flood("tbf rate 8mbit burst 20k limit 10m", &Options { send_buffer: 32 << 10, ..crate::defaults() });
+    flood("tbf rate 8mbit burst 20k limit 10m", &Options { send_buffer: 32 << 10, ..defaults() });
 }
 
 #[test]
 fn a_full_device_queue_loses_nothing() {
-    flood("tbf rate 8mbit burst 20k limit 30k", &crate::defaults());
+    flood("tbf rate 8mbit burst 20k limit 30k", &defaults());
 }
 
 #[test]
@@ -103,8 +93,8 @@ fn members_reunite_after_an_outage() {
     let Some([a, b]) = Host::several(&["ip"]) else { return };
     let addresses: [&[&str]; 2] = [&["10.0.0.1/24", "fd00::1/64"], &["10.0.0.2/24", "fd00::2/64"]];
     a.join(&b, "eth0", 1_500, addresses);
-    let first = start(&a, "a", "10.0.0.1:4100", &[], &crate::defaults());
-    let second = start(&b, "b", "10.0.0.2:4100", &["10.0.0.1:4100"], &crate::defaults());
+    let first = start(&a, "a", "10.0.0.1:4100", &[], &defaults());
+    let second = start(&b, "b", "10.0.0.2:4100", &["10.0.0.1:4100"], &defaults());
     until("both see both", || alive(&first) == 2 && alive(&second) == 2);
     a.call("ip link set eth0 down");
     until("sending fails", || io(&first.stats(), "lost_no_route") > 0);
@@ -128,9 +118,9 @@ fn builders_need_no_address_on_hosts_with_only_ipv6() {
 fn blocking_one_destination_affects_no_other() {
     let Some([a, b]) = Host::several(&["ip", "nft"]) else { return };
     a.join(&b, "eth0", 1_500, [&["10.0.0.1/24"], &["10.0.0.2/24", "10.0.0.3/24"]]);
-    let first = start(&a, "a", "10.0.0.1:4100", &[], &crate::defaults());
+    let first = start(&a, "a", "10.0.0.1:4100", &[], &defaults());
     let others = [("b", "10.0.0.2:4100"), ("c", "10.0.0.3:4100")]
-        .map(|(name, at)| start(&b, name, at, &["10.0.0.1:4100"], &crate::defaults()));
+        .map(|(name, at)| start(&b, name, at, &["10.0.0.1:4100"], &defaults()));
     until("all see all", || alive(&first) == 3 && others.iter().all(|other| alive(other) == 3));
     a.call("nft add table inet t");
     a.call("nft add chain inet t out { type filter hook output priority 0 ; }");
@@ -182,8 +172,8 @@ impl Narrow {
         }
         let at = if v6 { ["[fd00:1::1]:4100", "[fd00:2::1]:4100"] } else { ["10.1.0.1:4100", "10.2.0.1:4100"] };
         let config = Config { max_datagram: 8_900, ..Config::new(Profile::Lan) };
-        let near = start_with(&a, ("near", config.clone()), at[0], &[], &crate::defaults());
-        let far = start_with(&b, ("far", config), at[1], &at[..1], &crate::defaults());
+        let near = start_with(&a, ("near", config.clone()), at[0], &[], &defaults());
+        let far = start_with(&b, ("far", config), at[1], &at[..1], &defaults());
         until("both see both", || alive(&near) == 2 && alive(&far) == 2);
         Some(Self { near, far, _hosts: [a, router, b] })
     }

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use bruit::net::{Builder, Options, Shutdown, Usage};
 use bruit::{Counters, Limits, NodeId, Proposal, Summary};
 
+use crate::common::real::loopback;
 use crate::common::waiting::PATIENCE;
 
 #[test]
@@ -30,7 +31,7 @@ fn counters_at_zero_are_not_printed() {
 
 #[test]
 fn settings_and_reports_can_be_hashed() {
-    let node = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+    let node = Builder::new("a").expect("a name").bind(loopback()).start().expect("a free port");
     assert!(node.wait_joined(PATIENCE));
     let all = (Limits::default(), Options::default(), node.info(), node.stats(), node.zones());
     assert_eq!(HashSet::from([all.clone(), all]).len(), 1);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bruit::net::{Answers, Builder, Handle, Loops};
 use bruit::{Profile, QUESTION_PAYLOAD_MAX, Question, QuestionError, Unanswered};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+use crate::common::waiting::{PATIENCE, until};
 
 /// Starts the nodes `n0`, `n1` and so on. The odd ones have the tag `odd`, and `n1` has two event loops.
 fn cluster(count: usize) -> Vec<Handle> {
@@ -17,11 +17,7 @@ fn cluster(count: usize) -> Vec<Handle> {
         let builder = builder.tag("odd", &(i % 2).to_string()).loops(Loops::new(1 + usize::from(i == 1)).expect("few"));
         nodes.push(nodes.iter().take(1).fold(builder, |b, first| b.seed(first.addr())).start().expect("a free port"));
     }
-    let began = Instant::now();
-    while !nodes.iter().all(|node| node.wait_joined(PATIENCE) && node.members().len() == count) {
-        assert!(began.elapsed() < PATIENCE, "the nodes do not meet");
-        thread::sleep(Duration::from_millis(5));
-    }
+    until("the nodes meet", || nodes.iter().all(|node| node.wait_joined(PATIENCE) && node.members().len() == count));
     nodes
 }
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use bruit::net::{Handle, Loop, Options};
 use bruit::wire::Kind;
-use bruit::{
-    BootId, Class, Config, Identity, Input, Instant, Limits, Name, Order, Params, Profile, Span, Topic, Write,
-};
+use bruit::{BootId, Class, Config, Input, Instant, Limits, Order, Profile, Span, Topic, Write};
+
+use crate::common::params::{identity, params_with};
+use crate::common::real::defaults;
 
 /// The number of pings that a probe sends if its target is the only other member. After the last one, the node
 /// accuses the target.
@@ -20,12 +21,10 @@ const PUBLICATIONS_PER_ROUND: u64 = 256;
 
 fn looped(name: &str, seeds: &[SocketAddr]) -> (Loop, Handle) {
     let bind = ([127, 0, 0, 1], 0).into();
-    let boot = BootId::from_u64(name.len() as u64);
-    let name = Name::new(name).expect("a name");
-    let identity = Identity { name, cluster: "round", addr: bind, boot, zone: "", tags: &[] };
+    let identity = identity(name, "round", bind, BootId::from_u64(name.len() as u64));
     let config = Config { lag_tolerance: Duration::from_millis(200), ..Config::new(Profile::Local) };
-    let params = Params::new(&config, &Limits::for_members(4)).expect("consistent");
-    Loop::new(params, &identity, seeds, &Options { bind, publications: 512, ..crate::defaults() }).expect("a free port")
+    let params = params_with(&config, &Limits::for_members(4));
+    Loop::new(params, &identity, seeds, &Options { bind, publications: 512, ..defaults() }).expect("a free port")
 }
 
 /// Runs one round at the time `at`. Everything that was sent has arrived, since it went over loopback.

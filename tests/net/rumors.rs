@@ -3,34 +3,24 @@
 
 use std::net::SocketAddr;
 
-use bruit::net::{self, CommandError, Delivery, Handle, Loop, Options, Rumor};
+use bruit::net::{CommandError, Delivery, Handle, Loop, Options, Rumor};
 use bruit::wire::{Kind, State};
-use bruit::{
-    Class, Config, Event, Identity, Limits, Name, NodeId, Order, Params, Profile, Publication, Refusal, RumorId, Topic,
-};
+use bruit::{Class, Config, Event, Limits, NodeId, Order, Params, Profile, Publication, Refusal, RumorId, Topic};
 
+use crate::common::params::params_with;
+use crate::common::real::{fresh_identity, io, loopback, on_loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The longest payload that the nodes accept. It is short, so that the test can cheaply exceed it.
 const PAYLOAD_MAX: u32 = 100;
 
-fn loopback() -> SocketAddr {
-    "127.0.0.1:0".parse().expect("an address")
-}
-
-fn options() -> Options {
-    Options { bind: loopback(), ..crate::defaults() }
-}
-
 fn params() -> Params {
     let limits = Limits { rumor_payload: PAYLOAD_MAX, ..Limits::for_members(8) };
-    Params::new(&Config::new(Profile::Local), &limits).expect("a profile is consistent")
+    params_with(&Config::new(Profile::Local), &limits)
 }
 
 fn looped(name: &str, seeds: &[SocketAddr], options: &Options) -> (Loop, Handle) {
-    let boot = net::fresh_boot().expect("random bits");
-    let name = Name::new(name).expect("a name");
-    let identity = Identity { name, cluster: "net_rumors", addr: loopback(), boot, zone: "", tags: &[] };
+    let identity = fresh_identity(name, "net_rumors", loopback());
     Loop::new(params(), &identity, seeds, options).expect("a free port")
 }
 
@@ -62,10 +52,6 @@ fn count<K: PartialEq>(counts: &[(K, u64)], of: &K) -> u64 {
     counts.iter().find(|(what, _)| what == of).expect("it is counted").1
 }
 
-fn io(node: &Handle, name: &str) -> u64 {
-    count(&node.stats().io, &name)
-}
-
 fn next(node: &Handle) -> Delivery {
     node.next_rumor(PATIENCE).unwrap_or_else(|| panic!("nothing within {PATIENCE:?}"))
 }
@@ -79,7 +65,7 @@ fn next_rumor(node: &Handle) -> Rumor {
 
 #[test]
 fn subscribers_receive_each_rumor_once() {
-    let [a, b, c] = cluster([options(), options(), options()]);
+    let [a, b, c] = cluster([on_loopback(), on_loopback(), on_loopback()]);
     let (prices, other) = (Topic::new("prices"), Topic::new("other"));
     b.subscribe(Some(prices), Order::Origin).expect("room");
     c.subscribe(None, Order::Arrival).expect("room");
@@ -110,7 +96,7 @@ fn subscribers_receive_each_rumor_once() {
 fn refused_publications_say_why() {
     let topic = Topic::new("t");
     let nobody: SocketAddr = "127.0.0.1:9".parse().expect("an address");
-    let waits = start("waits", &[nobody], &options());
+    let waits = start("waits", &[nobody], &on_loopback());
     let refused = |refusal| Err(CommandError::Refused(refusal));
     assert_eq!(waits.publish(topic, Class::Urgent, b"x"), refused(Refusal::NotJoined));
     let (got, max) = (PAYLOAD_MAX as usize + 1, PAYLOAD_MAX as usize);
@@ -119,7 +105,7 @@ fn refused_publications_say_why() {
     let too_long = CommandError::Refused(Refusal::PayloadTooLong { got, max });
     assert_eq!(waits.try_publish(topic, Class::Urgent, &long), Err(too_long));
     assert_eq!(waits.try_publish(topic, Class::Urgent, b"x"), Ok(()));
-    until("what nobody waits for is counted", || io(&waits, "rumors_refused") == 2);
+    until("what nobody waits for is counted", || io(&waits.stats(), "rumors_refused") == 2);
     waits.stop();
     assert!(waits.wait_stopped(PATIENCE));
     assert_eq!(waits.publish(topic, Class::Urgent, b"x"), Err(CommandError::Stopped));
@@ -130,21 +116,21 @@ fn refused_publications_say_why() {
 #[test]
 fn a_full_queue_refuses_publications() {
     let topic = Topic::new("t");
-    let (looped, a) = looped("a", &[], &Options { publications: 3, ..options() });
+    let (looped, a) = looped("a", &[], &Options { publications: 3, ..on_loopback() });
     for _ in 0..3 {
         assert_eq!(a.try_publish(topic, Class::Normal, b"x"), Ok(()));
     }
     assert_eq!(a.try_publish(topic, Class::Normal, b"x"), Err(CommandError::QueueFull));
     assert_eq!(a.publish(topic, Class::Normal, b"x"), Err(CommandError::QueueFull));
     std::thread::spawn(move || looped.run().expect("the selector works"));
-    until("the founder publishes what waits", || io(&a, "rumors_taken") == 3);
+    until("the founder publishes what waits", || io(&a.stats(), "rumors_taken") == 3);
     assert_eq!(a.publish(topic, Class::Normal, b"x").map(|id| id.sequence), Ok(4));
-    assert_eq!(io(&a, "rumors_refused"), 0);
+    assert_eq!(io(&a.stats(), "rumors_refused"), 0);
 }
 
 #[test]
 fn batches_of_any_length_wake_the_event_loop() {
-    let [a, b] = cluster([Options { publications: 1_024, ..options() }, options()]);
+    let [a, b] = cluster([Options { publications: 1_024, ..on_loopback() }, on_loopback()]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
     // The event loop takes 256 publications in a round.
@@ -166,7 +152,7 @@ fn batches_of_any_length_wake_the_event_loop() {
 
 #[test]
 fn batches_may_exceed_the_queue() {
-    let [a, b] = cluster([Options { publications: 3, ..options() }, options()]);
+    let [a, b] = cluster([Options { publications: 3, ..on_loopback() }, on_loopback()]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
     let too_long = [0; PAYLOAD_MAX as usize + 1];
@@ -187,7 +173,7 @@ fn batches_may_exceed_the_queue() {
 
 #[test]
 fn full_nodes_let_no_rumor_overtake_another() {
-    let [a, _b] = cluster([options(), options()]);
+    let [a, _b] = cluster([on_loopback(), on_loopback()]);
     // A bulk rumor evicts none that is still queued, whereas an urgent one may.
     let of =
         |n: usize| Publication { topic: Topic::new("t"), class: [Class::Bulk, Class::Urgent][n % 2], payload: b"x" };
@@ -196,14 +182,14 @@ fn full_nodes_let_no_rumor_overtake_another() {
     let published = results.iter().take_while(|result| result.is_ok()).count();
     let is_full = |result: &Result<_, _>| matches!(result, Err(CommandError::Refused(Refusal::RumorsWait { .. })));
     assert!(published > 0 && published < all.len() && results[published..].iter().all(is_full), "{published}");
-    until("the published ones are counted", || io(&a, "rumors_taken") == published as u64);
-    assert_eq!(io(&a, "rumors_refused"), 0);
+    until("the published ones are counted", || io(&a.stats(), "rumors_taken") == published as u64);
+    assert_eq!(io(&a.stats(), "rumors_refused"), 0);
 }
 
 #[test]
 fn slow_readers_can_reread_lost_rumors() {
     const N: u64 = 20;
-    let [a, b] = cluster([options(), Options { rumors: 4, ..options() }]);
+    let [a, b] = cluster([on_loopback(), Options { rumors: 4, ..on_loopback() }]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
     // Node `b` has just joined. It never delivers rumors that `a` published before the first one that `b` receives. So
@@ -213,7 +199,7 @@ fn slow_readers_can_reread_lost_rumors() {
     for i in 2..=N {
         a.try_publish(topic, Class::Urgent, &[i as u8]).expect("room for so few");
     }
-    until("all but four are lost to the reader", || io(&b, "rumors_unread") == N - 5);
+    until("all but four are lost to the reader", || io(&b.stats(), "rumors_unread") == N - 5);
     let sequence = |delivery| match delivery {
         Delivery::Rumor(rumor) => {
             assert_eq!(rumor.payload, [rumor.id.sequence as u8]);
@@ -235,7 +221,7 @@ fn slow_readers_can_reread_lost_rumors() {
     assert_eq!(next(&b), Delivery::Reread { origin, boot, to: N + 1 });
     b.reread(NodeId::from_name("nobody"), 7, u64::MAX).expect("room");
     assert_eq!(next(&b), Delivery::Reread { origin: NodeId::from_name("nobody"), boot: 7, to: 0 });
-    assert_eq!((b.try_rumor(), io(&b, "rumors_unread")), (None, N - 5), "reading again loses nothing");
+    assert_eq!((b.try_rumor(), io(&b.stats(), "rumors_unread")), (None, N - 5), "reading again loses nothing");
 }
 
 /// A program that does not read its rumors does not stop its node, so the node stays a member (R24, R25).
@@ -245,7 +231,7 @@ fn a_sleeping_reader_harms_no_member() {
     const PROBES: u64 = 16;
     // The maximum number of rumors. The nodes can store all of them, so none is dropped to make room.
     const MOST: u64 = 3_000;
-    let nodes = cluster([options(), Options { rumors: 16, ..options() }, options(), options()]);
+    let nodes = cluster([on_loopback(), Options { rumors: 16, ..on_loopback() }, on_loopback(), on_loopback()]);
     let [a, asleep] = [&nodes[0], &nodes[1]];
     let topic = Topic::new("t");
     asleep.subscribe(Some(topic), Order::Origin).expect("room");
@@ -291,7 +277,7 @@ fn a_sleeping_reader_harms_no_member() {
 #[test]
 fn memory_for_rumors_is_declared() {
     let bytes = |options: &Options| looped("a", &[], options).1.info().memory_bytes;
-    let (few, more) = (options(), Options { rumors: 1_024 + 100, publications: 256 + 10, ..options() });
+    let (few, more) = (on_loopback(), Options { rumors: 1_024 + 100, publications: 256 + 10, ..on_loopback() });
     let grown = bytes(&more) - bytes(&few);
     assert!((110 * PAYLOAD_MAX as usize..110 * (PAYLOAD_MAX as usize + 200)).contains(&grown), "{grown}");
 }

@@ -6,10 +6,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bruit::net::{self, Builder, Delivery, Handle, Incoming, Loop, Loops, Options, RumorReader, Shutdown, start_with};
+use bruit::net::{Builder, Delivery, Handle, Incoming, Loop, Loops, Options, RumorReader, Shutdown, start_with};
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::{Class, Config, Event, Identity, Limits, Name, NodeId, Notice, Order, Params, Phase, Profile, Topic};
+use bruit::{Class, Config, Event, Limits, NodeId, Notice, Order, Params, Phase, Profile, Topic};
 
+use crate::common::params::{params_with, sealed_if};
+use crate::common::real::{defaults, fresh_identity, io, loopback, on_loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The number of rumors that each node publishes.
@@ -19,24 +21,13 @@ const ALONE: usize = 60;
 
 /// Returns the parameters of all nodes. With `is_sealed`, they seal their datagrams, and demand seals.
 fn params(is_sealed: bool) -> Params {
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(16)).expect("a profile is consistent");
-    if !is_sealed {
-        return params;
-    }
-    let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
-    params.with_sealing(Sealing::new(keys)).expect("rumors are short enough")
+    sealed_if(is_sealed, params_with(&Config::new(Profile::Local), &Limits::for_members(16)))
 }
 
 fn start(name: &str, bind: SocketAddr, seeds: &[SocketAddr], params: Params, loops: usize) -> Handle {
-    let name = Name::new(name).expect("a name");
-    let boot = net::fresh_boot().expect("random bits");
-    let identity = Identity { name, cluster: "several_loops", addr: bind, boot, zone: "", tags: &[] };
-    let options = Options { bind, ..crate::defaults() };
+    let identity = fresh_identity(name, "several_loops", bind);
+    let options = Options { bind, ..defaults() };
     start_with(Loops::new(loops).expect("few"), params, &identity, seeds, &options).expect("a free port")
-}
-
-fn loopback() -> SocketAddr {
-    "127.0.0.1:0".parse().expect("an address")
 }
 
 /// Starts nodes with these numbers of event loops, and waits until all see each other. All subscribe to all rumors.
@@ -68,16 +59,13 @@ fn read_all(node: &Handle, publishers: usize) {
     assert_eq!((last.len(), node.try_rumor()), (publishers, None), "{}", node.name());
 }
 
-fn io(node: &Handle, name: &str) -> u64 {
-    node.stats().io.iter().find(|(counter, _)| *counter == name).expect("it is counted").1
-}
-
 /// Publishes one rumor after the other, since datagrams with many rumors may concern several event loops. Returns whether
 /// most datagrams have gone straight to the event loop that handles them. Some must be passed on before all senders have
 /// learned how many event loops there are.
 fn go_straight(nodes: &[Handle]) -> bool {
-    let divided: Vec<&Handle> = nodes.iter().filter(|node| io(node, "passed_on") > 0).collect();
-    let counted = || ["passed_on", "received"].map(|name| divided.iter().map(|node| io(node, name)).sum::<u64>());
+    let divided: Vec<&Handle> = nodes.iter().filter(|node| io(&node.stats(), "passed_on") > 0).collect();
+    let counted =
+        || ["passed_on", "received"].map(|name| divided.iter().map(|node| io(&node.stats(), name)).sum::<u64>());
     let before = counted();
     for publisher in nodes.iter().cycle().take(ALONE) {
         let id = publisher.publish(Topic::new("t"), Class::Urgent, b"alone").expect("a member publishes");
@@ -115,8 +103,8 @@ fn publish_and_read(nodes: &[Handle]) {
         }
     }
     nodes.iter().for_each(|node| read_all(node, nodes.len() - 1));
-    until("the first datagrams name no event loop", || nodes.iter().any(|node| io(node, "passed_on") > 0));
-    assert!(nodes.iter().all(|node| io(node, "lost_between_loops") == 0));
+    until("the first datagrams name no event loop", || nodes.iter().any(|node| io(&node.stats(), "passed_on") > 0));
+    assert!(nodes.iter().all(|node| io(&node.stats(), "lost_between_loops") == 0));
     until("most datagrams go straight to the event loop that handles them", || go_straight(nodes));
     for node in nodes {
         let lost = node.stats().counters.iter().find(|(name, _)| *name == "rumors_lost").expect("it is counted").1;
@@ -130,7 +118,7 @@ fn receiver_and_publishers() -> (Handle, Vec<Handle>) {
         Builder::new(name).expect("a name").params(params(false)).options(Options {
             bind: loopback(),
             rumors: 4,
-            ..crate::defaults()
+            ..defaults()
         })
     };
     let receiver = builder("receiver").loops(Loops::new(3).expect("few")).start().expect("a free port");
@@ -166,7 +154,7 @@ fn each_event_loop_has_a_queue_and_a_reader_of_its_own() {
         |nth: usize| publishers[nth].publish(Topic::new("t"), Class::Urgent, b"x").expect("a member publishes");
     // Nobody reads the first queue, so it overflows. The others lose nothing.
     (0..10).for_each(|_| _ = publish(0));
-    until("six rumors find no room", || io(&receiver, "rumors_unread") == 6);
+    until("six rumors find no room", || io(&receiver.stats(), "rumors_unread") == 6);
     for (nth, sequence) in (1..=10).flat_map(|sequence| [(1, sequence), (2, sequence)]) {
         publish(nth);
         assert_eq!(next_id(&readers[nth]), (publishers[nth].id(), sequence));
@@ -222,9 +210,8 @@ fn a_refused_pinning_is_reported() {
     let two = Loops::new(2).expect("few");
     let refused = Notice::NotPinned { event_loop: 1, os_error: Some(1) };
     for (loops, expected) in [(two.pinned(), Some(refused)), (two, None)] {
-        let (name, boot) = (Name::new("pinned").expect("a name"), net::fresh_boot().expect("random bits"));
-        let identity = Identity { name, cluster: "several_loops", addr: loopback(), boot, zone: "", tags: &[] };
-        let options = Options { bind: loopback(), ..crate::defaults() };
+        let identity = fresh_identity("pinned", "several_loops", loopback());
+        let options = on_loopback();
         let (all, node) = Loop::divided(loops, params(false), &identity, &[], &options).expect("a free port");
         let only_first = |core| if core == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(1)) };
         let threads: Vec<_> =
@@ -261,7 +248,7 @@ fn the_reader_of_joined_may_publish_at_once() {
 fn no_loop_reports_losses_from_before_the_start() {
     const RETENTION: Duration = Duration::from_secs(6);
     let config = Config { rumor_retention: RETENTION, ..Config::new(Profile::Local) };
-    let params = Params::new(&config, &Limits::for_members(16)).expect("consistent");
+    let params = params_with(&config, &Limits::for_members(16));
     let mut publishers: Vec<Handle> = Vec::new();
     for name in ["anna", "bert", "carla"] {
         let seeds: Vec<SocketAddr> = publishers.iter().take(1).map(Handle::addr).collect();
@@ -317,10 +304,10 @@ fn all_event_loops_seal_with_an_adopted_key() {
     };
     // The rumor loops forward the rumors of the others. Datagrams with the old key may still be on their way at first.
     until("many datagrams in succession are accepted", || {
-        let (refused, sent) = (total(others, "seal_unknown_key"), io(late, "sent"));
+        let (refused, sent) = (total(others, "seal_unknown_key"), io(&late.stats(), "sent"));
         until("it sends", || {
             others.iter().for_each(|node| _ = node.publish(Topic::new("t"), Class::Urgent, b"x"));
-            io(late, "sent") > sent + 100
+            io(&late.stats(), "sent") > sent + 100
         });
         total(others, "seal_unknown_key") == refused
     });

@@ -6,42 +6,29 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bruit::net::{self, CommandError, Delivery, Handle, Loop, Options, StartError};
-use bruit::wire::{MAX_MAX_DATAGRAM, State};
-use bruit::{Class, Config, DropReason, Event, Identity, Limits, Name, Order, Params, Phase, Profile, Topic};
+use bruit::wire::MAX_MAX_DATAGRAM;
+use bruit::{Class, Config, DropReason, Event, Identity, Order, Params, Phase, Profile, Topic};
 
+use crate::common::params::{params, tuned};
+use crate::common::real::{alive, counter, fresh_identity, io, loopback, on_loopback};
 use crate::common::waiting::{PATIENCE, until};
 
-fn options() -> Options {
-    Options { bind: ([127, 0, 0, 1], 0).into(), ..crate::defaults() }
-}
-
-fn config() -> Config {
-    Config::new(Profile::Local)
-}
-
-fn params(config: &Config) -> Params {
-    Params::new(config, &Limits::for_members(32)).expect("consistent")
+fn local() -> Params {
+    params(Profile::Local, 32)
 }
 
 fn identity(name: &str) -> Identity<'static> {
-    Identity {
-        name: Name::new(name).expect("a name"),
-        cluster: "net_sharing",
-        addr: options().bind,
-        boot: net::fresh_boot().expect("random bits"),
-        zone: "",
-        tags: &[],
-    }
+    fresh_identity(name, "net_sharing", loopback())
 }
 
 /// Creates an event loop that runs `nodes` nodes. The first node founds the cluster.
 fn shared(nodes: usize, options: &Options) -> (Loop, Vec<Handle>) {
     let identity = |name: &str| Identity { addr: options.bind, ..identity(name) };
-    let (mut looped, first) = Loop::new(params(&config()), &identity("n0"), &[], options).expect("a free port");
+    let (mut looped, first) = Loop::new(local(), &identity("n0"), &[], options).expect("a free port");
     let seeds = [first.local_addr()];
     let mut handles = vec![first];
     for n in 1..nodes {
-        let added = looped.add(params(&config()), &identity(&format!("n{n}")), &seeds, options);
+        let added = looped.add(local(), &identity(&format!("n{n}")), &seeds, options);
         handles.push(added.expect("a free port"));
     }
     (looped, handles)
@@ -51,34 +38,22 @@ fn run(looped: Loop) -> JoinHandle<std::io::Result<()>> {
     std::thread::spawn(move || looped.run())
 }
 
-fn alive(node: &Handle) -> usize {
-    node.members().iter().filter(|m| m.state == State::Alive).count()
-}
-
 fn wait_alive(nodes: &[Handle]) {
     until("all see all", || nodes.iter().all(|node| alive(node) == nodes.len()));
-}
-
-fn io(node: &Handle, name: &str) -> u64 {
-    node.stats().io.iter().find(|(n, _)| *n == name).unwrap_or_else(|| panic!("no counter {name}")).1
-}
-
-fn counter(node: &Handle, name: &str) -> u64 {
-    node.stats().counters.iter().find(|(n, _)| *n == name).unwrap_or_else(|| panic!("no counter {name}")).1
 }
 
 #[test]
 fn nodes_sharing_a_loop_are_members() {
     for spin in [Duration::ZERO, Duration::from_millis(2)] {
-        let (looped, mut nodes) = shared(4, &Options { spin, ..options() });
+        let (looped, mut nodes) = shared(4, &Options { spin, ..on_loopback() });
         let running = run(looped);
         let seeds = [nodes[0].local_addr()];
-        nodes.push(net::start(params(&config()), &identity("alone"), &seeds, &options()).expect("a free port"));
+        nodes.push(net::start(local(), &identity("alone"), &seeds, &on_loopback()).expect("a free port"));
         wait_alive(&nodes);
         for node in &nodes {
-            until("a probe is answered", || counter(node, "probes_answered") > 0);
+            until("a probe is answered", || counter(&node.stats(), "probes_answered") > 0);
             assert_eq!(node.info().phase, Phase::Joined, "{}", node.name());
-            assert_eq!(io(node, "lost_full") + io(node, "kernel_drops"), 0, "{}", node.name());
+            assert_eq!(io(&node.stats(), "lost_full") + io(&node.stats(), "kernel_drops"), 0, "{}", node.name());
         }
         // A rumor of the first node reaches all other nodes, each through its own handle.
         for node in &nodes[1..] {
@@ -97,7 +72,7 @@ fn nodes_sharing_a_loop_are_members() {
 
 #[test]
 fn loops_end_with_their_last_node() {
-    let (looped, mut nodes) = shared(4, &Options { bind: crate::address_of(4), ..options() });
+    let (looped, mut nodes) = shared(4, &Options { bind: crate::address_of(4), ..on_loopback() });
     let running = run(looped);
     wait_alive(&nodes);
     let gone = nodes.remove(1);
@@ -118,14 +93,14 @@ fn loops_end_with_their_last_node() {
 
 #[test]
 fn failed_additions_change_nothing() {
-    let (mut looped, mut nodes) = shared(2, &options());
-    let taken = Options { bind: nodes[0].local_addr(), ..options() };
-    let refused = looped.add(params(&config()), &identity("n2"), &[], &taken).expect_err("the port is taken");
+    let (mut looped, mut nodes) = shared(2, &on_loopback());
+    let taken = Options { bind: nodes[0].local_addr(), ..on_loopback() };
+    let refused = looped.add(local(), &identity("n2"), &[], &taken).expect_err("the port is taken");
     assert!(matches!(refused, StartError::PortTaken(at) if at == taken.bind), "{refused}");
-    let none = Options { batch: 0, ..options() };
-    assert!(matches!(looped.add(params(&config()), &identity("n2"), &[], &none), Err(StartError::Config(_))));
+    let none = Options { batch: 0, ..on_loopback() };
+    assert!(matches!(looped.add(local(), &identity("n2"), &[], &none), Err(StartError::Config(_))));
     let seeds = [nodes[0].local_addr()];
-    nodes.push(looped.add(params(&config()), &identity("n2"), &seeds, &options()).expect("a free port"));
+    nodes.push(looped.add(local(), &identity("n2"), &seeds, &on_loopback()).expect("a free port"));
     let running = run(looped);
     wait_alive(&nodes);
     drop(nodes);
@@ -134,11 +109,11 @@ fn failed_additions_change_nothing() {
 
 #[test]
 fn every_node_receives_the_longest_datagrams() {
-    let larger = Config { max_datagram: config().max_datagram + 200, ..config() };
-    let (mut looped, small) = Loop::new(params(&config()), &identity("small"), &[], &options()).expect("a free port");
-    let large = looped.add(params(&larger), &identity("large"), &[], &options()).expect("a free port");
+    let larger = tuned(Profile::Local, 32, |config| config.max_datagram += 200);
+    let (mut looped, small) = Loop::new(local(), &identity("small"), &[], &on_loopback()).expect("a free port");
+    let large = looped.add(larger, &identity("large"), &[], &on_loopback()).expect("a free port");
     let running = run(looped);
-    let stranger = UdpSocket::bind(options().bind).expect("a free port");
+    let stranger = UdpSocket::bind(loopback()).expect("a free port");
     let dropped = |node: &Handle, reason| node.stats().drops.iter().find(|(r, _)| *r == reason).map(|(_, n)| *n);
     for (len, reason, too_long) in
         [(MAX_MAX_DATAGRAM, DropReason::NotBruit, false), (MAX_MAX_DATAGRAM + 1, DropReason::Long, true)]
@@ -149,7 +124,7 @@ fn every_node_receives_the_longest_datagrams() {
                 dropped(node, reason) > Some(0)
             });
             assert_eq!(dropped(node, DropReason::Long) > Some(0), too_long, "{len} bytes to {}", node.name());
-            assert_eq!(io(node, "received_too_long") > 0, too_long, "{len} bytes to {}", node.name());
+            assert_eq!(io(&node.stats(), "received_too_long") > 0, too_long, "{len} bytes to {}", node.name());
         }
     }
     drop((small, large));
@@ -158,18 +133,18 @@ fn every_node_receives_the_longest_datagrams() {
 
 #[test]
 fn nodes_of_a_loop_share_buffers() {
-    let (mut looped, nodes) = shared(2, &options());
+    let (mut looped, nodes) = shared(2, &on_loopback());
     let memory = |node: &Handle| node.info().memory_bytes;
-    let batch = 2 * Options::default().batch * config().max_datagram as usize;
+    let batch = 2 * Options::default().batch * Config::new(Profile::Local).max_datagram as usize;
     assert!(memory(&nodes[0]) - memory(&nodes[1]) > batch, "{} and {}", memory(&nodes[0]), memory(&nodes[1]));
-    let larger = Options { batch: 64, ..options() };
-    let third = looped.add(params(&config()), &identity("n2"), &[], &larger).expect("a free port");
+    let larger = Options { batch: 64, ..on_loopback() };
+    let third = looped.add(local(), &identity("n2"), &[], &larger).expect("a free port");
     assert!(memory(&third) - memory(&nodes[1]) > batch, "as many again");
 }
 
 #[test]
 fn events_reach_the_right_handle() {
-    let (looped, nodes) = shared(3, &options());
+    let (looped, nodes) = shared(3, &on_loopback());
     let running = run(looped);
     wait_alive(&nodes);
     nodes[2].stop();

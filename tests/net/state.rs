@@ -1,30 +1,22 @@
 //! Tests replicated state with real sockets: writes, watches, shared keys and aggregates.
 
 use bruit::net::{self, Change, Handle, Merged, Options};
-use bruit::{
-    Class, Config, Identity, Limits, MergeRule, Name, NodeId, Params, Profile, Refusal, SharedOp, SharedWrite, Write,
-};
+use bruit::{Class, MergeRule, NodeId, Profile, Refusal, SharedOp, SharedWrite, Write};
 
+use crate::common::params::params;
+use crate::common::real::{defaults, fresh_identity, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 fn start(name: &str, seeds: &[core::net::SocketAddr], options: Options) -> Handle {
-    let bind = ([127, 0, 0, 1], 0).into();
-    let identity = Identity {
-        name: Name::new(name).expect("a name"),
-        cluster: "net-state",
-        addr: bind,
-        boot: net::fresh_boot().expect("random bits"),
-        zone: "",
-        tags: &[],
-    };
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent");
-    net::start(params, &identity, seeds, &Options { bind, ..options }).expect("a free port")
+    let identity = fresh_identity(name, "net-state", loopback());
+    let params = params(Profile::Local, 8);
+    net::start(params, &identity, seeds, &Options { bind: loopback(), ..options }).expect("a free port")
 }
 
 fn three() -> [Handle; 3] {
-    let a = start("a", &[], crate::defaults());
+    let a = start("a", &[], defaults());
     let seed = [a.local_addr()];
-    let all = [a, start("b", &seed, crate::defaults()), start("c", &seed, Options { changes: 2, ..crate::defaults() })];
+    let all = [a, start("b", &seed, defaults()), start("c", &seed, Options { changes: 2, ..defaults() })];
     until("all see all", || all.iter().all(|node| node.members().len() == 3));
     all
 }

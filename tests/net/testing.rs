@@ -1,24 +1,17 @@
 //! Tests the network in memory that programs use for their own tests.
 
 use std::panic::catch_unwind;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bruit::net::{CommandError, Handle, Loops, Merged};
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::testing::{self, Network};
 use bruit::{Class, Phase, SharedOp, SharedWrite, Voters};
 
-const PATIENCE: Duration = Duration::from_secs(120);
-const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
+use crate::common::real::io;
+use crate::common::waiting::{PATIENCE, until};
 
-#[track_caller]
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < PATIENCE, "waited in vain: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
+const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 /// Waits until each of the nodes is ready, and counts exactly these nodes as up.
 #[track_caller]
@@ -41,10 +34,6 @@ fn cluster<const N: usize>(names: [&str; N]) -> (Network, [Handle; N]) {
     let nodes = names.map(|name| start(&network, name));
     agree(&nodes);
     (network, nodes)
-}
-
-fn io(node: &Handle, counter: &str) -> u64 {
-    node.stats().io.iter().find(|(name, _)| *name == counter).expect("the name of a counter").1
 }
 
 fn add(node: &Handle, n: i64) {
@@ -101,7 +90,7 @@ fn the_founder_crashes_in_silence_and_returns() {
     network.crash("a");
     assert!(nodes[0].wait_stopped(Duration::ZERO));
     agree(&nodes[1..]);
-    assert!(nodes.iter().all(|node| io(node, "port_unreachable") == 0));
+    assert!(nodes.iter().all(|node| io(&node.stats(), "port_unreachable") == 0));
     nodes[0] = start(&network, "a");
     agree(&nodes);
     until("it has the key again", || has_hits(&nodes[0], 7));
@@ -112,7 +101,7 @@ fn the_port_of_a_killed_node_is_closed() {
     let (network, nodes) = cluster(["a", "b", "c"]);
     network.kill("c");
     agree(&nodes[..2]);
-    until("the closed port is reported", || io(&nodes[0], "port_unreachable") > 0);
+    until("the closed port is reported", || io(&nodes[0].stats(), "port_unreachable") > 0);
 }
 
 #[test]
@@ -141,8 +130,8 @@ fn a_one_way_cut_passes_the_other_way() {
     let builders = ["a", "b"].map(|name| network.builder(name));
     network.cut_one_way("a", "b");
     let [a, b] = builders.map(|builder| builder.start().expect("it starts"));
-    until("a has answered hellos", || io(&a, "received") >= 3 && io(&a, "sent") >= 3);
-    assert_eq!((io(&b, "received"), b.phase()), (0, Phase::Joining));
+    until("a has answered hellos", || io(&a.stats(), "received") >= 3 && io(&a.stats(), "sent") >= 3);
+    assert_eq!((io(&b.stats(), "received"), b.phase()), (0, Phase::Joining));
     network.heal();
     agree([&a, &b]);
     network.cut("a", "b");

@@ -1,10 +1,13 @@
 //! Tests the order in which an event loop serves its nodes. The tests run the loop step by step.
 
 use bruit::net::{Handle, Loop, Options, StartError};
-use bruit::{BootId, Class, Config, ConfigError, Identity, Instant, Limits, Name, Params, Profile, Span, Topic};
+use bruit::{BootId, Class, ConfigError, Identity, Instant, Name, Profile, Span, Topic};
+
+use crate::common::params::params;
+use crate::common::real::defaults;
 
 fn options() -> Options {
-    Options { bind: ([127, 0, 0, 1], 0).into(), publications: 512, ..crate::defaults() }
+    Options { bind: ([127, 0, 0, 1], 0).into(), publications: 512, ..defaults() }
 }
 
 fn identity(name: &str) -> Identity<'_> {
@@ -12,13 +15,9 @@ fn identity(name: &str) -> Identity<'_> {
     Identity { name, cluster: "turns", addr: options().bind, boot: BootId::from_u64(1), zone: "", tags: &[] }
 }
 
-fn params() -> Params {
-    Params::new(&Config::new(Profile::Lan), &Limits::for_members(4)).expect("consistent")
-}
-
 fn two() -> (Loop, [Handle; 2]) {
-    let (mut looped, a) = Loop::new(params(), &identity("a"), &[], &options()).expect("a free port");
-    let b = looped.add(params(), &identity("b"), &[], &options()).expect("a free port");
+    let (mut looped, a) = Loop::new(params(Profile::Lan, 4), &identity("a"), &[], &options()).expect("a free port");
+    let b = looped.add(params(Profile::Lan, 4), &identity("b"), &[], &options()).expect("a free port");
     (looped, [a, b])
 }
 
@@ -32,13 +31,13 @@ fn nodes_of_one_loop_align_probes() {
         let soon = Instant::from_nanos(1);
         (0..nodes).map(|slot| looped.node(slot).probe_round(soon)).collect::<Vec<_>>()
     };
-    let (mut alone, first) = Loop::new(params(), &identity("a"), &[], &options()).expect("a free port");
+    let (mut alone, first) = Loop::new(params(Profile::Lan, 4), &identity("a"), &[], &options()).expect("a free port");
     alone.begin();
     assert_eq!(begins(&mut alone, 1), [Instant::from_nanos(1)]);
     let (mut shared, mut handles) = (alone, vec![first]);
     for (nodes, moments) in [(2, 1), (20, 2)] {
         for n in handles.len()..nodes {
-            let added = shared.add(params(), &identity(&format!("n{n}")), &[], &options());
+            let added = shared.add(params(Profile::Lan, 4), &identity(&format!("n{n}")), &[], &options());
             handles.push(added.expect("a free port"));
         }
         shared.begin();
@@ -77,10 +76,10 @@ fn a_full_loop_refuses_nodes() {
     let mut now = looped.begin();
     for _ in 2..1_024 {
         // The node ends in the next step, and the loop closes its socket. But a loop never uses a slot again.
-        drop(looped.add(params(), &identity("b"), &[], &options()).expect("a free port"));
+        drop(looped.add(params(Profile::Lan, 4), &identity("b"), &[], &options()).expect("a free port"));
         now = looped.step(now).expect("a selector that is open");
     }
-    let refused = looped.add(params(), &identity("c"), &[], &options()).expect_err("1,024 are there");
+    let refused = looped.add(params(Profile::Lan, 4), &identity("c"), &[], &options()).expect_err("1,024 are there");
     let expected = ConfigError::OutOfRange { field: "nodes of a loop", got: 1_025, min: 1, max: 1_024 };
     assert!(matches!(refused, StartError::Config(error) if error == expected));
 }

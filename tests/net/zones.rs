@@ -2,9 +2,11 @@
 
 use std::thread::JoinHandle;
 
-use bruit::net::{self, Delivery, Handle, Loop, Options};
-use bruit::{Class, Config, Identity, Limits, Name, Order, Params, Profile, Topic};
+use bruit::net::{Delivery, Handle, Loop, Options};
+use bruit::{Class, Identity, Order, Params, Profile, Topic};
 
+use crate::common::params::params;
+use crate::common::real::{defaults, fresh_identity};
 use crate::common::waiting::{PATIENCE, until};
 
 const ZONES: [&str; 3] = ["eu", "us", "ap"];
@@ -13,34 +15,27 @@ const EACH: usize = 100;
 /// The length of a ping, and of the head of a datagram with a rumor.
 const SMALL: i64 = 60;
 
-fn params() -> Params {
-    Params::new(&Config::new(Profile::Lan), &Limits::for_members(320)).expect("consistent")
+fn lan() -> Params {
+    params(Profile::Lan, 320)
 }
 
 fn identity(zone: usize, nth: usize) -> Identity<'static> {
-    Identity {
-        name: Name::new(&format!("{}{nth}", ZONES[zone])).expect("a name"),
-        cluster: "net_zones",
-        addr: options(zone).bind,
-        boot: net::fresh_boot().expect("random bits"),
-        zone: ZONES[zone],
-        tags: &[],
-    }
+    Identity { zone: ZONES[zone], ..fresh_identity(&format!("{}{nth}", ZONES[zone]), "net_zones", options(zone).bind) }
 }
 
 fn options(zone: usize) -> Options {
-    Options { bind: ([127, 20, zone as u8, 1], 0).into(), ..crate::defaults() }
+    Options { bind: ([127, 20, zone as u8, 1], 0).into(), ..defaults() }
 }
 
 /// Starts the nodes of a zone, which join through `seed`.
 fn start(zone: usize, seed: Option<&Handle>) -> (Vec<Handle>, JoinHandle<std::io::Result<()>>) {
     let mut seeds: Vec<_> = seed.iter().map(|seed| seed.local_addr()).collect();
-    let first = Loop::new(params(), &identity(zone, 0), &seeds, &options(zone));
+    let first = Loop::new(lan(), &identity(zone, 0), &seeds, &options(zone));
     let (mut looped, first) = first.expect("a free port");
     seeds = vec![seed.unwrap_or(&first).local_addr()];
     let mut nodes = vec![first];
     for nth in 1..EACH {
-        nodes.push(looped.add(params(), &identity(zone, nth), &seeds, &options(zone)).expect("a free port"));
+        nodes.push(looped.add(lan(), &identity(zone, nth), &seeds, &options(zone)).expect("a free port"));
     }
     (nodes, std::thread::spawn(move || looped.run()))
 }

@@ -9,6 +9,7 @@ use bruit::sim::{Death, HostId, Latency, Link, Spec, World};
 use bruit::{Config, Limits, NodeId, Params, Profile, ProposalRules, Span, Voters};
 
 use super::group::{Group, Seen};
+use crate::common::params::params_with;
 
 /// The length of a history with faults, and the time that the group then has to recover, in seconds.
 const FAULTS: u32 = 1_800;
@@ -46,7 +47,7 @@ impl History {
         world.network.set_all(Link { latency, loss_permille, ..Link::default() });
         let mut config = Config::new(Profile::Lan);
         config.down_retention = Duration::from_secs([60, 600][world.rng().below(2) as usize]);
-        let params = Params::new(&config, &Limits::for_members(32)).expect("consistent");
+        let params = params_with(&config, &Limits::for_members(32));
 
         let founders = [1, 3, 3, 5][world.rng().below(4) as usize];
         let voters = [3, 5][world.rng().below(2) as usize];

@@ -3,7 +3,9 @@
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Notice, Params, Phase, Profile, SharedOp, SharedWrite, Span};
 
-use super::support::{cluster, events, failures, join_one, params, run_until_all_see, sealed_if, sum};
+use super::support::{events, failures, sum};
+use crate::common::clusters::{cluster, join_one, joined, run_until_all_see};
+use crate::common::params::{params, sealed_if};
 
 fn lenient() -> Params {
     params(Profile::Lan, 32)
@@ -57,8 +59,7 @@ fn a_refused_node_learns_it_and_stays_out() {
 #[test]
 fn a_rule_of_only_some_members_does_no_harm() {
     for seed in 0..12 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, 1 + seed as usize % 6, &strict());
+        let (mut world, hosts) = joined(seed, 1 + seed as usize % 6, &strict());
         let open = join_one(&mut world, "lenient", &lenient());
         run_until_all_see(&mut world, hosts.len() + 1, Span::secs(60));
         let unwanted = start_unwanted(&mut world, lenient(), if seed < 6 { open } else { hosts[0] });
@@ -77,8 +78,7 @@ fn a_rule_of_only_some_members_does_no_harm() {
 
 #[test]
 fn the_rule_is_asked_about_restarts_but_not_about_new_tags() {
-    let mut world = World::new(1);
-    let hosts = cluster(&mut world, 4, &strict());
+    let (mut world, hosts) = joined(1, 4, &strict());
     let id = world.id(hosts[3]);
     world.set_tags(hosts[3], &[("env", "test")]).expect("short");
     world.run_for(Span::secs(30));
@@ -95,8 +95,7 @@ fn the_rule_is_asked_about_restarts_but_not_about_new_tags() {
 
 #[test]
 fn a_refused_seed_gets_in_by_no_merge() {
-    let mut world = World::new(2);
-    let hosts = cluster(&mut world, 3, &strict());
+    let (mut world, hosts) = joined(2, 3, &strict());
     let bad = world.start(&Spec::new("bad", lenient()), &[]).expect("a good spec");
     let joiner = world.start(&Spec::new("joiner", strict()), &[world.addr(bad)]).expect("a good spec");
     world.run_for(Span::secs(300));

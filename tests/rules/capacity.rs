@@ -4,19 +4,17 @@ use bruit::sim::{Death, Spec, World};
 use bruit::wire::State;
 use bruit::{Event, JoinRefusal, NodeId, Phase, Profile, Span};
 
-use crate::rules::support::{
-    cluster, events, failures, join_one, params, run_until_all_hold, run_until_all_see, sum, table,
-};
+use crate::common::clusters::{cluster, join_one, joined, run_until_all_see, settled};
+use crate::common::params::params;
+use crate::rules::support::{events, failures, run_until_all_hold, sum, table};
 
 const SLOTS: usize = 8;
 
 /// A node with a full member table refuses new members, and keeps its present ones (R28).
 #[test]
 fn full_table_refuses_newcomers() {
-    let mut world = World::new(71);
     let params = params(Profile::Lan, SLOTS as u32);
-    let hosts = cluster(&mut world, SLOTS, &params);
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(71, SLOTS, &params, Span::secs(5));
     let before: Vec<_> = hosts.iter().map(|h| table(&world, *h)).collect();
     let seeds: Vec<_> = hosts[..3].iter().map(|h| world.addr(*h)).collect();
     let late = world.start(&Spec::new("late", params), &seeds).expect("a good spec");
@@ -35,9 +33,8 @@ fn full_table_refuses_newcomers() {
 /// A node warns when its member table is nearly full: when four fifths of the slots are taken (R28).
 #[test]
 fn nearly_full_table_warns_once() {
-    let mut world = World::new(72);
     let params = params(Profile::Lan, 10);
-    cluster(&mut world, 7, &params);
+    let (mut world, _) = joined(72, 7, &params);
     assert_eq!(events(&world, |e| matches!(e, Event::TableFilling { .. })), 0, "seven of ten");
     for name in ["x", "y"] {
         join_one(&mut world, name, &params);
@@ -52,9 +49,8 @@ fn nearly_full_table_warns_once() {
 #[test]
 fn dead_and_departed_members_make_room() {
     for leaves in [false, true] {
-        let mut world = World::new(73);
         let params = params(Profile::Lan, SLOTS as u32);
-        let hosts = cluster(&mut world, SLOTS, &params);
+        let (mut world, hosts) = joined(73, SLOTS, &params);
         let late = join_one(&mut world, "late", &params);
         world.run_for(Span::secs(5));
         assert_eq!(world.node(late).map(|n| n.phase()), Some(Phase::Joining));
@@ -118,10 +114,8 @@ fn a_node_that_one_member_refused_can_leave() {
 fn nodes_without_a_slot_leave_for_good_when_told() {
     // More nodes join through different members than the tables have slots for. Some become members, find out that the
     // others have no slot for them, leave, and would join again.
-    let mut world = World::new(77);
     let params = params(Profile::Lan, SLOTS as u32);
-    let hosts = cluster(&mut world, 5, &params);
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(77, 5, &params, Span::secs(5));
     let seeds: Vec<_> = hosts.iter().map(|host| world.addr(*host)).collect();
     let late: Vec<_> = (0..10)
         .map(|n| world.start(&Spec::new(&format!("late{n}"), params.clone()), &[seeds[n % 5]]).expect("a good spec"))

@@ -7,20 +7,17 @@ use bruit::sim::{Bounds, Death, Fate, HostId, Link, World};
 use bruit::wire::{Kind, State};
 use bruit::{Event, Notice, Profile, Span};
 
-use crate::rules::support::{
-    claim, cluster, events, failures, own_incarnation, params, run_until_all_hold, run_until_all_see, send_claims, sum,
-    tuned,
-};
+use crate::common::clusters::{cluster, joined, run_until_all_see, settled};
+use crate::common::params::{params, tuned};
+use crate::rules::support::{claim, events, failures, own_incarnation, run_until_all_hold, send_claims, sum};
 
 /// A healthy node that probes dead members must not conclude from the missing answers that it is unhealthy itself (M1).
 #[test]
 fn probing_dead_peers_keeps_health_at_zero() {
     for profile in Profile::ALL {
         for death in [Death::Silent, Death::Refusing] {
-            let mut world = World::new(31);
             let params = tuned(profile, 16, |c| c.kernel_evidence = false);
-            let hosts = cluster(&mut world, 8, &params);
-            world.run_for(Span::secs(20));
+            let (mut world, hosts) = settled(31, 8, &params, Span::secs(20));
             world.crash(hosts[5], death);
             let id = world.id(hosts[5]);
             let known = |w: &World| w.running().all(|(h, _)| w.sees(h, id) == Some(State::Dead));
@@ -41,8 +38,7 @@ fn probing_dead_peers_keeps_health_at_zero() {
 /// Crashes nodes one after the other in the same cluster. Returns the median of the time until all other nodes know of
 /// a crash. After [`Death::Silent`], missing acks are the only sign of the crash.
 fn detection(profile: Profile, n: usize, seed: u64, (crashes, death): (usize, Death)) -> Span {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, n, &params(profile, n as u32 + 8));
+    let (mut world, hosts) = joined(seed, n, &params(profile, n as u32 + 8));
     // Wait until each node has measured the round-trip time to most others.
     world.run_for(Span::secs(n as u64));
     let mut took = Vec::new();
@@ -84,9 +80,7 @@ fn dead_host_is_detected_faster_than_memberlist() {
 fn resumed_nodes_report_no_refuted_deaths() {
     let (mut died, mut reported) = (0, 0);
     for seed in 0..20 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, 12, &params(Profile::Lan, 16));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, 12, &params(Profile::Lan, 16), Span::secs(5));
         let id = world.id(hosts[9]);
         world.pause(hosts[9]);
         world.run_for(Span::secs(2));
@@ -111,9 +105,7 @@ fn resumed_nodes_report_no_refuted_deaths() {
 fn three_second_pauses_are_refuted_quickly() {
     let (mut suspected, mut late) = (0, 0);
     for seed in 0..60 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, 32, &params(Profile::Lan, 40));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, 32, &params(Profile::Lan, 40), Span::secs(5));
         world.pause(hosts[9]);
         world.run_for(Span::secs(3));
         suspected += events(&world, |e| matches!(e, Event::Suspected(_)));
@@ -135,9 +127,7 @@ fn three_second_pauses_are_refuted_quickly() {
 #[test]
 fn short_pauses_cause_no_deaths() {
     for seed in 0..20 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, 16, &params(Profile::Lan, 32));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, 16, &params(Profile::Lan, 32), Span::secs(5));
         for host in &hosts[..10] {
             world.pause(*host);
             world.run_for(Span::millis(950));
@@ -174,8 +164,7 @@ fn late_loops_accuse_nobody() {
 
 #[test]
 fn heavy_loss_causes_no_deaths() {
-    let mut world = World::new(34);
-    let hosts = cluster(&mut world, 100, &params(Profile::Lan, 128));
+    let (mut world, hosts) = joined(34, 100, &params(Profile::Lan, 128));
     world.network.set_all(Link { loss_permille: 200, ..Link::default() });
     world.run_for(Span::secs(120));
     assert!(world.tally().lost > 5_000, "{:?}", world.tally());
@@ -187,9 +176,7 @@ fn heavy_loss_causes_no_deaths() {
 /// If a member accuses another one and then dies itself, its accusation no longer counts (R19).
 #[test]
 fn accusations_lapse_with_their_accuser() {
-    let mut world = World::new(35);
-    let hosts = cluster(&mut world, 8, &params(Profile::Lan, 16));
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(35, 8, &params(Profile::Lan, 16), Span::secs(5));
     let (accuser, subject) = (hosts[7], hosts[3]);
     // Pause a member, so that it cannot refute. Tell all others except the accuser that the accuser suspects this
     // member. Then the accuser dies.
@@ -213,9 +200,7 @@ fn accusations_lapse_with_their_accuser() {
 
 #[test]
 fn one_accuser_cannot_kill() {
-    let mut world = World::new(36);
-    let hosts = cluster(&mut world, 6, &params(Profile::Lan, 16));
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(36, 6, &params(Profile::Lan, 16), Span::secs(5));
     let (liar, subject) = (hosts[1], hosts[2]);
     let id = world.id(subject);
     for _ in 0..30 {
@@ -233,9 +218,7 @@ fn one_accuser_cannot_kill() {
 
 /// Returns how many datagrams and how many bytes a node of an idle cluster sends per second.
 fn quiet(n: usize) -> (f64, f64) {
-    let mut world = World::new(37);
-    cluster(&mut world, n, &params(Profile::Lan, n as u32 + 8));
-    world.run_for(Span::secs(60));
+    let (mut world, _) = settled(37, n, &params(Profile::Lan, n as u32 + 8), Span::secs(60));
     let before = world.tally();
     world.run_for(Span::secs(60));
     let after = world.tally();
@@ -285,8 +268,7 @@ fn all_pairs_probe_each_other() {
 /// must not make the node begin to count again.
 #[test]
 fn late_answers_do_not_hide_an_unreachable_address() {
-    let mut world = World::new(95);
-    let hosts = cluster(&mut world, 5, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(95, 5, &params(Profile::Lan, 8));
     let deaf = hosts[4];
     world.meddle(Some(Box::new(move |p| match p.to {
         Some(to) if to == deaf && p.has(Kind::Ping) => Fate::Drop,

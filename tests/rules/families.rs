@@ -6,7 +6,9 @@ use bruit::sim::{Death, Fate, HostId, Spec, World};
 use bruit::wire::Section;
 use bruit::{Event, Profile, Span};
 
-use super::support::{events, join_one, name, params, run_until_all_see};
+use super::support::events;
+use crate::common::clusters::{join_one, name, run_until_all_see};
+use crate::common::params::params;
 
 #[test]
 fn a_member_with_only_ipv4_accuses_the_others_only_when_all_are_silent() {

@@ -7,9 +7,9 @@ use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Observer, Passing,
 use bruit::wire::{Kind, State};
 use bruit::{Class, Config, Counters, Event, FastSuspicion, Params, Profile, Publication, Span, Topic};
 
-use super::support::{
-    cluster, events, failures, join_one, name, params, run_until_all_hold, run_until_all_see, sealed_if, tuned,
-};
+use super::support::{events, failures, run_until_all_hold};
+use crate::common::clusters::{cluster, join_one, joined, name, run_until_all_see, settled};
+use crate::common::params::{params, sealed_if, tuned};
 
 fn fast(params: Params) -> Params {
     params.with_fast_suspicion(FastSuspicion::default()).expect("the defaults fit every profile")
@@ -17,10 +17,7 @@ fn fast(params: Params) -> Params {
 
 /// Returns a quiet cluster of `n` nodes.
 fn quiet(seed: u64, n: usize, params: &Params) -> (World, Vec<HostId>) {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, n, params);
-    world.run_for(Span::secs(3));
-    (world, hosts)
+    settled(seed, n, params, Span::secs(3))
 }
 
 /// Returns the sum of a counter over all nodes, also the paused and the starved ones.
@@ -97,8 +94,7 @@ fn death_keeps_its_timers() {
 
 #[test]
 fn other_profiles_and_older_members_stay() {
-    let mut world = World::new(4);
-    let mut hosts = cluster(&mut world, 6, &fast(params(Profile::Lan, 16)));
+    let (mut world, mut hosts) = joined(4, 6, &fast(params(Profile::Lan, 16)));
     let seeds = [world.addr(hosts[0])];
     for profile in Profile::ALL {
         hosts.push(join_one(&mut world, profile.name(), &params(profile, 16)));

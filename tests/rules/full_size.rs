@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::wire::State;
-use bruit::{Config, Limits, Params, Profile, Span};
+use bruit::{Config, Limits, Profile, Span};
 
+use crate::common::clusters::{cluster, name, run_until_all_see};
 use crate::common::large_cluster;
-use crate::rules::support::{
-    cluster, conflicts, incarnation_at, name, own_incarnation, params, run_until_all_see, small_limits,
-};
+use crate::common::params::{params, params_with, small_limits};
+use crate::rules::support::{conflicts, incarnation_at, own_incarnation};
 
 /// How long the two sides of the cluster cannot reach each other.
 const APART: Span = if cfg!(debug_assertions) { Span::secs(1_800) } else { Span::secs(24 * 3_600) };
@@ -55,7 +55,7 @@ fn false_deaths_end_within_3_s() {
     let bounds = Bounds { hosts: NODES as u32, in_flight: 1 << 20, events: 0, ..Bounds::default() };
     let mut world = World::with_bounds(92, bounds);
     let limits = Limits { origins: 8, state_owners: 8, ..small_limits(NODES as u32) };
-    let params = Params::new(&Config::default(), &limits).expect("consistent");
+    let params = params_with(&Config::default(), &limits);
     let specs: Vec<Spec> = (0..NODES).map(|n| Spec::new(&name(n), params.clone())).collect();
     let hosts = world.form(&specs).expect("good specs");
     world.run_for(Span::secs(5));

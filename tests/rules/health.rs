@@ -3,7 +3,8 @@
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Profile, Span};
 
-use crate::rules::support::{cluster, params, run_until_all_see};
+use crate::common::clusters::{run_until_all_see, settled};
+use crate::common::params::params;
 
 fn health(world: &World, host: HostId) -> u32 {
     world.node(host).expect("it runs").health()
@@ -38,9 +39,7 @@ fn waiting_for_others_is_no_ill_health() {
 
 #[test]
 fn the_last_survivor_is_healthy() {
-    let mut world = World::new(2);
-    let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(2, 4, &params(Profile::Lan, 8), Span::secs(5));
     hosts[1..].iter().for_each(|host| world.crash(*host, Death::Silent));
     assert!(world.run_until(Span::secs(30), |world| health(world, hosts[0]) > 0).is_some(), "no helper answers");
     run_until_all_see(&mut world, 1, Span::secs(300));

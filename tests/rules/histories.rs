@@ -8,7 +8,9 @@ use std::time::Duration;
 use bruit::sim::{Death, HostId, Latency, Link, World};
 use bruit::{Event, Profile, Span};
 
-use crate::rules::support::{cluster, conflicts, events, params, run_until_all_see, tuned};
+use crate::common::clusters::{cluster, joined, run_until_all_see};
+use crate::common::params::{params, tuned};
+use crate::rules::support::{conflicts, events};
 
 /// The longest time from the end of all faults until all nodes see each other. The slowest of 10,000 histories took 19
 /// s.
@@ -152,9 +154,8 @@ fn random_histories_converge() {
 #[test]
 fn waiting_nodes_join_through_late_seeds() {
     for seed in 0..40 {
-        let mut world = World::new(seed);
         let params = params(Profile::Lan, 16);
-        let hosts = cluster(&mut world, 3, &params);
+        let (mut world, hosts) = joined(seed, 3, &params);
         // A node has two seeds that do not run yet. It has waited so long for them that it now tries to reach them only
         // rarely.
         let later: [std::net::SocketAddr; 2] = [([10, 6, 0, 1], 4_100).into(), ([10, 6, 0, 2], 4_100).into()];

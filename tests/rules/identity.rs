@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bruit::sim::{Death, Fate, HostId, Spec, World};
+use bruit::sim::{Build, Death, Fate, HostId, Spec, World};
 use bruit::wire::{Section, State};
 use bruit::{DropReason, Incarnation, Instant, Name, NodeId, Notice, PLAUSIBLE_LIVES, Profile, Span};
 
+use crate::common::clusters::{cluster, join_one, name, run_until_all_see, start_all};
+use crate::common::params::{params, tuned};
 use crate::rules::support::{
-    boot, claim, cluster, conflicts, events, failures, incarnation_at, join_one, name, own_incarnation, params,
-    run_until_all_see, send_claims, send_profile, sum, table, tuned,
+    boot, claim, conflicts, events, failures, incarnation_at, own_incarnation, send_claims, send_profile, sum, table,
 };
 
 /// The longest time from a restart until all members see the new instance. It is two probe intervals, and does not
@@ -292,13 +293,8 @@ fn nodes_can_swap_addresses() {
 
 fn start_in(world: &mut World, cluster: &str, n: usize) -> Vec<HostId> {
     let params = params(Profile::Lan, 64);
-    let mut hosts: Vec<HostId> = Vec::new();
-    for i in 0..n {
-        let spec = Spec { cluster: cluster.to_owned(), ..Spec::new(&format!("{cluster}{i}"), params.clone()) };
-        let seeds: Vec<_> = hosts.first().map(|h| world.addr(*h)).into_iter().collect();
-        hosts.push(world.start(&spec, &seeds).expect("a good spec"));
-    }
-    hosts
+    let spec = |i| Spec { cluster: cluster.to_owned(), ..Spec::new(&format!("{cluster}{i}"), params.clone()) };
+    start_all(world, Build::default(), (0..n).map(spec))
 }
 
 /// Two clusters never mix, even if their nodes swap addresses: a node ignores datagrams of another cluster (R7).

@@ -7,11 +7,11 @@ use std::rc::Rc;
 
 use bruit::sim::{Death, Fate, HostId, Link, Spec, World};
 use bruit::wire::Kind;
-use bruit::{BootId, Event, Identity, Input, Instant, Name, Node, Phase, Profile, Span};
+use bruit::{BootId, Event, Input, Instant, Node, Phase, Profile, Span};
 
-use crate::rules::support::{
-    cluster, conflicts, events, failures, join_one, name, params, run_until_all_see, sum, table,
-};
+use crate::common::clusters::{cluster, join_one, name, run_until_all_see};
+use crate::common::params::{identity, params};
+use crate::rules::support::{conflicts, events, failures, sum, table};
 
 /// The longest time that a join may take if no datagram is lost and one seed answers. A join needs only a few round
 /// trips.
@@ -243,8 +243,7 @@ fn unverified_addresses_get_no_amplification() {
 
 /// Starts a node at the time zero. It joins through a seed that never answers.
 fn with_a_silent_seed() -> Node {
-    let (name, addr) = (Name::new("a").expect("a name"), ([127, 0, 0, 1], 9).into());
-    let identity = Identity { name, cluster: "joining", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
+    let identity = identity("a", "joining", ([127, 0, 0, 1], 9).into(), BootId::from_u64(1));
     let mut node = Node::new(params(Profile::Lan, 4), &identity, 1, Instant::ZERO).expect("a good identity");
     node.handle_input(Instant::ZERO, Input::Join(&[([127, 0, 0, 1], 10).into()])).expect("the first join");
     node

@@ -1,16 +1,16 @@
 //! Tests that a running cluster can change its label.
 
-use bruit::sim::World;
 use bruit::{ClusterKey, DropReason, Event, Node, Phase, Profile, Span};
 
-use super::support::{cluster, events, join_one, params, run_until_all_see, sealed_if, sum};
+use super::support::{events, sum};
+use crate::common::clusters::{join_one, joined, run_until_all_see};
+use crate::common::params::{params, sealed_if};
 
 #[test]
 fn a_cluster_changes_its_label_without_a_suspicion() {
     for is_sealed in [false, true] {
-        let mut world = World::new(1);
         let params = sealed_if(is_sealed, params(Profile::Lan, 16));
-        let mut hosts = cluster(&mut world, 5, &params);
+        let (mut world, mut hosts) = joined(1, 5, &params);
         for (label, also_accepted) in [("sim", Some("new")), ("new", Some("sim")), ("new", None)] {
             for host in &hosts {
                 world.set_cluster(*host, label, also_accepted);

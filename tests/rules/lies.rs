@@ -7,7 +7,9 @@ use bruit::sim::{HostId, World};
 use bruit::wire::{Draft, Nature, Profile as WireProfile, State, StateEntry, StateHead};
 use bruit::{Class, Incarnation, Instant, Name, Notice, PLAUSIBLE_LIVES, Profile, Span, Write};
 
-use crate::rules::support::{boot, claim, cluster, failures, forge, join_one, own_incarnation, params, sum};
+use crate::common::clusters::{join_one, joined};
+use crate::common::params::params;
+use crate::rules::support::{boot, claim, failures, forge, own_incarnation, sum};
 
 /// A write that its owner has not made.
 #[derive(Clone, Copy, Debug)]
@@ -62,8 +64,7 @@ fn owners_outlive_invented_writes() {
         (PLAUSIBLE_LIVES, 7, "a late generation"),
     ];
     for (generation, version, because) in cases {
-        let mut world = World::new(3);
-        let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
+        let (mut world, hosts) = joined(3, 4, &params(Profile::Lan, 8));
         let [liar, owner, misled, _] = hosts[..] else { panic!("four hosts") };
         write(&mut world, owner, "first");
         world.run_for(Span::secs(2));
@@ -81,8 +82,7 @@ fn owners_outlive_invented_writes() {
 
 #[test]
 fn senders_of_impossible_versions_are_named() {
-    let mut world = World::new(4);
-    let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(4, 4, &params(Profile::Lan, 8));
     let [liar, owner, reader, _] = hosts[..] else { panic!("four hosts") };
     write(&mut world, owner, "first");
     world.run_for(Span::secs(2));
@@ -106,8 +106,7 @@ fn senders_of_impossible_versions_are_named() {
 fn invented_profiles_are_replaced() {
     let elsewhere: SocketAddr = ([10, 99, 99, 99], 77).into();
     for generation in [2, 1_000] {
-        let mut world = World::new(5);
-        let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
+        let (mut world, hosts) = joined(5, 4, &params(Profile::Lan, 8));
         let [liar, subject, misled, _] = hosts[..] else { panic!("four hosts") };
         let (id, boot, name) = (world.id(subject), boot(&world, subject), world.name(subject).to_owned());
         let claim = claim(&world, subject, Incarnation::new(generation, 3), State::Alive, liar);

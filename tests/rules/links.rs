@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 
 use bruit::sim::{HostId, World};
-use bruit::{Params, Profile, Span};
+use bruit::{Profile, Span};
 
-use crate::rules::support::{cluster, params, run_until_all_see, sum};
+use crate::common::clusters::{run_until_all_see, settled};
+use crate::common::params::params;
+use crate::rules::support::sum;
 
 const NODES: usize = 5;
 
@@ -77,11 +79,7 @@ fn cut_all_but(world: &mut World, hosts: &[HostId], graph: u32) {
 }
 
 fn five(seed: u64) -> (World, Vec<HostId>) {
-    let mut world = World::new(seed);
-    let params: Params = params(Profile::Local, 8);
-    let hosts = cluster(&mut world, NODES, &params);
-    world.run_for(Span::secs(3));
-    (world, hosts)
+    settled(seed, NODES, &params(Profile::Local, 8), Span::secs(3))
 }
 
 #[test]

@@ -29,7 +29,7 @@ mod restarts;
 mod reused_addresses;
 mod standing;
 mod storms;
-pub mod support;
+mod support;
 mod suspension;
 mod tags;
 mod world;

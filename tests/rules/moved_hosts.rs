@@ -3,23 +3,13 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Build, Death, HostId, Spec, World};
+use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Profile, Span};
 
 use super::reused_addresses::assert_only_each_other;
-use super::support::{params, run_until_all_see, sealed_if};
-
-/// Starts a cluster of `n` nodes, whose names begin with `prefix`. The first is the seed.
-fn cluster(world: &mut World, prefix: &str, n: usize, (has_folders, is_sealed): (bool, bool)) -> Vec<HostId> {
-    let mut hosts: Vec<HostId> = Vec::new();
-    for nth in 0..n {
-        let spec = Spec::new(&format!("{prefix}{nth}"), sealed_if(is_sealed, params(Profile::Lan, 16)));
-        let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
-        hosts.push(world.start_build(&spec, Build::default().with_folder(has_folders), &seeds).expect("a good spec"));
-    }
-    world.run_for(Span::secs(5));
-    hosts
-}
+use super::support::named_cluster;
+use crate::common::clusters::run_until_all_see;
+use crate::common::params::params;
 
 fn restart(world: &mut World, host: HostId, seeds: &[HostId], then_ms: u64) {
     let seeds: Vec<SocketAddr> = seeds.iter().map(|seed| world.addr(*seed)).collect();
@@ -34,7 +24,7 @@ fn a_moved_host_joins_only_the_cluster_of_its_seeds() {
         for (leaves, pause_s, delay_ms) in [(true, 1, 0), (true, 1, 1_500), (false, 0, 500), (false, 10, 500)] {
             let case = format!("{prefix} {kind:?}, leaves {leaves}, after {pause_s} s, seed {delay_ms} ms late");
             let mut world = World::new(pause_s + delay_ms);
-            let (mut a, mut b) = (cluster(&mut world, "a", 3, kind), cluster(&mut world, prefix, 2, kind));
+            let (mut a, mut b) = (named_cluster(&mut world, "a", 3, kind), named_cluster(&mut world, prefix, 2, kind));
             let moved = a.remove(2);
             b.push(moved);
             if leaves {
@@ -62,7 +52,7 @@ fn a_moved_host_stays_although_it_is_alone_there() {
     for has_folders in [false, true] {
         let mut world = World::new(1);
         let kind = (has_folders, false);
-        let (mut a, b) = (cluster(&mut world, "a", 3, kind), cluster(&mut world, "b", 2, kind));
+        let (mut a, b) = (named_cluster(&mut world, "a", 3, kind), named_cluster(&mut world, "b", 2, kind));
         let moved = a.remove(2);
         restart(&mut world, moved, &b[..1], 5_000);
         world.network.partition(&[&b]);
@@ -75,7 +65,7 @@ fn a_moved_host_stays_although_it_is_alone_there() {
 fn a_moved_host_can_found_its_new_cluster() {
     for (has_folders, name) in [(false, "b0"), (false, "b1"), (true, "b0"), (true, "b1"), (true, "b2")] {
         let mut world = World::new(1);
-        let mut a = cluster(&mut world, "a", 3, (has_folders, false));
+        let mut a = named_cluster(&mut world, "a", 3, (has_folders, false));
         let moved = a.remove(2);
         world.crash(moved, Death::Refusing);
         world.run_for(Span::secs(3));
@@ -89,7 +79,7 @@ fn a_moved_host_can_found_its_new_cluster() {
 #[test]
 fn a_restored_cluster_starts_host_by_host_without_its_seed() {
     let mut world = World::new(1);
-    let hosts = cluster(&mut world, "a", 4, (true, false));
+    let hosts = named_cluster(&mut world, "a", 4, (true, false));
     hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
     for (nth, host) in hosts[1..].iter().enumerate() {
         restart(&mut world, *host, &hosts[..1], 5_000);
@@ -101,7 +91,7 @@ fn a_restored_cluster_starts_host_by_host_without_its_seed() {
 fn a_side_that_has_restarted_is_found_without_seeds() {
     for is_sealed in [false, true] {
         let mut world = World::new(1);
-        let hosts = cluster(&mut world, "a", 5, (false, is_sealed));
+        let hosts = named_cluster(&mut world, "a", 5, (false, is_sealed));
         world.crash(hosts[0], Death::Silent);
         world.network.partition(&[&hosts[3..]]);
         world.run_for(Span::secs(400));

@@ -6,11 +6,13 @@
 //! of them. If all nodes can probe each other, no member may be declared dead. If some cannot, members may be suspected
 //! and declared dead. The test then only demands that all nodes see each other once the links are restored.
 
-use bruit::sim::{HostId, Spec, World};
-use bruit::{Config, Event, Params, Profile, Span};
+use bruit::sim::{Build, HostId, World};
+use bruit::{Config, Event, Profile, Span};
 
+use crate::common::clusters::{in_zone, run_until_all_see, settled, start_all};
+use crate::common::params::{params_with, small_limits};
 use crate::rules::graphs::{Graph, NODES, pairs, shapes};
-use crate::rules::support::{cluster, events, run_until_all_see, small_limits};
+use crate::rules::support::events;
 
 /// Returns whether every node can probe every other one, directly or through a third node.
 fn can_probe(graph: Graph) -> bool {
@@ -22,12 +24,10 @@ fn can_probe(graph: Graph) -> bool {
 #[test]
 fn probeable_members_survive_one_way_links() {
     let step = if cfg!(debug_assertions) { 97 } else { 1 };
-    let params = Params::new(&Config::new(Profile::Local), &small_limits(8)).expect("consistent");
+    let params = params_with(&Config::new(Profile::Local), &small_limits(8));
     let (mut safe, mut fell) = (0, 0);
     for (nth, graph) in shapes().into_iter().enumerate().step_by(step) {
-        let mut world = World::new(nth as u64);
-        let hosts = cluster(&mut world, NODES, &params);
-        world.run_for(Span::secs(2));
+        let (mut world, hosts) = settled(nth as u64, NODES, &params, Span::secs(2));
         graph.cut_others(&mut world.network, &hosts);
         world.run_for(Span::secs(20));
         let failed = events(&world, |e| matches!(e, Event::Failed(_)));
@@ -52,14 +52,9 @@ fn a_deaf_group_rarely_harms_another_member() {
     let mut harmful = Vec::new();
     for (zones, seed) in layouts.into_iter().flat_map(|zones| (0..seeds).map(move |seed| (zones, seed))) {
         let mut world = World::new(seed);
-        let params = Params::new(&Config::new(Profile::Lan), &small_limits(16)).expect("consistent");
-        let mut hosts = Vec::new();
-        for nth in 0..12 {
-            let name = format!("n{nth}");
-            let spec = Spec { zone: zones[nth % zones.len()].into(), ..Spec::new(&name, params.clone()) };
-            let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
-            hosts.push(world.start(&spec, &seeds).expect("a good name"));
-        }
+        let params = params_with(&Config::new(Profile::Lan), &small_limits(16));
+        let spec = |nth: usize| in_zone(&format!("n{nth}"), zones[nth % zones.len()], &params);
+        let mut hosts = start_all(&mut world, Build::default(), (0..12).map(spec));
         world.run_for(Span::secs(20));
         let deaf = DEAF.map(|nth| hosts[nth]);
         hosts.retain(|host| !deaf.contains(host));

@@ -6,10 +6,12 @@ use bruit::sim::{Death, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Capacity, Config, Event, Limits, Node, Params, Phase, Profile, Span};
 
-use crate::rules::support::{cluster, events, failures, run_until_all_hold, run_until_all_see, sum};
+use crate::common::clusters::{joined, run_until_all_see, settled};
+use crate::common::params::params_with;
+use crate::rules::support::{events, failures, run_until_all_hold, sum};
 
 fn with_limits(limits: Limits) -> Params {
-    Params::new(&Config::new(Profile::Lan), &limits).expect("parameters that agree with each other")
+    params_with(&Config::new(Profile::Lan), &limits)
 }
 
 /// Returns parameters with which a node can suspect at most `suspects` members at the same time.
@@ -31,9 +33,7 @@ fn mass_failures_need_few_suspicion_records() {
     let mut took = Vec::new();
     for suspects in [1, 4, 256] {
         for death in [Death::Silent, Death::Refusing] {
-            let mut world = World::new(91);
-            let hosts = cluster(&mut world, 32, &few_suspects(suspects));
-            world.run_for(Span::secs(5));
+            let (mut world, hosts) = settled(91, 32, &few_suspects(suspects), Span::secs(5));
             hosts[16..].iter().for_each(|host| world.crash(*host, death));
             took.push(all_dead(&mut world, &hosts[16..], Span::secs(120)));
             let waited = sum(&world, |c| c.suspicions_waiting);
@@ -54,9 +54,7 @@ fn mass_failures_need_few_suspicion_records() {
 #[test]
 fn waiting_suspicions_can_be_refuted() {
     for suspects in [1, 3] {
-        let mut world = World::new(92);
-        let hosts = cluster(&mut world, 24, &few_suspects(suspects));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(92, 24, &few_suspects(suspects), Span::secs(5));
         for round in 0..4 {
             // Pause some members for long enough that they are suspected, but mostly not long enough that they are
             // declared dead.
@@ -125,9 +123,8 @@ fn returning_members_use_the_text_reserve() {
     // The names and tags of the 8 members leave 20 bytes of the member table free. A member restarts with a longer tag,
     // which just fits in the first case, and is one byte too long in the second.
     for (longer, fits) in [(17, true), (18, false)] {
-        let mut world = World::new(94);
         let params = few_texts();
-        let mut hosts = cluster(&mut world, 4, &params);
+        let (mut world, mut hosts) = joined(94, 4, &params);
         let seeds = [world.addr(hosts[0])];
         for n in 0..4 {
             let spec = tagged(&format!("long{n}"), &params, &"x".repeat(15));

@@ -6,7 +6,8 @@ use bruit::wire::State;
 use bruit::{Class, NodeId, Profile, Rng, Span, Write};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::support::{params, run_until_all_see};
+use crate::common::clusters::run_until_all_see;
+use crate::common::params::params;
 
 /// The names of members, each with its zone.
 type Members<'a> = [(&'a str, &'a str)];

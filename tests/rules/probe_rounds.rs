@@ -2,16 +2,17 @@
 //! multiples of a given time. Each round shows in the ping that it sends to the only other member.
 
 use bruit::wire::{Datagram, Section, Sections};
-use bruit::{Config, Instant, Limits, Node, Params, Phase, Profile, Span};
+use bruit::{Instant, Node, Phase, Profile, Span};
 
 use crate::common::pair::Pair;
+use crate::common::params::params;
 
 /// The time at which the node joins.
 const JOINED: Instant = Instant::from_nanos(3);
 
 /// Returns two members. The first begins its probe rounds at multiples of `grid`.
 fn pair(seed: u64, grid: Span) -> Pair {
-    let params = Params::new(&Config::new(Profile::Lan), &Limits::for_members(4)).expect("consistent");
+    let params = params(Profile::Lan, 4);
     let pair = Pair::joined(&params, seed, JOINED, |node| node.align_probes(grid));
     assert!(pair.nodes.iter().all(|node| node.phase() == Phase::Joined && node.members().count() == 2));
     pair

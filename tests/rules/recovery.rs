@@ -8,9 +8,10 @@ use bruit::sim::{Death, HostId, Link, Spec, World};
 use bruit::wire::State;
 use bruit::{BootId, Class, Event, Incarnation, NodeId, Phase, Profile, Publication, Refusal, Span, Topic};
 
+use crate::common::clusters::{cluster, joined, run_until_all_see, settled};
+use crate::common::params::{params, tuned};
 use crate::rules::support::{
-    boot, cluster, conflicts, events, failures, incarnation_at, own_incarnation, params, run_until_all_hold,
-    run_until_all_see, sum, tuned,
+    boot, conflicts, events, failures, incarnation_at, own_incarnation, run_until_all_hold, sum,
 };
 
 /// The two sides of a partition find each other even after they have removed each other from their member tables,
@@ -18,9 +19,8 @@ use crate::rules::support::{
 #[test]
 fn partition_beyond_retention_heals() {
     for restart in [false, true] {
-        let mut world = World::new(51);
         let params = tuned(Profile::Lan, 32, |c| c.down_retention = Duration::from_secs(10));
-        let hosts = cluster(&mut world, 20, &params);
+        let (mut world, hosts) = joined(51, 20, &params);
         let (left, right) = hosts.split_at(8);
         world.network.partition(&[left, right]);
         // The partition lasts ten times as long as the time after which nodes forget dead members.
@@ -43,8 +43,7 @@ fn partition_beyond_retention_heals() {
 /// After a partition, nodes also find members that restarted on the other side in the meantime (R17).
 #[test]
 fn restarts_during_a_partition_are_learned() {
-    let mut world = World::new(52);
-    let hosts = cluster(&mut world, 12, &params(Profile::Lan, 32));
+    let (mut world, hosts) = joined(52, 12, &params(Profile::Lan, 32));
     let (left, right) = hosts.split_at(6);
     world.network.partition(&[left, right]);
     world.run_for(Span::secs(60));
@@ -67,8 +66,7 @@ fn restarts_during_a_partition_are_learned() {
 /// Cuts one node off until all others have declared it dead, then restores the network. Returns how long it took until
 /// all others saw the node alive.
 fn back_from_a_false_death(n: usize, seed: u64) -> Span {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, n, &params(Profile::Lan, n as u32 + 8));
+    let (mut world, hosts) = joined(seed, n, &params(Profile::Lan, n as u32 + 8));
     let alone = hosts[n / 2];
     world.network.partition(&[&[alone]]);
     run_until_all_hold(&mut world, alone, State::Dead, Span::secs(60));
@@ -93,8 +91,7 @@ fn false_deaths_end_within_3_s() {
 /// A live member that an operator has removed by mistake learns of that, and can join again (R15).
 #[test]
 fn removed_live_nodes_are_told_and_rejoin() {
-    let mut world = World::new(53);
-    let hosts = cluster(&mut world, 6, &params(Profile::Lan, 16));
+    let (mut world, hosts) = joined(53, 6, &params(Profile::Lan, 16));
     let victim = hosts[4];
     assert_eq!(world.remove(hosts[0], world.id(victim)), Err(Refusal::StillAlive));
     world.network.partition(&[&[victim]]);
@@ -124,8 +121,7 @@ fn only_members_remove_others() {
 /// A node that removes a member long after the last datagram does not take this for a pause of its own process.
 #[test]
 fn removing_a_publisher_is_no_pause() {
-    let mut world = World::new(57);
-    let hosts = cluster(&mut world, 2, &params(Profile::Lan, 16));
+    let (mut world, hosts) = joined(57, 2, &params(Profile::Lan, 16));
     let publication = Publication { topic: Topic::new("test"), class: Class::Normal, payload: &[1] };
     world.publish(hosts[1], publication).expect("it is a member");
     world.run_for(Span::secs(2));
@@ -141,9 +137,7 @@ fn removing_a_publisher_is_no_pause() {
 /// Crashes all nodes except the first `survivors`, one after the other within the time `over`. Restarts them after the
 /// time `later`. Returns the world, and how long it took until all nodes saw each other.
 fn mass_restart(n: usize, survivors: usize, over: Span, later: Span, seed: u64) -> (World, Span) {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, n, &params(Profile::Lan, n as u32 + 16));
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(seed, n, &params(Profile::Lan, n as u32 + 16), Span::secs(5));
     let mut fall: Vec<HostId> = hosts[survivors..].to_vec();
     for i in (1..fall.len()).rev() {
         let j = world.rng().below(i as u32 + 1) as usize;
@@ -204,9 +198,7 @@ fn rolling_restart_causes_no_failures() {
 /// If a member returns at another address, nodes do not report that two processes use its name (M13).
 #[test]
 fn address_changes_cause_no_conflict() {
-    let mut world = World::new(56);
-    let hosts = cluster(&mut world, 10, &params(Profile::Lan, 16));
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(56, 10, &params(Profile::Lan, 16), Span::secs(5));
     for round in 0..5_u8 {
         let mover = hosts[3 + usize::from(round)];
         world.crash(mover, if round % 2 == 0 { Death::Refusing } else { Death::Silent });
@@ -229,9 +221,8 @@ fn address_changes_cause_no_conflict() {
 /// After nodes have forgotten a dead member, late claims about this member do not bring it back (R14).
 #[test]
 fn forgotten_members_do_not_come_back() {
-    let mut world = World::new(57);
     let params = tuned(Profile::Lan, 16, |c| c.down_retention = Duration::from_secs(10));
-    let hosts = cluster(&mut world, 8, &params);
+    let (mut world, hosts) = joined(57, 8, &params);
     let (away, gone) = (hosts[6], hosts[7]);
     let id = world.id(gone);
     world.network.partition(&[&[away]]);
@@ -280,9 +271,7 @@ fn membership_fingerprints_converge() {
 /// member that was cut off learns of the departure when members compare their lists. Returns `None` if it has probed
 /// the departed member before that, and so found out by itself.
 fn learns_by_repair(seed: u64) -> Option<bool> {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, 20, &params(Profile::Lan, 32));
-    world.run_for(Span::secs(10));
+    let (mut world, hosts) = settled(seed, 20, &params(Profile::Lan, 32), Span::secs(10));
     // The member is cut off so briefly that no other member suspects it.
     let (deaf, gone) = (hosts[4], hosts[9]);
     for host in hosts.iter().filter(|h| **h != deaf) {
@@ -308,9 +297,7 @@ fn repair_delivers_missed_departures() {
 #[test]
 fn reconnect_rate_is_independent_of_deaths() {
     for dead in [1, 12] {
-        let mut world = World::new(61);
-        let hosts = cluster(&mut world, 16, &params(Profile::Lan, 20));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(61, 16, &params(Profile::Lan, 20), Span::secs(5));
         for host in &hosts[4..4 + dead] {
             world.crash(*host, Death::Silent);
         }
@@ -327,9 +314,7 @@ fn reconnect_rate_is_independent_of_deaths() {
 #[test]
 fn returning_isolated_nodes_kill_nobody() {
     for (n, seed) in [(3, 62), (3, 63), (5, 64), (12, 65)] {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, n, &params(Profile::Lan, 20));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, n, &params(Profile::Lan, 20), Span::secs(5));
         world.network.partition(&[&hosts[..1], &hosts[1..]]);
         let alone =
             world.run_until(Span::secs(120), |w| (1..n).all(|i| w.sees(hosts[0], w.id(hosts[i])) == Some(State::Dead)));

@@ -3,14 +3,13 @@
 use bruit::sim::{HostId, World};
 use bruit::{Event, Notice, Phase, Profile, Span};
 
-use super::support::{boot, cluster, join_one, name, own_incarnation, params};
+use super::support::{boot, own_incarnation};
+use crate::common::clusters::{join_one, name, settled};
+use crate::common::params::params;
 
 /// Returns a cluster of five that has run for a while.
 fn five(seed: u64) -> (World, Vec<HostId>) {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, 5, &params(Profile::Lan, 16));
-    world.run_for(Span::secs(10));
-    (world, hosts)
+    settled(seed, 5, &params(Profile::Lan, 16), Span::secs(10))
 }
 
 /// Starts a new host with the name of the last one of [`five`].

@@ -2,32 +2,30 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Death, HostId, Link, Spec, World};
-use bruit::{Class, Config, Handover, Limits, Node, Notice, Params, Phase, Profile, SharedOp, SharedWrite, Span};
+use bruit::sim::{Build, Death, HostId, Link, Spec, World};
+use bruit::{Class, Config, Handover, Limits, Node, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
 
-use super::support::{name, run_until_all_see, sealed_if};
-use crate::state::support::smallest_budget;
+use crate::common::clusters::{name, run_until_all_see, start_all};
+use crate::common::params::{params_with, sealed_if, smallest_budget};
 
 fn limits() -> Limits {
     Limits { state_keys: 1_024, state_bytes: 1 << 20, state_value: 4_000, ..Limits::for_members(16) }
 }
 
-fn params(limits: &Limits) -> Params {
-    Params::new(&Config::default(), limits).expect("consistent")
-}
-
 /// Starts `n` nodes. The first has no seeds, and is the only seed of the others.
 fn cluster(world: &mut World, n: usize, (is_sealed, has_zones): (bool, bool)) -> (Vec<HostId>, SocketAddr) {
-    let mut hosts: Vec<HostId> = Vec::new();
-    for nth in 0..n {
+    let spec = |nth: usize| {
         let zone = if has_zones { format!("z{}", nth / 3) } else { String::new() };
-        let spec = Spec { zone, ..Spec::new(&name(nth), sealed_if(is_sealed, params(&limits()))) };
-        let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
-        hosts.push(world.start(&spec, &seeds).expect("a good spec"));
-    }
+        Spec { zone, ..Spec::new(&name(nth), sealed_if(is_sealed, params_with(&Config::default(), &limits()))) }
+    };
+    let hosts = start_all(world, Build::default(), (0..n).map(spec));
     run_until_all_see(world, n, Span::secs(10));
     let seed = world.addr(hosts[0]);
     (hosts, seed)
+}
+
+fn start_joiner(world: &mut World, limits: &Limits, seed: SocketAddr) -> HostId {
+    world.start(&Spec::new("joiner", params_with(&Config::default(), limits)), &[seed]).expect("a good spec")
 }
 
 fn node(world: &World, host: HostId) -> &Node {
@@ -139,7 +137,7 @@ fn a_node_that_joins_an_empty_founder_waits_for_the_keys_too() {
     stop(&mut world, hosts[0], true);
     world.run_for(Span::secs(60));
     world.restart(hosts[0], None, &[]).expect("it starts");
-    let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
+    let joiner = start_joiner(&mut world, &limits(), first);
     until_ready(&mut world, joiner, Span::secs(10));
     assert_eq!(held(&world, joiner, 1), 1);
 }
@@ -159,7 +157,7 @@ fn joiners_copy_keys_that_no_fingerprint_shows_yet() {
     let (hosts, first) = cluster(&mut world, 1, (false, false));
     write(&mut world, hosts[0], 0..50, 100);
     assert_eq!(node(&world, hosts[0]).state_root(), 0);
-    let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
+    let joiner = start_joiner(&mut world, &limits(), first);
     world.run_until(Span::millis(100), |w| node(w, joiner).phase() == Phase::Joined).expect("it joins");
     assert_eq!((held(&world, joiner, 50), node(&world, joiner).is_ready()), (50, false));
     // The founder may be a restarted seed that has written at once. So the joiner waits with it for former members.
@@ -177,7 +175,7 @@ fn joiners_are_ready_only_with_all_keys() {
             write(&mut world, hosts[0], 0..keys, len);
             spread(&mut world, keys);
             world.network.set_all(Link { loss_permille, ..world.network.everywhere() });
-            let joiner = world.start(&Spec::new("joiner", params(&limits())), &[first]).expect("a good spec");
+            let joiner = start_joiner(&mut world, &limits(), first);
             until_ready(&mut world, joiner, Span::secs(30));
             assert_eq!(held(&world, joiner, keys), keys, "seed {seed}, loss {loss_permille}, {len} bytes");
             assert!(!has_given_up(&world, joiner));
@@ -193,7 +191,7 @@ fn joiners_that_cannot_get_all_keys_say_so_and_become_ready() {
         write(&mut world, hosts[0], 0..600, 400);
         spread(&mut world, 600);
         let limits = Limits { state_keys: if has_room { 1_024 } else { 64 }, ..limits() };
-        let joiner = world.start(&Spec::new("joiner", params(&limits)), &[first]).expect("a good spec");
+        let joiner = start_joiner(&mut world, &limits, first);
         if has_room {
             world.run_until(Span::secs(1), |w| held(w, joiner, 1) == 1).expect("the copy begins");
             hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
@@ -221,7 +219,7 @@ fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
 
 #[test]
 fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
-    let params = Params::new(&Config::new(Profile::Local), &limits()).expect("consistent");
+    let params = params_with(&Config::new(Profile::Local), &limits());
     for seed in 0..120 {
         let mut world = World::new(seed);
         let first = world.start(&Spec::new("a", params.clone()), &[]).expect("a good spec");
@@ -240,15 +238,13 @@ fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
 #[test]
 fn a_handover_fits_into_the_smallest_budget() {
     for (n, has_zones, is_sealed) in [(7, false, false), (8, false, true), (3, true, true), (6, true, false)] {
-        let params = sealed_if(is_sealed, Params::new(&smallest_budget(), &limits()).expect("consistent"));
+        let params = sealed_if(is_sealed, params_with(&smallest_budget(), &limits()));
         let spec = |nth: usize| {
             let zone = if has_zones { format!("z{}", nth % 3) } else { String::new() };
             Spec { zone, ..Spec::new(&name(nth), params.clone()) }
         };
         let mut world = World::new(1);
-        let mut hosts = vec![world.start(&spec(0), &[]).expect("a good spec")];
-        let seed = world.addr(hosts[0]);
-        hosts.extend((1..n).map(|nth| world.start(&spec(nth), &[seed]).expect("a good spec")));
+        let hosts = start_all(&mut world, Build::default(), (0..n).map(spec));
         run_until_all_see(&mut world, n, Span::secs(10));
         world.run_for(Span::secs(5));
         // The keys fill 20 datagrams, and several members ask for them at once.

@@ -5,18 +5,13 @@ use std::net::SocketAddr;
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Profile, Publication, Span, Topic};
 
-use super::support::{boot, conflicts, events, params, run_until_all_see, sealed_if};
+use super::support::{boot, conflicts, events, named_cluster};
+use crate::common::clusters::run_until_all_see;
+use crate::common::params::params;
 
-/// Starts a cluster of three nodes, whose names begin with `prefix`. The first is the seed.
-fn cluster(world: &mut World, prefix: &str, is_sealed: bool) -> Vec<HostId> {
-    let mut hosts: Vec<HostId> = Vec::new();
-    for nth in 0..3 {
-        let spec = Spec::new(&format!("{prefix}{nth}"), sealed_if(is_sealed, params(Profile::Lan, 16)));
-        let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
-        hosts.push(world.start(&spec, &seeds).expect("a good spec"));
-    }
-    world.run_for(Span::secs(5));
-    hosts
+/// Starts a cluster of three nodes without data folders.
+fn three(world: &mut World, prefix: &str, is_sealed: bool) -> Vec<HostId> {
+    named_cluster(world, prefix, 3, (false, is_sealed))
 }
 
 /// Checks that each of these nodes sees exactly the running instances of them up.
@@ -38,7 +33,7 @@ fn reused_addresses_merge_no_clusters() {
         for (leaves, pause) in [(false, 0), (false, 5), (true, 1), (true, 900)] {
             let case = format!("{prefix}{taker}, sealed {is_sealed}, leaves {leaves}, after {pause} s");
             let mut world = World::new(pause);
-            let (mut a, b) = (cluster(&mut world, "a", is_sealed), cluster(&mut world, prefix, is_sealed));
+            let (mut a, b) = (three(&mut world, "a", is_sealed), three(&mut world, prefix, is_sealed));
             let gone = a.remove(2);
             if leaves {
                 world.leave(gone).expect("a member");
@@ -64,7 +59,7 @@ fn reused_addresses_merge_no_clusters() {
 #[test]
 fn a_founder_with_another_name_stays_alone_until_it_is_joined() {
     let mut world = World::new(1);
-    let a = cluster(&mut world, "a", false);
+    let a = three(&mut world, "a", false);
     world.crash(a[2], Death::Silent);
     let spec = Spec { addr: Some(world.addr(a[2])), ..Spec::new("other", params(Profile::Lan, 16)) };
     let other = world.start(&spec, &[]).expect("a good spec");
@@ -79,7 +74,7 @@ fn a_founder_with_another_name_stays_alone_until_it_is_joined() {
 #[test]
 fn a_host_that_moves_to_another_cluster_stays_there() {
     let mut world = World::new(1);
-    let (mut a, mut b) = (cluster(&mut world, "a", false), cluster(&mut world, "b", false));
+    let (mut a, mut b) = (three(&mut world, "a", false), three(&mut world, "b", false));
     b.push(a.remove(2));
     // The later restarts give it a higher generation than it had in its first cluster.
     for _ in 0..3 {
@@ -94,7 +89,7 @@ fn a_host_that_moves_to_another_cluster_stays_there() {
 fn the_address_of_a_joining_node_leads_to_no_other_cluster() {
     for prefix in ["a", "b"] {
         let mut world = World::new(1);
-        let b = cluster(&mut world, prefix, false);
+        let b = three(&mut world, prefix, false);
         let addrs = [1, 2, 3].map(|nth| SocketAddr::from(([10, 1, 0, nth], 4_100)));
         let mut a: Vec<HostId> = Vec::new();
         for (nth, addr) in addrs.into_iter().enumerate() {
@@ -114,7 +109,7 @@ fn the_address_of_a_joining_node_leads_to_no_other_cluster() {
 #[test]
 fn the_address_of_an_earlier_holder_of_the_name_leads_to_no_other_cluster() {
     let mut world = World::new(1);
-    let (mut a, b) = (cluster(&mut world, "a", false), cluster(&mut world, "b", false));
+    let (mut a, b) = (three(&mut world, "a", false), three(&mut world, "b", false));
     let start_namesake = |world: &mut World| {
         let host = world.start(&Spec::new("a2", params(Profile::Lan, 16)), &[world.addr(a[0])]).expect("a good spec");
         world.run_for(Span::secs(2));

@@ -3,7 +3,8 @@
 use bruit::sim::{Death, HostId, World};
 use bruit::{Profile, Span, Standing, Voters};
 
-use crate::rules::support::{cluster, params};
+use crate::common::clusters::settled;
+use crate::common::params::params;
 
 fn standing(world: &World, host: HostId, voters: &Voters) -> Standing {
     let members = world.node(host).expect("it runs").members();
@@ -13,9 +14,7 @@ fn standing(world: &World, host: HostId, voters: &Voters) -> Standing {
 /// Separates the first `few` of `all` nodes from the others, or crashes the others. Returns the time until the first ones
 /// know that they are in the minority.
 fn time_to_know(seed: u64, (few, all): (usize, usize), crash: bool) -> Span {
-    let mut world = World::new(seed);
-    let hosts = cluster(&mut world, all, &params(Profile::Lan, all as u32 + 8));
-    world.run_for(Span::secs(20));
+    let (mut world, hosts) = settled(seed, all, &params(Profile::Lan, all as u32 + 8), Span::secs(20));
     let (minority, majority) = hosts.split_at(few);
     if crash {
         majority.iter().for_each(|host| world.crash(*host, Death::Silent));

@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use bruit::sim::{Bounds, Latency, Link, Spec, World};
 use bruit::{Profile, Span};
 
-use crate::rules::support::{cluster, failures, join_one, name, params, run_until_all_see, sum};
+use crate::common::clusters::{cluster, join_one, name, run_until_all_see};
+use crate::common::params::params;
+use crate::rules::support::{failures, sum};
 
 /// Lets `n` nodes join through one seed at the same moment. Returns the world, and how long it took until all nodes saw
 /// each other.

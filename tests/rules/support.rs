@@ -1,52 +1,18 @@
-//! Functions that several tests use: they start clusters, count events on all nodes, and forge datagrams.
+//! Functions that several tests use: they count events on all nodes, and forge datagrams.
 
-use bruit::seal::{Key, Keyring, Sealing};
-use bruit::sim::{HostId, Spec, World};
+use bruit::sim::{Build, HostId, Spec, World};
 use bruit::wire::{Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer};
-use bruit::{BootId, ClusterKey, Config, Counters, Event, Incarnation, Limits, NodeId, Params, Profile, Span};
+use bruit::{BootId, ClusterKey, Counters, Event, Incarnation, NodeId, Profile, Span};
 
-/// Returns the parameters for a configuration profile, with room for `members` members.
-pub fn params(profile: Profile, members: u32) -> Params {
-    tuned(profile, members, |_| ())
-}
+use crate::common::clusters::start_all;
+use crate::common::params::{params, sealed_if};
 
-/// Returns limits with little room for rumors and keys, for tests that start thousands of nodes. If the allocator reuses
-/// memory, it must clear it. So even unused room would take time and memory.
-pub fn small_limits(members: u32) -> Limits {
-    Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 64, state_bytes: 32 << 10, ..Limits::for_members(members) }
-}
-
-/// Returns the parameters for a configuration profile after `change` has changed some fields.
-pub fn tuned(profile: Profile, members: u32, change: impl FnOnce(&mut Config)) -> Params {
-    let mut config = Config::new(profile);
-    change(&mut config);
-    Params::new(&config, &Limits::for_members(members)).expect("parameters that agree with each other")
-}
-
-pub fn name(n: usize) -> String {
-    format!("n{n:03}")
-}
-
-/// Starts another node, which joins through the first host.
-pub fn join_one(world: &mut World, name: &str, params: &Params) -> HostId {
-    let seeds: Vec<_> = world.hosts().next().map(|first| world.addr(first)).into_iter().collect();
-    world.start(&Spec::new(name, params.clone()), &seeds).expect("a good spec")
-}
-
-/// Starts a cluster of `n` nodes and waits until all see each other. The first node founds the cluster, and the others
-/// join through this node.
-pub fn cluster(world: &mut World, n: usize, params: &Params) -> Vec<HostId> {
-    let hosts: Vec<HostId> = (0..n).map(|i| join_one(world, &name(i), params)).collect();
-    run_until_all_see(world, n, Span::secs(60));
+/// Starts a cluster of `n` nodes, whose names begin with `prefix`, and runs it for 5 s. The first is the seed.
+pub fn named_cluster(world: &mut World, prefix: &str, n: usize, (has_folders, is_sealed): (bool, bool)) -> Vec<HostId> {
+    let spec = |nth| Spec::new(&format!("{prefix}{nth}"), sealed_if(is_sealed, params(Profile::Lan, 16)));
+    let hosts = start_all(world, Build::default().with_folder(has_folders), (0..n).map(spec));
+    world.run_for(Span::secs(5));
     hosts
-}
-
-/// Runs until every running node sees `n` members up. Returns how long that took.
-pub fn run_until_all_see(world: &mut World, n: usize, within: Span) -> Span {
-    world.run_until(within, |w| w.all_see(n)).unwrap_or_else(|| {
-        let seen: Vec<_> = world.running().map(|(host, _)| world.up_at(host)).collect();
-        panic!("not all see {n} within {within:?}: {seen:?}")
-    })
 }
 
 /// Runs until all other running nodes have the node of `subject` in the state `state`. Returns how long that took.
@@ -147,10 +113,4 @@ pub fn table(world: &World, host: HostId) -> Vec<String> {
 /// Returns the incarnation of `member` that the node on `host` knows.
 pub fn incarnation_at(world: &World, host: HostId, member: NodeId) -> Option<Incarnation> {
     world.node(host)?.member(member).map(|m| m.incarnation)
-}
-
-/// Returns the parameters with a key, if `is_sealed` is set. All nodes get the same key.
-pub fn sealed_if(is_sealed: bool, params: Params) -> Params {
-    let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
-    if is_sealed { params.with_sealing(Sealing::new(keys)).expect("rumors are short enough") } else { params }
 }

@@ -5,7 +5,9 @@ use bruit::sim::World;
 use bruit::wire::State;
 use bruit::{Class, Profile, Span, Write};
 
-use crate::rules::support::{cluster, failures, join_one, params, run_until_all_see};
+use crate::common::clusters::{join_one, joined, run_until_all_see, settled};
+use crate::common::params::params;
+use crate::rules::support::failures;
 
 const ASLEEP: Span = Span::secs(3_600);
 const NODES: usize = 6;
@@ -13,9 +15,7 @@ const NODES: usize = 6;
 #[test]
 fn suspended_node_rejoins_without_declaring_deaths() {
     for seed in 0..4 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, NODES, &params(Profile::Lan, 16));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, NODES, &params(Profile::Lan, 16), Span::secs(5));
         let sleeper = hosts[2];
         world.pause(sleeper);
         world.run_for(ASLEEP);
@@ -36,9 +36,7 @@ fn suspended_node_rejoins_without_declaring_deaths() {
 #[test]
 fn suspended_cluster_loses_nobody() {
     for seed in 0..10 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, NODES, &params(Profile::Lan, 16));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, NODES, &params(Profile::Lan, 16), Span::secs(5));
         hosts.iter().for_each(|host| world.pause(*host));
         world.run_for(ASLEEP);
         for host in &hosts {
@@ -57,9 +55,7 @@ fn suspended_cluster_loses_nobody() {
 #[test]
 fn resuming_without_network_causes_no_deaths() {
     for seed in 0..10 {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, NODES, &params(Profile::Lan, 16));
-        world.run_for(Span::secs(5));
+        let (mut world, hosts) = settled(seed, NODES, &params(Profile::Lan, 16), Span::secs(5));
         let sleeper = hosts[2];
         let others: Vec<_> = hosts.iter().copied().filter(|host| *host != sleeper).collect();
         world.pause(sleeper);
@@ -76,9 +72,8 @@ fn resuming_without_network_causes_no_deaths() {
 
 #[test]
 fn expired_keys_stay_gone_after_suspension() {
-    let mut world = World::new(7);
     let params = params(Profile::Lan, 16);
-    let hosts = cluster(&mut world, NODES, &params);
+    let (mut world, hosts) = joined(7, NODES, &params);
     let (owner, sleeper) = (hosts[0], hosts[2]);
     let lease =
         Write { key: b"lease", value: Some(b"held"), class: Class::Normal, durable: false, ttl: Some(Span::secs(15)) };

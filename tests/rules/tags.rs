@@ -2,9 +2,11 @@
 
 use bruit::sim::{Fate, HostId, Passing, World};
 use bruit::wire::Kind;
-use bruit::{Class, Config, Event, Identity, Instant, Limits, Node, Params, Profile, Span, TagsError, Voters, Write};
+use bruit::{Class, Config, Event, Identity, Instant, Limits, Node, Profile, Span, TagsError, Voters, Write};
 
-use super::support::{cluster, events, failures, join_one, own_incarnation, params};
+use super::support::{events, failures, own_incarnation};
+use crate::common::clusters::{join_one, joined};
+use crate::common::params::{identity, params, params_with};
 
 /// Whether every running node knows these tags of the node on `host`.
 fn all_know(world: &World, host: HostId, tags: &[(&str, &str)]) -> bool {
@@ -18,8 +20,7 @@ fn ups(world: &World) -> usize {
 
 #[test]
 fn all_members_learn_of_new_tags() {
-    let mut world = World::new(1);
-    let hosts = cluster(&mut world, 6, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(1, 6, &params(Profile::Lan, 8));
     let (host, id) = (hosts[2], world.id(hosts[2]));
     let write = Write { key: b"load", value: Some(b"1"), class: Class::Urgent, durable: false, ttl: None };
     world.write(host, write).expect("room");
@@ -44,9 +45,8 @@ fn all_members_learn_of_new_tags() {
 
 #[test]
 fn joining_nodes_announce_their_latest_tags() {
-    let mut world = World::new(2);
     let params = params(Profile::Lan, 8);
-    cluster(&mut world, 3, &params);
+    let (mut world, _) = joined(2, 3, &params);
     let newcomer = join_one(&mut world, "newcomer", &params);
     world.set_tags(newcomer, &[("role", "db")]).expect("it is short");
     assert!(world.run_until(Span::secs(5), |world| all_know(world, newcomer, &[("role", "db")])).is_some());
@@ -56,7 +56,7 @@ fn joining_nodes_announce_their_latest_tags() {
 fn refused_tags_leave_the_former_ones() {
     let mut world = World::new(3);
     let limits = Limits { members: 4, text_bytes: 64, profile_bytes: 200, ..Limits::for_members(4) };
-    let params = Params::new(&Config::new(Profile::Lan), &limits).expect("consistent");
+    let params = params_with(&Config::new(Profile::Lan), &limits);
     let [first, second] = ["a", "b"].map(|name| join_one(&mut world, name, &params));
     assert!(world.run_until(Span::secs(20), |world| world.all_see(2)).is_some());
     let long = "v".repeat(150);
@@ -76,14 +76,8 @@ fn refused_tags_leave_the_former_ones() {
 fn voters_without_seats_change_only_with_a_restart() {
     let voters = Voters::new(1).expect("not 0").with_tag("role", "db");
     let params = params(Profile::Lan, 8).with_fence(voters, core::time::Duration::from_secs(5)).expect("long enough");
-    let identity = Identity {
-        name: "a".parse().expect("a name"),
-        cluster: "test",
-        addr: "10.0.0.1:4100".parse().expect("an address"),
-        boot: bruit::BootId::from_u64(1),
-        zone: "",
-        tags: &[("role", "web")],
-    };
+    let addr = "10.0.0.1:4100".parse().expect("an address");
+    let identity = Identity { tags: &[("role", "web")], ..identity("a", "test", addr, bruit::BootId::from_u64(1)) };
     let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
     let set = |node: &mut Node, role| node.set_tags(Instant::ZERO, [("role", role)]).map_err(|e| e.to_string());
     assert_eq!((set(&mut node, "db"), set(&mut node, "web")), (Ok(()), Ok(())), "it has not begun to vote");
@@ -98,8 +92,7 @@ fn voters_without_seats_change_only_with_a_restart() {
 #[test]
 fn neighbours_that_both_missed_new_tags_catch_up() {
     for seed in 1..=3 {
-        let mut world = World::new(seed);
-        let mut ring = cluster(&mut world, 100, &params(Profile::Lan, 108));
+        let (mut world, mut ring) = joined(seed, 100, &params(Profile::Lan, 108));
         ring.sort_by_key(|host| world.id(*host));
         world.run_for(Span::secs(30));
         let tags = [("role", "db")];

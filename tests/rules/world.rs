@@ -5,7 +5,9 @@ use bruit::sim::{Bounds, Cable, Death, Fate, HostId, Latency, Link, Observer, Sp
 use bruit::wire::{Kind, State};
 use bruit::{Profile, Span};
 
-use crate::rules::support::{cluster, failures, params, run_until_all_hold, sum};
+use crate::common::clusters::{cluster, joined, numbered};
+use crate::common::params::params;
+use crate::rules::support::{failures, run_until_all_hold, sum};
 
 /// Runs a cluster while datagrams are lost, duplicated and reordered, a node crashes, another one is paused, and a link
 /// is cut.
@@ -61,8 +63,7 @@ fn paused_process_keeps_its_socket_buffer() {
 
 #[test]
 fn blocked_process_keeps_running_timers() {
-    let mut world = World::new(1);
-    let hosts = cluster(&mut world, 4, &params(Profile::Local, 8));
+    let (mut world, hosts) = joined(1, 4, &params(Profile::Local, 8));
     let of = |w: &World| {
         let node = w.node(hosts[1]).expect("it runs");
         let counters = node.counters();
@@ -97,8 +98,7 @@ fn in_flight_limit_drops_datagrams() {
 
 #[test]
 fn held_datagrams_can_be_released() {
-    let mut world = World::new(2);
-    let hosts = cluster(&mut world, 3, &params(Profile::Local, 8));
+    let (mut world, hosts) = joined(2, 3, &params(Profile::Local, 8));
     let from = hosts[0];
     world.meddle(Some(Box::new(move |p| if p.from == from && p.has(Kind::Ping) { Fate::Copy } else { Fate::Pass })));
     world.run_for(Span::secs(3));
@@ -116,8 +116,7 @@ fn held_datagrams_can_be_released() {
 #[test]
 fn only_live_hosts_report_closed_ports() {
     for (death, speaks) in [(Death::Refusing, true), (Death::Silent, false)] {
-        let mut world = World::new(6);
-        let hosts = cluster(&mut world, 4, &params(Profile::Local, 8));
+        let (mut world, hosts) = joined(6, 4, &params(Profile::Local, 8));
         world.crash(hosts[3], death);
         run_until_all_hold(&mut world, hosts[3], State::Dead, Span::secs(30));
         assert_eq!(world.tally().refused > 0, speaks, "{death:?}");
@@ -128,7 +127,7 @@ fn only_live_hosts_report_closed_ports() {
 #[test]
 fn formed_clusters_are_fully_joined() {
     let mut world = World::new(11);
-    let specs: Vec<Spec> = (0..60).map(|n| Spec::new(&format!("n{n}"), params(Profile::Lan, 64))).collect();
+    let specs = numbered(60, params(Profile::Lan, 64));
     let hosts = world.form(&specs).expect("good specs");
     assert!(world.all_see(60), "all know each other before any time has passed");
     world.run_for(Span::secs(20));
@@ -157,8 +156,7 @@ fn starved_process_overflows_its_socket() {
 
 #[test]
 fn cable_and_mtu_limits_drop_datagrams() {
-    let mut world = World::new(13);
-    let hosts = cluster(&mut world, 6, &params(Profile::Local, 8));
+    let (mut world, hosts) = joined(13, 6, &params(Profile::Local, 8));
     world.set_cable(hosts[0], Some(Cable { bytes_per_second: 300, queue_bytes: 100 }));
     world.network.set_mtu(Some(100));
     world.start(&Spec::new("late", params(Profile::Local, 8)), &[world.addr(hosts[1])]).expect("a good spec");
@@ -173,8 +171,7 @@ fn cable_and_mtu_limits_drop_datagrams() {
 #[test]
 fn wall_clock_steps_change_nothing() {
     let run = |steps: &[i64]| {
-        let mut world = World::new(14);
-        let hosts = cluster(&mut world, 5, &params(Profile::Local, 8));
+        let (mut world, hosts) = joined(14, 5, &params(Profile::Local, 8));
         for by in steps {
             world.step_wall_clock(hosts[3], *by);
             world.run_for(Span::secs(2));
@@ -226,7 +223,7 @@ fn observers_see_everything() {
         }
     }
     let mut world = World::watched(15, Bounds::default(), (Count::default(), ()));
-    let specs: Vec<Spec> = (0..3).map(|n| Spec::new(&format!("n{n}"), params(Profile::Local, 4))).collect();
+    let specs = numbered(3, params(Profile::Local, 4));
     let hosts = world.form(&specs).expect("good specs");
     world.crash(hosts[0], Death::Silent);
     world.run_for(Span::secs(20));

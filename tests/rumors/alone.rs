@@ -1,9 +1,10 @@
 //! Tests a node that publishes while no other member can hear it.
 
 use bruit::sim::{Death, Spec};
-use bruit::{Class, Config, Limits, Order, Params, Span};
+use bruit::{Class, Config, Limits, Order, Span};
 
 use super::support::{cluster_with, publish};
+use crate::common::params::params_with;
 
 fn limits() -> Limits {
     Limits { rumors: 256, ..Limits::for_members(8) }
@@ -19,7 +20,7 @@ fn a_founder_accepts_any_number_of_rumors() {
             world.run_for(Span::millis(if n < 1_000 { 0 } else { 5 }));
         }
         world.run_for(Span::secs(1));
-        let spec = Spec::new("late", Params::new(&Config::default(), &limits()).expect("consistent"));
+        let spec = Spec::new("late", params_with(&Config::default(), &limits()));
         let late = world.start(&spec, &[world.addr(hosts[0])]).expect("a good spec");
         world.subscribe(late, None, Order::Origin).expect("room");
         let joined = world.run_until(Span::secs(5), |world| world.running().all(|(_, node)| node.members_up() == 2));

@@ -6,9 +6,10 @@ use std::time::Duration;
 use bruit::extensions::ExtensionKind;
 use bruit::sim::{Death, Fate, HostId, Passing, Spec};
 use bruit::wire::Section;
-use bruit::{Class, Config, Limits, Order, Params, RumorStart, Span};
+use bruit::{Class, Config, Limits, Order, RumorStart, Span};
 
 use super::support::{Cluster, cluster_with, publish};
+use crate::common::params::params_with;
 
 fn config(rumor_start: RumorStart) -> Config {
     Config { rumor_retention: Duration::from_secs(5), rumor_start, ..Config::default() }
@@ -54,7 +55,7 @@ fn a_founder_that_meets_its_cluster_reports_nothing_from_before_its_start() {
             }
             let before = publish_many(&mut world, hosts[0], count, pause_ms);
             world.run_for(Span::secs(silence) + Span::millis(200));
-            let spec = Spec::new("late", Params::new(&config(rumor_start), &limits()).expect("consistent"));
+            let spec = Spec::new("late", params_with(&config(rumor_start), &limits()));
             let late = world.start(&spec, &[]).expect("a good spec");
             world.subscribe(late, None, Order::Origin).expect("room");
             world.run_for(Span::millis(200));
@@ -74,7 +75,7 @@ fn a_node_that_joins_during_a_partition_reports_only_later_losses() {
         let config = config(RumorStart::Now);
         let (mut world, hosts) = cluster_with(2, 3, &config, &limits(), loss_permille, Order::Arrival);
         publish_many(&mut world, hosts[0], 10, 100);
-        let spec = Spec::new("late", Params::new(&config, &limits()).expect("consistent"));
+        let spec = Spec::new("late", params_with(&config, &limits()));
         world.network.partition(&[&hosts[..1], &hosts[1..]]);
         let before = publish_many(&mut world, hosts[0], 500, 20);
         world.run_for(Span::secs(1));
@@ -93,7 +94,7 @@ fn a_node_that_joins_during_a_partition_reports_only_later_losses() {
 
 /// Starts a node that founds a cluster of its own. So it learns of all rumors only after its first walk.
 fn found(world: &mut Cluster, name: &str, config: &Config, limits: &Limits) -> HostId {
-    let spec = Spec::new(name, Params::new(config, limits).expect("consistent"));
+    let spec = Spec::new(name, params_with(config, limits));
     let host = world.start(&spec, &[]).expect("a good spec");
     world.subscribe(host, None, Order::Origin).expect("room");
     host
@@ -258,7 +259,7 @@ fn members_answer_for_an_origin_that_the_newcomer_has_never_met() {
         world.run_for(Span::secs(10));
         world.network.partition(&[&[origin, hosts[1]]]);
         world.run_for(Span::secs(30));
-        let spec = Spec::new("late", Params::new(&config, &limits()).expect("consistent"));
+        let spec = Spec::new("late", params_with(&config, &limits()));
         let late = world.start(&spec, &[world.addr(hosts[2])]).expect("a good spec");
         world.subscribe(late, None, Order::Origin).expect("room");
         world.run_for(Span::secs(30));

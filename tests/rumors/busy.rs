@@ -1,10 +1,12 @@
 //! Tests that members fetch the rumors that they have missed in a short cut while others keep publishing.
 
-use bruit::sim::{Bounds, Death, Fate, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
 use bruit::wire::Kind;
-use bruit::{Class, Config, Limits, Order, Params, RumorId, Span};
+use bruit::{Class, Order, Profile, RumorId, Span};
 
-use super::support::{Cluster, Receipts, publish};
+use super::support::{Cluster, publish};
+use crate::common::clusters::{formed, in_zone, short_link};
+use crate::common::params::params;
 
 /// The fate of the origin while the members are cut off.
 #[derive(Clone, Copy, Debug)]
@@ -17,14 +19,10 @@ enum Origin {
 
 /// Returns a running cluster with one member for each of `zones`.
 fn cluster_in(seed: u64, zones: &[&str]) -> (Cluster, Vec<HostId>) {
-    let params = Params::new(&Config::default(), &Limits::for_members(24)).expect("consistent");
-    let spec =
-        |(n, zone): (usize, &&str)| Spec { zone: (*zone).to_owned(), ..Spec::new(&format!("n{n}"), params.clone()) };
+    let params = params(Profile::Lan, 24);
+    let spec = |(n, zone): (usize, &&str)| in_zone(&format!("n{n}"), zone, &params);
     let specs: Vec<Spec> = zones.iter().enumerate().map(spec).collect();
-    let mut world = World::watched(seed, Bounds { events: 0, ..Bounds::default() }, Receipts::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = formed(seed, Bounds { events: 0, ..Bounds::default() }, short_link(0), &specs);
     hosts.iter().for_each(|host| world.subscribe(*host, None, Order::Arrival).expect("room"));
     (world, hosts)
 }

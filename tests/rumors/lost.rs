@@ -2,9 +2,10 @@
 //! lost.
 
 use bruit::sim::Spec;
-use bruit::{Class, Config, Limits, Order, Params, Publication, Span, Topic};
+use bruit::{Class, Config, Limits, Order, Publication, Span, Topic};
 
 use super::support::{TOPIC, cluster, cluster_with, publish};
+use crate::common::params::params_with;
 
 #[test]
 fn short_partitions_lose_nothing() {
@@ -112,7 +113,7 @@ fn evicted_rumors_are_reported_lost() {
 fn oversized_rumors_do_not_block_others() {
     let (mut world, hosts) = cluster(5, 3, &Config::default(), 0);
     let limits = Limits { rumor_payload: 64, ..Limits::for_members(8) };
-    let params = Params::new(&Config::default(), &limits).expect("consistent");
+    let params = params_with(&Config::default(), &limits);
     let seed = world.addr(hosts[0]);
     let small = world.start(&Spec::new("small", params), &[seed]).expect("a good spec");
     world.subscribe(small, None, Order::Origin).expect("room");

@@ -1,9 +1,10 @@
 //! Tests which rumors a node refuses to publish, and which reasons it gives.
 
 use bruit::sim::{Bounds, Spec, World};
-use bruit::{Capacity, Class, Config, Event, Limits, Order, Params, Publication, Refusal, Span, Topic};
+use bruit::{Capacity, Class, Config, Event, Limits, Order, Profile, Publication, Refusal, Span, Topic};
 
 use super::support::{TOPIC, cluster, cluster_with, publish};
+use crate::common::params::{params, params_with};
 
 fn publication(payload: &[u8], class: Class) -> Publication<'_> {
     Publication { topic: Topic::new(TOPIC), class, payload }
@@ -34,7 +35,7 @@ fn payloads_beyond_the_store_are_refused() {
     let large = Limits { rumor_bytes: 1 << 20, ..small.clone() };
     let mut world = World::with_bounds(1, Bounds::default());
     let [a, b] = [("a", &small), ("b", &large)].map(|(name, limits)| {
-        let params = Params::new(&config, limits).expect("consistent");
+        let params = params_with(&config, limits);
         let seeds = ["10.0.0.1:4100".parse().expect("an address")];
         let host = world.start(&Spec::new(name, params), &seeds[..usize::from(name == "b")]).expect("a good spec");
         world.run_for(Span::secs(1));
@@ -51,7 +52,7 @@ fn payloads_beyond_the_store_are_refused() {
 
 #[test]
 fn only_members_publish() {
-    let params = Params::new(&Config::default(), &Limits::for_members(4)).expect("consistent");
+    let params = params(Profile::Lan, 4);
     let mut world = World::with_bounds(1, Bounds::default());
     let nobody = "10.0.0.99:4100".parse().expect("an address");
     let joining = world.start(&Spec::new("a", params.clone()), &[nobody]).expect("a good spec");

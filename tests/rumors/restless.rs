@@ -3,8 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, Death, HostId, Latency, Link, Observer, Spec, World};
-use bruit::{Class, Config, Event, Instant, Limits, Order, Params, Phase, Publication, Rng, RumorId, Span, Topic};
+use bruit::sim::{Bounds, Death, HostId, Observer, World};
+use bruit::{Class, Config, Event, Instant, Limits, Order, Phase, Publication, Rng, RumorId, Span, Topic};
+
+use crate::common::clusters::{numbered, short_link};
+use crate::common::params::params_with;
 
 const MEMBERS: u32 = 12;
 /// The duration of a run: 6,000 steps of 250 ms, which are 25 minutes.
@@ -50,11 +53,11 @@ impl Observer for Ledger {
 /// Simulates 25 minutes of use and failures. Returns the number of deliveries, and a description of each error found.
 fn play(seed: u64) -> (u64, Vec<String>) {
     let limits = Limits { origins: 256, rumors: 1_024, rumor_bytes: 1 << 18, ..Limits::for_members(MEMBERS + 8) };
-    let params = Params::new(&Config::default(), &limits).expect("consistent");
-    let specs: Vec<Spec> = (0..MEMBERS).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let params = params_with(&Config::default(), &limits);
+    let specs = numbered(MEMBERS, params);
     let bounds = Bounds { hosts: MEMBERS, events: 0, ..Bounds::default() };
     let mut world = World::watched(seed, bounds, Ledger::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
+    world.network.set_all(short_link(0));
     let hosts = world.form(&specs).expect("good specs");
     let mut rng = Rng::from_seed(seed ^ 78);
     // For each host that has crashed or is paused: the step at which it returns, and whether it is only paused.

@@ -1,9 +1,10 @@
 //! Tests which rumor of each publisher is the first that a new member delivers.
 
 use bruit::sim::Spec;
-use bruit::{Class, Config, Order, Params, Phase, RumorStart, Span};
+use bruit::{Class, Config, Order, Phase, RumorStart, Span};
 
 use super::support::{Cluster, cluster, publish};
+use crate::common::params::params_with;
 
 #[test]
 fn joiners_start_where_configured() {
@@ -15,7 +16,7 @@ fn joiners_start_where_configured() {
             world.run_for(Span::millis(50));
         }
         world.run_for(Span::secs(4));
-        let params = Params::new(&config, world.node(hosts[0]).expect("it runs").params().limits()).expect("the same");
+        let params = params_with(&config, world.node(hosts[0]).expect("it runs").params().limits());
         let seeds = [world.addr(hosts[9])];
         let joiner = world.start(&Spec::new("late", params), &seeds).expect("a good spec");
         world.subscribe(joiner, None, Order::Origin).expect("room");

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
+use bruit::sim::{Bounds, HostId, Observer, Passing, World};
 use bruit::wire::Section;
-use bruit::{Class, Config, Event, Instant, Limits, Order, Params, Publication, RumorId, Span, Topic};
+use bruit::{Class, Config, Event, Instant, Limits, Order, Publication, RumorId, Topic};
+
+use crate::common::clusters::{formed, numbered, short_link};
+use crate::common::params::params_with;
 
 /// The topic of all rumors in these tests.
 pub const TOPIC: &str = "test";
@@ -83,13 +86,10 @@ pub fn cluster_with(
     loss_permille: u32,
     order: Order,
 ) -> (Cluster, Vec<HostId>) {
-    let params = Params::new(config, limits).expect("consistent");
-    let specs: Vec<Spec> = (0..nodes).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let params = params_with(config, limits);
+    let specs = numbered(nodes, params);
     let bounds = Bounds { hosts: nodes + 8, events: 0, in_flight: 1 << 22, ..Bounds::default() };
-    let mut world = World::watched(seed, bounds, Receipts::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = formed(seed, bounds, short_link(loss_permille), &specs);
     for host in &hosts {
         world.subscribe(*host, None, order).expect("room");
     }

@@ -1,10 +1,10 @@
 //! Tests urgent rumors. Each member forwards such a rumor to a few peers as soon as it receives it, so the rumor
 //! reaches all members within a few hops. Other rumors travel in gossip rounds.
 
-use bruit::sim::{Latency, Link};
 use bruit::{Class, Config, Limits, Order, RumorId, Span};
 
 use super::support::{cluster, cluster_with, publish, times};
+use crate::common::clusters::short_link;
 
 #[test]
 fn lossless_push_takes_minimal_hops() {
@@ -64,7 +64,7 @@ fn reported_ages_are_accurate() {
         world.run_for(Span::secs(1));
     }
     world.observer.age_error = (0, 0);
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille: 50, ..Link::default() });
+    world.network.set_all(short_link(50));
     for host in &hosts[..20] {
         publish(&mut world, *host, Class::Urgent);
         publish(&mut world, *host, Class::Normal);

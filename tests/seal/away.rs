@@ -1,27 +1,26 @@
 //! Members that are cut off or paused while the others change their keys.
 
 use bruit::seal::Sealing;
-use bruit::sim::{Death, HostId, Spec, World};
+use bruit::sim::{Build, Death, HostId, World};
 use bruit::{Notice, Span};
 
 use super::{key, params, sealing};
+use crate::common::clusters::{in_zone, start_all};
 
 const NODES: usize = 9;
 
 /// Starts a cluster. With `zones`, the last three hosts are in another zone than the others.
 fn cluster(seed: u64, sealing: Sealing, zones: bool) -> (World, Vec<HostId>) {
     let (mut world, params) = (World::new(seed), params(sealing));
-    for nth in 0..NODES {
-        let mut spec = Spec::new(&format!("n{nth}"), params.clone());
-        if zones {
-            spec.zone = if nth < NODES - 3 { "east" } else { "west" }.to_owned();
-        }
-        let seeds: Vec<_> = world.hosts().take(1).map(|host| world.addr(host)).collect();
-        world.start(&spec, &seeds).expect("a good spec");
-    }
+    let zone = |nth| match zones {
+        false => "",
+        true if nth < NODES - 3 => "east",
+        true => "west",
+    };
+    let hosts =
+        start_all(&mut world, Build::default(), (0..NODES).map(|nth| in_zone(&format!("n{nth}"), zone(nth), &params)));
     world.run_until(Span::secs(30), |world| world.all_see(NODES)).expect("all join");
     world.run_for(Span::secs(10));
-    let hosts = world.hosts().collect();
     (world, hosts)
 }
 

@@ -18,6 +18,8 @@ use bruit::seal::{Cipher, Key, Keyring, Sealing};
 use bruit::sim::{Fate, World};
 use bruit::{Config, Limits, Params};
 
+use crate::common::params::params_with;
+
 /// Returns one of several keys, all with different ids. They are for both ciphers in turn.
 pub fn key(nth: u8) -> Key {
     static KEYS: LazyLock<Vec<Key>> = LazyLock::new(distinct_keys);
@@ -46,7 +48,7 @@ pub fn sealing(keys: &[u8]) -> Sealing {
 
 /// Returns the parameters of a node without keys.
 pub fn plain_params() -> Params {
-    Params::new(&Config::default(), &Limits::for_members(16)).expect("consistent")
+    params_with(&Config::default(), &Limits::for_members(16))
 }
 
 /// Returns the parameters of a node with keys.

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use bruit::seal::SealDrop;
 use bruit::sim::{Death, Fate, HostId, Spec, World};
 use bruit::wire::Datagram;
-use bruit::{Event, Identity, Instant, Node, Phase, Span};
+use bruit::{Event, Instant, Node, Phase, Span};
 
 use super::{Recorded, params, record_all, sealing};
 use crate::common::pair::{Pair, addr};
+use crate::common::params::identity;
 
 fn start(world: &mut World, name: &str, seeds: &[SocketAddr]) -> HostId {
     world.start(&Spec::new(name, params(sealing(&[0]))), seeds).expect("a good spec")
@@ -166,8 +167,7 @@ fn a_datagram_that_another_event_loop_passes_on_late_is_no_replay() {
     }
     let (now, first) = (pair.now, &pair.nodes[0]);
     let own = first.members().find(|member| member.addr == addr(0)).expect("it lists itself");
-    let name = own.name.parse().expect("a name");
-    let identity = Identity { name, cluster: "pair", addr: own.addr, boot: own.boot, zone: "", tags: &[] };
+    let identity = identity(own.name, "pair", own.addr, own.boot);
     let mut second = Node::new(params, &identity, 1, now).expect("an identity");
     second.divide(1, 2, Arc::default());
     first.members().for_each(|member| second.copy_member(now, None, Some((&member, 0))));

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use bruit::{BootId, Identity, Instant, Node, Notice, Params, Span};
+use bruit::{BootId, Instant, Node, Notice, Params, Span};
 
 use super::{key, params, plain_params, sealing};
 use crate::common::pair::{Pair, addr};
+use crate::common::params::identity;
 
 fn node(params: impl Into<Arc<Params>>, nth: usize, boot: BootId) -> Node {
-    let name = ["anna", "berta"][nth].parse().expect("a name");
-    let identity = Identity { name, cluster: "pair", addr: addr(nth), boot, zone: "", tags: &[] };
+    let identity = identity(["anna", "berta"][nth], "pair", addr(nth), boot);
     Node::new(params, &identity, 1, Instant::ZERO).expect("an identity")
 }
 

@@ -3,8 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{HostId, Latency, Link, Spec, World};
-use bruit::{Config, Event, JoinRefusal, Limits, Params, Phase, Span};
+use bruit::sim::{Build, HostId, Latency, Link, Spec, World};
+use bruit::{Config, Event, JoinRefusal, Limits, Phase, Span};
+
+use crate::common::clusters::start_all;
+use crate::common::params::params_with;
 
 const PLACES: usize = 12;
 const MEMBERS: usize = 10;
@@ -38,14 +41,9 @@ fn surplus_joiners_are_refused() {
         let latency = Latency::Uniform(Span::micros(100), Span::millis(5));
         world.network.set_all(Link { latency, loss_permille: 20, ..Link::default() });
         let limits = Limits::for_members(PLACES as u32);
-        let params = Params::new(&Config::default(), &limits).expect("they agree with each other");
+        let params = params_with(&Config::default(), &limits);
         let spec = |n: usize| Spec::new(&format!("n{n}"), params.clone());
-        let members: Vec<HostId> = (0..MEMBERS)
-            .map(|n| {
-                let seeds: Vec<_> = world.hosts().next().map(|first| world.addr(first)).into_iter().collect();
-                world.start(&spec(n), &seeds).expect("a good spec")
-            })
-            .collect();
+        let members = start_all(&mut world, Build::default(), (0..MEMBERS).map(spec));
         assert!(world.run_until(Span::secs(30), |w| w.all_see(MEMBERS)).is_some(), "seed {seed}");
         world.run_for(Span::secs(2));
         let through = |n: usize| [world.addr(members[n])];

@@ -10,6 +10,8 @@ use bruit::{
     Write,
 };
 
+use crate::common::params::params_with;
+
 /// The number of nodes. Every second node has another value of the tested setting.
 pub const NODES: usize = 8;
 /// The number of keys with short values that each node writes. Each node also writes one key with the longest permitted
@@ -48,7 +50,7 @@ impl Default for Settings {
 
 impl Settings {
     fn params(&self) -> Params {
-        Params::new(&self.config, &self.limits).expect("settings that agree with each other")
+        params_with(&self.config, &self.limits)
     }
 }
 

@@ -10,9 +10,10 @@ use std::net::SocketAddr;
 
 use bruit::wire::{MIN_MAX_DATAGRAM, State};
 use bruit::{
-    BootId, Config, Counters, DropReason, Identity, Input, Instant, Limits, Name, Node, NodeId, Params, Phase, Profile,
-    Rng, Span,
+    BootId, Config, Counters, DropReason, Input, Instant, Limits, Node, NodeId, Params, Phase, Profile, Rng, Span,
 };
+
+use crate::common::params::{identity, params_with};
 
 /// The number of runs, each with its own seed. Debug builds are ten times slower, so they do only a quarter of the
 /// runs.
@@ -104,7 +105,7 @@ fn of_other_generations(counters: &Counters) -> u64 {
 impl Trio {
     /// Starts the two nodes that stay up, and waits until they know each other.
     fn new(seed: u64) -> Self {
-        let params = Params::new(&Config::new(Profile::Local), &LIMITS).expect("a profile is consistent");
+        let params = params_with(&Config::new(Profile::Local), &LIMITS);
         let mut trio = Self {
             seed,
             now: Instant::ZERO,
@@ -124,14 +125,7 @@ impl Trio {
     }
 
     fn start(&mut self, at: usize, seeds: &[SocketAddr]) {
-        let identity = Identity {
-            name: Name::new(NAMES[at]).expect("a name"),
-            cluster: "late mail",
-            addr: addr(at),
-            boot: BootId::from_u64(self.dice.next_u64()),
-            zone: "",
-            tags: &[],
-        };
+        let identity = identity(NAMES[at], "late mail", addr(at), BootId::from_u64(self.dice.next_u64()));
         let node = Node::new(self.params.clone(), &identity, self.dice.next_u64(), self.now).expect("an identity");
         self.nodes[at] = Some(Box::new(node));
         self.give(at, Input::Join(seeds));

@@ -6,10 +6,13 @@ use std::time::Duration;
 use bruit::plan::cost::{self, Rates};
 use bruit::plan::{Demand, Detect, Detection, Fixed, Ground, Milestone, Mode, Model, Scenario, Watch, solve};
 use bruit::sim::experiment::Base;
-use bruit::sim::{Death, HostId, Link, Spec, World};
+use bruit::sim::{Build, Death, HostId, Link, World};
 use bruit::wire::State;
 use bruit::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER};
-use bruit::{Config, Counters, Limits, Params, Profile, Span};
+use bruit::{Config, Counters, Limits, Profile, Span};
+
+use crate::common::clusters::{numbered, start_all};
+use crate::common::params::params_with;
 
 const MEMBERS: u32 = 24;
 
@@ -18,13 +21,9 @@ fn config(profile: Profile) -> Config {
 }
 
 fn cluster(seed: u64, config: &Config) -> (World, Vec<HostId>) {
-    let params = Params::new(config, &Limits::for_members(64)).expect("agrees with itself");
+    let params = params_with(config, &Limits::for_members(64));
     let mut world = World::new(seed);
-    let mut hosts: Vec<HostId> = Vec::new();
-    for i in 0..MEMBERS {
-        let seeds: Vec<_> = hosts.first().map(|h| world.addr(*h)).into_iter().collect();
-        hosts.push(world.start(&Spec::new(&format!("n{i}"), params.clone()), &seeds).expect("a good name"));
-    }
+    let hosts = start_all(&mut world, Build::default(), numbered(MEMBERS, params));
     assert!(world.run_until(Span::secs(20), |w| w.all_see(MEMBERS as usize)).is_some(), "seed {seed}");
     world.run_for(Span::secs(60));
     (world, hosts)

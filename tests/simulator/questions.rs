@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use bruit::sim::{Bounds, Build, Death, Fate, HostId, Link, Spec, World};
 use bruit::{
-    Config, Limits, Params, QUESTION_PAYLOAD_MAX, Question, QuestionError, QuestionEvent, QuestionId, QuestionLimits,
-    Span, Unanswered,
+    Config, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, Question, QuestionError, QuestionEvent, QuestionId,
+    QuestionLimits, Span, Unanswered,
 };
+
+use crate::common::clusters::numbered;
+use crate::common::params::{params, params_with};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -28,14 +31,14 @@ struct Cluster {
     outcomes: BTreeMap<(HostId, QuestionId), (Outcomes, u32)>,
 }
 
-fn params(members: u32) -> Params {
-    Params::new(&Config::default(), &Limits::for_members(members.max(16))).expect("the defaults")
+fn room_for(members: u32) -> Params {
+    params(Profile::Lan, members.max(16))
 }
 
 impl Cluster {
     fn new(count: u32, params: &Params) -> Self {
         let mut world = World::with_bounds(78, Bounds { events: 0, ..Bounds::default() });
-        let specs: Vec<Spec> = (0..count).map(|i| Spec::new(&format!("n{i}"), params.clone())).collect();
+        let specs = numbered(count, params.clone());
         world.form(&specs).expect("good specs");
         world.run_for(Span::secs(3));
         let hosts: Vec<HostId> = world.hosts().collect();
@@ -99,7 +102,7 @@ fn pattern(len: usize) -> Vec<u8> {
 #[test]
 fn a_large_cluster_answers_within_a_second_despite_loss() {
     let count = if cfg!(debug_assertions) { 300 } else { 1_000 };
-    let mut cluster = Cluster::new(count, &params(count));
+    let mut cluster = Cluster::new(count, &room_for(count));
     cluster.set_loss(100);
     for by in 0..5 {
         let question = cluster.ask(by, Question::new("t", "?"));
@@ -113,7 +116,7 @@ fn a_large_cluster_answers_within_a_second_despite_loss() {
 
 #[test]
 fn the_longest_payloads_travel_to_and_from_hundreds() {
-    let mut cluster = Cluster::new(200, &params(200));
+    let mut cluster = Cluster::new(200, &room_for(200));
     let payload = pattern(QUESTION_PAYLOAD_MAX);
     cluster.answer = Some(payload.clone());
     for loss_permille in [0, 50] {
@@ -129,7 +132,7 @@ fn the_longest_payloads_travel_to_and_from_hundreds() {
 
 #[test]
 fn replayed_datagrams_handle_no_question_again() {
-    let mut cluster = Cluster::new(2, &params(2));
+    let mut cluster = Cluster::new(2, &room_for(16));
     let (recorded, asker) = (Rc::new(RefCell::new(Vec::new())), cluster.hosts[0]);
     let record = Rc::clone(&recorded);
     cluster.world.meddle(Some(Box::new(move |passing| {
@@ -152,10 +155,13 @@ fn replayed_datagrams_handle_no_question_again() {
 
 #[test]
 fn each_missing_member_has_its_reason() {
-    let mut cluster = Cluster::new(5, &params(8));
+    let mut cluster = Cluster::new(5, &room_for(16));
     let seeds = [cluster.world.addr(cluster.hosts[0])];
-    cluster.world.start_build(&Spec::new("old", params(8)), Build::default().with_protocol(3), &seeds).expect("a name");
-    cluster.world.start(&Spec::new("without", params(8).without_questions()), &seeds).expect("a name");
+    cluster
+        .world
+        .start_build(&Spec::new("old", room_for(16)), Build::default().with_protocol(3), &seeds)
+        .expect("a name");
+    cluster.world.start(&Spec::new("without", room_for(16).without_questions()), &seeds).expect("a name");
     cluster.world.leave(cluster.hosts[4]).expect("a member");
     cluster.run_for(3_000);
     cluster.answer = None;
@@ -180,7 +186,7 @@ fn each_missing_member_has_its_reason() {
 fn small_tables_delay_questions_and_lose_none() {
     let mut limits = QuestionLimits::default();
     (limits.handled, limits.awaited) = (2, 16);
-    let mut cluster = Cluster::new(40, &params(40).with_questions(limits).expect("in range"));
+    let mut cluster = Cluster::new(40, &room_for(40).with_questions(limits).expect("in range"));
     cluster.answer = None;
     let first = cluster.ask(0, Question::new("t", "first").to("n1").timeout(MINUTE));
     cluster.run_for(10);
@@ -200,7 +206,7 @@ fn small_tables_delay_questions_and_lose_none() {
 
 #[test]
 fn a_stalled_answer_gives_up_its_room() {
-    let mut cluster = Cluster::new(3, &params(3));
+    let mut cluster = Cluster::new(3, &room_for(16));
     cluster.answer = Some(pattern(QUESTION_PAYLOAD_MAX));
     let stalled = cluster.hosts[1];
     cluster.world.meddle(Some(Box::new(move |passing| {
@@ -215,7 +221,7 @@ fn a_stalled_answer_gives_up_its_room() {
 #[test]
 fn questions_stay_within_the_budgets() {
     let config = Config { bytes_per_second: 100_000, ..Config::default() };
-    let mut cluster = Cluster::new(9, &Params::new(&config, &Limits::for_members(16)).expect("in range"));
+    let mut cluster = Cluster::new(9, &params_with(&config, &Limits::for_members(16)));
     let question = cluster.ask(0, Question::new("t", &pattern(QUESTION_PAYLOAD_MAX)).timeout(MINUTE));
     let (outcomes, millis) = cluster.finish(question);
     assert!(outcomes.values().all(Result::is_ok));

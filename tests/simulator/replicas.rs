@@ -3,9 +3,10 @@
 
 use bruit::sim::check::{Check, Checks};
 use bruit::sim::{Bounds, Death, HostId, Observer, Spec, World, Written};
-use bruit::{Class, Config, Instant, Limits, MergeRule, Node, Params, Profile, SharedOp, SharedWrite, Span, Write};
+use bruit::{Class, Config, Instant, Limits, MergeRule, Node, Profile, SharedOp, SharedWrite, Span, Write};
 
 use super::two::Two;
+use crate::common::params::params_with;
 
 fn own<'a>(key: &'a str, value: Option<&'a str>) -> Write<'a> {
     Write { key: key.as_bytes(), value: value.map(str::as_bytes), class: Class::Normal, durable: true, ttl: None }
@@ -100,7 +101,7 @@ fn unreplicated_writes_of_dead_may_vanish() {
 #[test]
 fn full_store_holds_what_it_claims() {
     let limits = Limits { state_keys: 16, ..Limits::for_members(64) };
-    let small = Params::new(&Config::new(Profile::Local), &limits).expect("good limits");
+    let small = params_with(&Config::new(Profile::Local), &limits);
     let mut world = World::watched(1, Bounds::default(), Checks::default());
     let hosts = world.form(&["a", "b", "c", "d"].map(|name| Spec::new(name, small.clone()))).expect("good specs");
     world.run_for(Span::secs(5));

@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, Death, HostId, Latency, Link, Observer, Passing, Spec, World};
+use bruit::sim::{Bounds, Death, HostId, Latency, Link, Observer, Passing, World};
 use bruit::wire::Kind;
-use bruit::{Config, Event, Instant, Limits, NodeId, Params, Span};
+use bruit::{Config, Event, Instant, Limits, NodeId, Span};
 
+use crate::common::clusters::numbered;
 use crate::common::large_cluster;
-use crate::rules::support::small_limits;
+use crate::common::params::{params_with, small_limits};
 
 /// The probe interval of the default configuration.
 const INTERVAL: Span = Span::secs(1);
@@ -54,8 +55,8 @@ fn cluster(seed: u64, nodes: u32) -> (World<Watch>, Vec<HostId>) {
 
 /// Returns a running cluster, and its hosts in the order of the ring.
 fn cluster_with(seed: u64, nodes: u32, config: &Config, limits: &Limits) -> (World<Watch>, Vec<HostId>) {
-    let params = std::sync::Arc::new(Params::new(config, limits).expect("consistent"));
-    let specs: Vec<Spec> = (0..nodes).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let params = std::sync::Arc::new(params_with(config, limits));
+    let specs = numbered(nodes, params);
     let bounds = Bounds { hosts: nodes, events: 0, in_flight: 1 << 20, ..Bounds::default() };
     let mut world = World::watched(seed, bounds, Watch::default());
     let mut hosts = world.form(&specs).expect("good specs");

@@ -4,10 +4,13 @@ use bruit::sim::{Bounds, Coverage, Death, HostId, Latency, Spec, World};
 use bruit::wire::Kind;
 use bruit::{Config, Instant, Limits, Params, Profile, Span};
 
+use crate::common::clusters::numbered;
+use crate::common::params::params_with;
+
 #[test]
 fn all_receive_the_refutation() {
     let params = Params::try_from(Config::default()).expect("the defaults agree with each other");
-    let specs: Vec<_> = (0..5).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let specs = numbered(5, params);
     let mut world = World::new(3);
     let hosts = world.form(&specs).expect("good names");
     world.run_for(Span::secs(5));
@@ -47,7 +50,7 @@ fn crashed_nodes_keep_their_counts() {
 #[test]
 fn refusals_outlive_the_refusing_node() {
     let limits = Limits { members: 2, ..Limits::default() };
-    let params = Params::new(&Config::new(Profile::Local), &limits).expect("good limits");
+    let params = params_with(&Config::new(Profile::Local), &limits);
     let mut world = World::new(1);
     let first = world.start(&Spec::new("a", params.clone()), &[]).expect("a good spec");
     let door = [world.addr(first)];

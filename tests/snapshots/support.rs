@@ -10,6 +10,8 @@ use bruit::{
     SharedValue, SharedWrite, Span, Write,
 };
 
+use crate::common::params::params_with;
+
 /// The wall clock at the beginning of a test.
 pub const WALL_MS: u64 = 1_800_000_000_000;
 /// The time at which bare nodes are created.
@@ -92,7 +94,7 @@ pub fn addr(host: usize) -> SocketAddr {
 }
 
 pub fn params(limits: &Limits) -> Params {
-    Params::new(&Config::default(), limits).expect("consistent")
+    params_with(&Config::default(), limits)
 }
 
 impl Setup {

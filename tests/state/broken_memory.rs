@@ -3,9 +3,10 @@
 
 use bruit::extensions::state_fetch::{StateFetch, StateRange};
 use bruit::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, STATE_BUCKETS, Section, Writer};
-use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Params, Span, Write};
+use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Span, Write};
 
 use crate::common::pair::{Pair, addr};
+use crate::common::params::params_with;
 
 const KEY: &[u8] = b"load";
 const VALUE: &[u8] = b"0.75";
@@ -42,7 +43,7 @@ impl Replicas {
     /// Returns two nodes with the same state. Each has written three keys.
     fn in_step() -> Self {
         let limits = Limits { members: 4, state_keys: 16, events: 64, ..Limits::for_members(4) };
-        let params = Params::new(&Config::default(), &limits).expect("consistent");
+        let params = params_with(&Config::default(), &limits);
         let mut pair = Pair::joined(&params, 0, Instant::ZERO, |_| ());
         run(&mut pair, Span::secs(3));
         for node in &mut pair.nodes {
@@ -228,7 +229,7 @@ fn damaged_ghosts_leave_no_wrong_sums() {
 fn repairs_one_of_many(owner: usize, forgets_tombstone: bool, value_len: usize) {
     let limits = Limits { members: 4, state_keys: 512, state_value: 4_000, events: 64, ..Limits::for_members(4) };
     let config = Config { tombstone_retention: core::time::Duration::from_secs(5), ..Config::default() };
-    let params = Params::new(&config, &limits).expect("consistent");
+    let params = params_with(&config, &limits);
     let mut pair = Pair::joined(&params, 0, Instant::ZERO, |_| ());
     run(&mut pair, Span::secs(3));
     let (value, keys) = (vec![b'v'; value_len], 30_000 / value_len);

@@ -1,10 +1,12 @@
 //! Tests large amounts of replicated state. Nodes send them as fast as the receivers accept them, and urgent writes do
 //! not have to wait.
 
-use bruit::sim::{Bounds, HostId, Latency, Link, Spec};
-use bruit::{Class, Config, Instant, Limits, Params, Span, Write};
+use bruit::sim::{Bounds, HostId, Latency};
+use bruit::{Class, Config, Instant, Limits, Span, Write};
 
-use super::support::{Cluster, Watch, converged, own, value_at, write};
+use super::support::{Cluster, converged, own, value_at, write};
+use crate::common::clusters::{formed, numbered, short_link};
+use crate::common::params::params_with;
 
 /// The number of datagrams of 1,200 bytes that fit into the receive buffer of a Linux socket with default settings.
 const SOCKET: u32 = 92;
@@ -13,14 +15,10 @@ const SOCKET: u32 = 92;
 fn cluster(seed: u64, nodes: u32, megabytes: u32, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let limits =
         Limits { state_keys: 4_096 * megabytes, state_bytes: (megabytes + 1) << 20, ..Limits::for_members(nodes + 8) };
-    let params = std::sync::Arc::new(Params::new(&Config::default(), &limits).expect("consistent"));
-    let specs: Vec<Spec> = (0..nodes).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
+    let params = std::sync::Arc::new(params_with(&Config::default(), &limits));
+    let specs = numbered(nodes, params);
     let bounds = Bounds { hosts: nodes, events: 0, inbox: SOCKET, ..Bounds::default() };
-    let mut world = Cluster::watched(seed, bounds, Watch::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    formed(seed, bounds, short_link(loss_permille), &specs)
 }
 
 /// Writes `keys` keys at once, with values of 1,000 bytes.

@@ -1,21 +1,19 @@
 //! Tests that members repair their keys and their member tables while these keep changing. Several members lack the same
 //! data, so each of them often hears a fingerprint that equals its own.
 
-use bruit::sim::{Bounds, Fate, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Fate, HostId};
 use bruit::wire::Section;
-use bruit::{Config, Limits, Span};
+use bruit::{Config, Profile, Span};
 
-use super::support::{Cluster, Watch, cluster, own, params, smallest_budget, value_at, write};
+use super::support::{Cluster, cluster, own, value_at, write};
+use crate::common::clusters::{formed, in_zone, short_link};
+use crate::common::params::{params, smallest_budget};
 
 /// Returns a running cluster of eight members. The second half is in the zone `zones[1]`.
 fn halves(seed: u64, zones: [&str; 2]) -> (Cluster, Vec<HostId>) {
-    let params = params(&Config::default(), &Limits::for_members(16));
-    let spec = |n: usize| Spec { zone: zones[n / 4].to_owned(), ..Spec::new(&format!("n{n}"), params.clone()) };
-    let mut world = World::watched(seed, Bounds { events: 0, ..Bounds::default() }, Watch::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
-    let hosts = world.form(&(0..8).map(spec).collect::<Vec<_>>()).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    let params = params(Profile::Lan, 16);
+    let spec = |n: usize| in_zone(&format!("n{n}"), zones[n / 4], &params);
+    formed(seed, Bounds { events: 0, ..Bounds::default() }, short_link(0), &(0..8).map(spec).collect::<Vec<_>>())
 }
 
 /// Drops the datagrams to the hosts `deaf` that have a section for which `is_hidden` holds.

@@ -2,31 +2,29 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec};
 use bruit::wire::State;
 use bruit::{Config, Limits, MergeRule, Notice, Params, Phase, Profile, Refusal, SharedOp, Span, Voters};
 
 use super::shared::{all_see, op, seen, set, with};
-use super::support::{Cluster, Watch, converged, params};
+use super::support::{Cluster, converged};
+use crate::common::clusters::{formed, numbered, short_link};
+use crate::common::params::params_with;
 
 pub(super) const KEYS: u32 = 32;
 pub(super) const RETENTION: Span = Span::secs(60);
 
 pub(super) fn small() -> Params {
     let config = Config { down_retention: Duration::from_secs(60), ..Config::new(Profile::Lan) };
-    params(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: KEYS, ..Limits::for_members(64) })
+    params_with(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: KEYS, ..Limits::for_members(64) })
 }
 
 pub(super) fn cluster_of(seed: u64, specs: &[Spec]) -> (Cluster, Vec<HostId>) {
-    let mut world = World::watched(seed, Bounds { hosts: 400, ..Bounds::default() }, Watch::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
-    let hosts = world.form(specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    formed(seed, Bounds { hosts: 400, ..Bounds::default() }, short_link(0), specs)
 }
 
 pub(super) fn cluster(seed: u64, members: u32) -> (Cluster, Vec<HostId>) {
-    cluster_of(seed, &(0..members).map(|n| Spec::new(&format!("n{n}"), small())).collect::<Vec<_>>())
+    cluster_of(seed, &numbered(members, small()))
 }
 
 pub(super) fn add(world: &mut Cluster, host: HostId, key: &str, amount: i64) {
@@ -224,8 +222,7 @@ fn of_two_rival_checkpoints_one_wins_whole() {
 #[test]
 fn a_minority_of_the_voters_does_not_fold() {
     let params = small().with_voters(Voters::new(5).expect("not 0"));
-    let (mut world, hosts) =
-        cluster_of(8, &(0..5).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect::<Vec<_>>());
+    let (mut world, hosts) = cluster_of(8, &numbered(5, params.clone()));
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
     world.run_for(RETENTION * 2);
     add_and_restart(&mut world, hosts[1], hosts[0], 16);
@@ -311,7 +308,8 @@ fn totals_from_the_time_with_an_older_member_are_folded_after_it() {
 
 #[test]
 fn large_sets_and_large_unsets_continue_in_further_logs() {
-    let roomy = params(&Config::default(), &Limits { rumors: 64, rumor_bytes: 32 << 10, ..Limits::for_members(8) });
+    let roomy =
+        params_with(&Config::default(), &Limits { rumors: 64, rumor_bytes: 32 << 10, ..Limits::for_members(8) });
     let (mut world, hosts) = cluster_of(13, &["a", "b", "c"].map(|name| Spec::new(name, roomy.clone())));
     add_and_restart(&mut world, hosts[2], hosts[0], 150);
     let elements: Vec<String> = (0..300).map(|n| format!("element-{n}")).collect();

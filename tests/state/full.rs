@@ -2,22 +2,20 @@
 
 use std::time::Duration;
 
-use bruit::sim::{HostId, Spec};
+use bruit::sim::{Bounds, HostId, Link, Spec};
 use bruit::{Class, Config, Limits, Refusal, SharedOp, SharedWrite, Span};
 
-use super::support::{Cluster, Watch, cluster, converged, durable, held, own, params, removed, value_at, write};
+use super::support::{Cluster, cluster, converged, durable, held, own, removed, value_at, write};
+use crate::common::clusters::{formed, numbered};
+use crate::common::params::params_with;
 
 /// The maximum number of keys in the store.
 const KEYS: u32 = 32;
 
 fn crowded(seed: u64, nodes: u32) -> (Cluster, Vec<HostId>) {
     let limits = Limits { state_keys: KEYS, ..Limits::for_members(nodes) };
-    let specs: Vec<Spec> =
-        (0..nodes).map(|n| Spec::new(&format!("n{n}"), params(&Config::default(), &limits))).collect();
-    let mut world = Cluster::watched(seed, bruit::sim::Bounds::default(), Watch::default());
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    let specs = numbered(nodes, params_with(&Config::default(), &limits));
+    formed(seed, Bounds::default(), Link::default(), &specs)
 }
 
 /// Writes the keys `k0`, `k1` and so on with these numbers through the node of a host.
@@ -78,7 +76,8 @@ fn members_without_keys_make_room_for_other_owners() {
     let (mut world, hosts) = cluster(9, 36, &config, 0);
     // This member has room for the entries of 34 owners. Its own key takes one of them.
     let few = Limits { state_owners: 2, state_keys: 16, ..Limits::for_members(44) };
-    let small = world.start(&Spec::new("small", params(&config, &few)), &[world.addr(hosts[0])]).expect("a good spec");
+    let small =
+        world.start(&Spec::new("small", params_with(&config, &few)), &[world.addr(hosts[0])]).expect("a good spec");
     world.run_for(Span::secs(2));
     write(&mut world, small, own("k", "v")).expect("taken");
     for host in &hosts[..33] {

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{Bounds, Death, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Death, HostId, Spec};
 use bruit::wire::State;
 use bruit::{Class, Config, Limits, MergeRule, Params, Phase, SharedOp, SharedValue, SharedWrite, Span, Voters};
 
 use super::shared::seen;
-use super::support::{Cluster, Watch, cluster, converged, durable, params, value_at, write};
+use super::support::{Cluster, cluster, converged, durable, value_at, write};
+use crate::common::clusters::{formed, short_link};
+use crate::common::params::params_with;
 
 /// The number of members that stay up during the whole test.
 const PERMANENT: u32 = 3;
@@ -19,7 +21,7 @@ fn small() -> Params {
 }
 
 fn with_keys(state_keys: u32) -> Params {
-    params(
+    params_with(
         &Config::default(),
         &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys, ..Limits::for_members(PERMANENT + 8) },
     )
@@ -37,14 +39,10 @@ fn permanent_members(seed: u64) -> (Cluster, Vec<HostId>) {
 
 fn permanent_members_with(seed: u64, params: &Params) -> (Cluster, Vec<HostId>) {
     let bounds = Bounds { hosts: PERMANENT + writers(), events: 0, ..Bounds::default() };
-    let mut world = World::watched(seed, bounds, Watch::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
     let tags = vec![("stays".to_owned(), "yes".to_owned())];
     let spec = |n| Spec { tags: tags.clone(), ..Spec::new(&format!("n{n}"), params.clone()) };
     let specs: Vec<Spec> = (0..PERMANENT).map(spec).collect();
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    formed(seed, bounds, short_link(0), &specs)
 }
 
 fn shared<'a>(op: SharedOp<'a>, rule: MergeRule) -> SharedWrite<'a> {

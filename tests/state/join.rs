@@ -1,9 +1,10 @@
 //! Tests that a joining node receives the replicated state before other members see the node.
 
 use bruit::sim::Spec;
-use bruit::{Config, Limits, Span};
+use bruit::{Config, Profile, Span};
 
-use super::support::{cluster, converged, own, params, write};
+use super::support::{cluster, converged, own, write};
+use crate::common::params::params;
 
 fn joins(loss_permille: u32) {
     let nodes = 30;
@@ -15,7 +16,7 @@ fn joins(loss_permille: u32) {
     }
     let settled = world.run_until(Span::secs(30), |w| converged(w, &hosts));
     assert!(settled.is_some());
-    let spec = Spec::new("newcomer", params(&Config::default(), &Limits::for_members(nodes + 8)));
+    let spec = Spec::new("newcomer", params(Profile::Lan, nodes + 8));
     let newcomer = world.start(&spec, &[world.addr(hosts[0])]).expect("a good spec");
     let member =
         world.run_until(Span::secs(20), |w| w.node(newcomer).is_some_and(|node| node.phase() == bruit::Phase::Joined));

@@ -1,9 +1,11 @@
 //! Tests values that are too long for one datagram. They travel in pieces.
 
-use bruit::sim::{Death, Fate, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
 use bruit::{Class, Config, Limits, Profile, SharedOp, SharedValue, SharedWrite, Span, Write};
 
-use crate::state::support::{Cluster, Watch, converged, params, write};
+use crate::common::clusters::{formed, numbered, short_link};
+use crate::common::params::params_with;
+use crate::state::support::{Cluster, converged, write};
 
 const NODES: u32 = 8;
 
@@ -14,13 +16,9 @@ fn cluster(seed: u64, loss_permille: u32) -> (Cluster, Vec<HostId>) {
 
 fn cluster_of(nodes: u32, seed: u64, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let limits = Limits { state_value: 64_000, state_bytes: 4 << 20, ..Limits::for_members(nodes + 2) };
-    let params = params(&Config::new(Profile::Lan), &limits);
-    let specs: Vec<Spec> = (0..nodes).map(|n| Spec::new(&format!("n{n}"), params.clone())).collect();
-    let mut world = World::watched(seed, bruit::sim::Bounds::default(), Watch::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    let params = params_with(&Config::new(Profile::Lan), &limits);
+    let specs = numbered(nodes, params);
+    formed(seed, Bounds::default(), short_link(loss_permille), &specs)
 }
 
 /// Returns a value whose bytes differ from those of other values.

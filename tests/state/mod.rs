@@ -22,6 +22,6 @@ mod shared;
 mod split_ring;
 mod spread;
 mod stranded;
-pub mod support;
+mod support;
 mod survey;
 mod wrong_clocks;

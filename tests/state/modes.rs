@@ -3,11 +3,13 @@
 //! different modes converge.
 
 use bruit::sim::check::disquiet;
-use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
+use bruit::sim::{Bounds, HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
-use bruit::{Class, Config, Limits, Mode, Params, Profile, Span, Write};
+use bruit::{Class, Config, Limits, Mode, Profile, Span, Write};
 
 use super::support::own;
+use crate::common::clusters::{formed, short_link};
+use crate::common::params::params_with;
 
 /// Counts what each member sends about the replicated state.
 #[derive(Default)]
@@ -50,15 +52,11 @@ fn cluster(seed: u64, nodes: u32, modes: &[Mode], profile: Profile) -> (Cluster,
         .zip(modes.iter().cycle())
         .map(|(n, mode)| {
             let config = Config { state_mode: *mode, ..Config::new(profile) };
-            Spec::new(&format!("n{n}"), Params::new(&config, &limits).expect("consistent"))
+            Spec::new(&format!("n{n}"), params_with(&config, &limits))
         })
         .collect();
     let bounds = Bounds { hosts: nodes, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    let mut world = World::watched(seed, bounds, Said::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    formed(seed, bounds, short_link(0), &specs)
 }
 
 fn roots(world: &Cluster, hosts: &[HostId]) -> Vec<u64> {

@@ -1,22 +1,18 @@
 //! Tests that a member which restarts from its data folder is soon ready, whatever the others do.
 
-use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Death, HostId, Latency, Link, World};
 use bruit::{Config, Limits, Notice, Profile, Span};
 
 use super::shared::{seen, set};
-use super::support::{Cluster, Watch, own, params};
+use super::support::{Cluster, Watch, own};
+use crate::common::clusters::start_with_folders;
+use crate::common::params::params_with;
 
 fn cluster(seed: u64, latency: Latency) -> (Cluster, [HostId; 4]) {
-    let params = params(&Config::new(Profile::Lan), &Limits { state_keys: 16_384, ..Limits::for_members(16) });
+    let params = params_with(&Config::new(Profile::Lan), &Limits { state_keys: 16_384, ..Limits::for_members(16) });
     let mut world = World::watched(seed, Bounds { events: 0, ..Bounds::default() }, Watch::default());
     world.network.set_all(Link { latency, ..Link::default() });
-    let mut seeds = Vec::new();
-    let hosts = ["a", "b", "w", "x"].map(|name| {
-        let started = world.start_build(&Spec::new(name, params.clone()), Build::default().with_folder(true), &seeds);
-        let host = started.expect("a good spec");
-        seeds.push(world.addr(host));
-        host
-    });
+    let hosts = start_with_folders(&mut world, ["a", "b", "w", "x"], &params);
     world.run_for(Span::secs(10));
     (world, hosts)
 }

@@ -1,33 +1,29 @@
 //! Tests members that return after folds: they destroy nothing while they catch up, and report only real losses.
 
-use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec, World};
+use bruit::sim::{Bounds, Death, HostId, World};
 use bruit::{Config, Limits, Notice, Profile, SharedOp, Span};
 
 use super::shared::{all_see, op, set};
-use super::support::{Cluster, Watch, converged, params};
+use super::support::{Cluster, Watch, converged};
+use crate::common::clusters::{short_link, start_with_folders};
+use crate::common::params::params_with;
 
 const SETS: [&str; 4] = ["s0", "s1", "s2", "s3"];
 /// Long enough for a member to be declared dead, and then forgotten.
 const BEYOND_RETENTION: Span = Span::secs(40);
 
 fn set_loss(world: &mut Cluster, loss_permille: u32) {
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
+    world.network.set_all(short_link(loss_permille));
 }
 
 /// Returns four members with data folders and small stores.
 fn cluster(seed: u64) -> (Cluster, [HostId; 4]) {
     let config = Config { down_retention: std::time::Duration::from_secs(20), ..Config::new(Profile::Lan) };
     let params =
-        params(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 96, ..Limits::for_members(16) });
+        params_with(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 96, ..Limits::for_members(16) });
     let mut world = World::watched(seed, Bounds::default(), Watch::default());
     set_loss(&mut world, 0);
-    let mut seeds = Vec::new();
-    let hosts = ["a", "b", "c", "x"].map(|name| {
-        let started = world.start_build(&Spec::new(name, params.clone()), Build::default().with_folder(true), &seeds);
-        let host = started.expect("a good spec");
-        seeds.push(world.addr(host));
-        host
-    });
+    let hosts = start_with_folders(&mut world, ["a", "b", "c", "x"], &params);
     world.run_for(Span::secs(10));
     (world, hosts)
 }

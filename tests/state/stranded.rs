@@ -10,6 +10,7 @@ use super::folds::{
 };
 use super::shared::{all_see, op};
 use super::support::{Cluster, Watch};
+use crate::common::clusters::{numbered, start_all};
 
 /// A time after which a node that is alone has declared all others dead, and has forgotten them.
 const LONG: Span = Span::secs(200);
@@ -30,12 +31,7 @@ fn fill(world: &mut Cluster, writer: HostId) {
 
 fn cluster_with_folders(seed: u64, members: u32, params: &Params) -> (Cluster, Vec<HostId>) {
     let mut world = World::watched(seed, Bounds::default(), Watch::default());
-    let mut hosts: Vec<HostId> = Vec::new();
-    for n in 0..members {
-        let seeds: Vec<_> = hosts.iter().take(1).map(|first| world.addr(*first)).collect();
-        let spec = Spec::new(&format!("n{n}"), params.clone());
-        hosts.push(world.start_build(&spec, Build::default().with_folder(true), &seeds).expect("a good spec"));
-    }
+    let hosts = start_all(&mut world, Build::default().with_folder(true), numbered(members, params.clone()));
     world.run_for(Span::secs(15));
     (world, hosts)
 }

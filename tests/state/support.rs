@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
+use bruit::sim::{Bounds, HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
-use bruit::{Class, Config, Event, Instant, Limits, NodeId, Params, Profile, Refusal, Span, StateRef, Write};
+use bruit::{Class, Config, Event, Instant, Limits, NodeId, Refusal, StateRef, Write};
+
+use crate::common::clusters::{formed, short_link};
+use crate::common::params::params_with;
 
 /// Records which keys change, which members die, and how much is sent.
 #[derive(Default)]
@@ -41,22 +44,6 @@ impl Observer for Watch {
 
 pub type Cluster = World<Watch>;
 
-pub fn params(config: &Config, limits: &Limits) -> Params {
-    Params::new(config, limits).expect("consistent")
-}
-
-/// Returns the `local` profile with the lowest limit on datagrams that is permitted.
-pub fn smallest_budget() -> Config {
-    Config {
-        datagrams_per_second: 100,
-        bytes_per_second: 100_000,
-        eager_per_second: 0,
-        strangers_per_second: 40,
-        repair_per_second: 40,
-        ..Config::new(Profile::Local)
-    }
-}
-
 /// Returns a running cluster of `nodes` members. The one-way latency is 100 µs.
 pub fn cluster(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let names: Vec<String> = (0..nodes).map(|n| format!("n{n}")).collect();
@@ -66,14 +53,10 @@ pub fn cluster(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (C
 /// Returns a running cluster of members with these names. The one-way latency is 100 µs.
 pub fn cluster_of(seed: u64, names: &[String], config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let nodes = names.len() as u32;
-    let params = params(config, &Limits::for_members(nodes + 8));
+    let params = params_with(config, &Limits::for_members(nodes + 8));
     let specs: Vec<Spec> = names.iter().map(|name| Spec::new(name, params.clone())).collect();
     let bounds = Bounds { hosts: nodes + 8, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    let mut world = World::watched(seed, bounds, Watch::default());
-    world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() });
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
-    (world, hosts)
+    formed(seed, bounds, short_link(loss_permille), &specs)
 }
 
 /// Returns a write for an ephemeral key, which is valid only while its owner is up.

@@ -1,9 +1,10 @@
 //! Tests surveys. With a survey, a member asks all others whether they have received a certain write.
 
 use bruit::sim::{HostId, Spec};
-use bruit::{Config, Limits, Phase, Span, Write};
+use bruit::{Config, Limits, Phase, Profile, Span, Write};
 
-use super::support::{cluster, converged, own, params, removed, write};
+use super::support::{cluster, converged, own, removed, write};
+use crate::common::params::{params, params_with};
 
 #[test]
 fn surveys_find_who_holds_a_write() {
@@ -115,11 +116,11 @@ fn restarted_members_have_not_answered() {
 #[test]
 fn members_beyond_the_owners_are_surveyed() {
     let (mut world, _) = cluster(8, 1, &Config::default(), 0);
-    let few_owners = params(&Config::default(), &Limits { state_owners: 2, ..Limits::for_members(8) });
+    let few_owners = params_with(&Config::default(), &Limits { state_owners: 2, ..Limits::for_members(8) });
     let asks = world.start(&Spec::new("asks", few_owners), &[]).expect("a good spec");
     let seed = world.addr(asks);
     for name in ["a", "b", "c", "d"] {
-        let wide = params(&Config::default(), &Limits::for_members(8));
+        let wide = params(Profile::Lan, 8);
         world.start(&Spec::new(name, wide), &[seed]).expect("a good spec");
     }
     world.run_for(Span::secs(5));

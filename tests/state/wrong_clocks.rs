@@ -1,11 +1,13 @@
 //! Tests restarts with a wrong wall clock. The time for which a host was down is then unknown, and with it the time
 //! that its keys have left.
 
-use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec, World};
-use bruit::{Config, Instant, Limits, Profile, Span, Write};
+use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
+use bruit::{Instant, Profile, Span, Write};
 
 use super::shared::{seen, set};
-use super::support::{Cluster, Watch, converged, durable, params, value_at};
+use super::support::{Cluster, Watch, converged, durable, value_at};
+use crate::common::clusters::short_link;
+use crate::common::params::params;
 
 const TTL: Span = Span::secs(3_600);
 const TWO_HOURS_S: i64 = 7_200;
@@ -19,9 +21,9 @@ struct Leases {
 
 impl Leases {
     fn new(have_folders: [bool; 3]) -> Self {
-        let params = params(&Config::new(Profile::Lan), &Limits::for_members(16));
+        let params = params(Profile::Lan, 16);
         let mut world = World::watched(1, Bounds::default(), Watch::default());
-        world.network.set_all(Link { latency: Latency::Constant(Span::micros(100)), ..Link::default() });
+        world.network.set_all(short_link(0));
         let mut hosts: Vec<HostId> = Vec::new();
         for (name, has_folder) in ["a", "b", "c"].into_iter().zip(have_folders) {
             let seeds: Vec<_> = hosts.iter().map(|host| world.addr(*host)).collect();

@@ -4,9 +4,10 @@
 use std::net::SocketAddr;
 
 use bruit::wire::Kind;
-use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Name, Node, Params, Rng, Sketch, Span, Write};
+use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Name, Node, Rng, Sketch, Span, Write};
 
 use crate::common::allocations::{Tally, counted};
+use crate::common::params::{identity, params_with};
 
 const NODES: usize = 12;
 const STEPS: u32 = 6_000;
@@ -28,7 +29,7 @@ impl Nodes {
     fn start() -> Self {
         let start = |nth: usize| {
             let limits = Limits { averages: if nth % 2 == 0 { 8 } else { 5 }, ..Limits::for_members(16) };
-            let params = Params::new(&Config::default(), &limits).expect("consistent");
+            let params = params_with(&Config::default(), &limits);
             let name = Name::new(&format!("n{nth}")).expect("a name");
             let boot = BootId::from_u64(nth as u64 + 1);
             let identity = Identity { name, cluster: "averages", addr: addr(nth), boot, zone: "z", tags: &[] };
@@ -101,16 +102,8 @@ impl Nodes {
 #[test]
 fn aggregation_never_allocates_after_start() {
     for averages in [1, 3, 16] {
-        let params =
-            Params::new(&Config::default(), &Limits { averages, ..Limits::for_members(16) }).expect("consistent");
-        let identity = Identity {
-            name: Name::new("counted").expect("a name"),
-            cluster: "averages",
-            addr: addr(0),
-            boot: BootId::from_u64(1),
-            zone: "",
-            tags: &[],
-        };
+        let params = params_with(&Config::default(), &Limits { averages, ..Limits::for_members(16) });
+        let identity = identity("counted", "averages", addr(0), BootId::from_u64(1));
         let said = Node::memory_bytes(&params) as u64;
         let (bought, node) = counted(|| Node::new(params, &identity, 1, Instant::ZERO));
         let node = node.expect("a usable identity");

@@ -13,6 +13,7 @@ use bruit::{
 
 use super::forge::{LABEL, Party};
 use crate::common::allocations::counted;
+use crate::common::params::params_with;
 
 /// The number of real nodes. Two of them have the same name.
 pub const HOSTS: usize = 9;
@@ -109,7 +110,7 @@ fn params(host: usize) -> Params {
         max_datagram: if is_long(host) { DATAGRAM as u32 } else { 1_200 },
         ..Config::new(Profile::Local)
     };
-    let params = Params::new(&config, &limits).expect("agrees with itself");
+    let params = params_with(&config, &limits);
     let voters = Voters::new(5).expect("not 0");
     params.with_fence(voters, std::time::Duration::from_secs(1)).expect("longer than a probe interval")
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bruit::{BootId, Config, Identity, Instant, Limits, Name, Node, Params, Profile, Voters};
 
 use crate::common::allocations::counted;
+use crate::common::params::params_with;
 
 fn identity() -> Identity<'static> {
     Identity {
@@ -99,7 +100,7 @@ fn node_memory_equals_its_declared_size() {
     ];
     for profile in Profile::ALL {
         for limits in &cases {
-            let params = Params::new(&Config::new(profile), limits).expect("agrees with itself");
+            let params = params_with(&Config::new(profile), limits);
             let fence = Voters::new(2).map(|voters| params.clone().with_fence(voters, Duration::from_secs(6)));
             for params in [params, fence.expect("not 0").expect("longer than a probe interval")] {
                 let said = Node::memory_bytes(&params) as u64;
@@ -115,7 +116,7 @@ fn node_memory_equals_its_declared_size() {
 }
 
 fn bytes(limits: &Limits) -> usize {
-    Node::memory_bytes(&Params::new(&Config::default(), limits).expect("agrees with itself"))
+    Node::memory_bytes(&params_with(&Config::default(), limits))
 }
 
 /// Returns limits for `members` members, with as little room for rumors and replicated state as possible. A test
@@ -226,7 +227,7 @@ fn ten_thousand_nodes_fit_17_gib() {
     // The limits suit a simulation: names such as `node-01234`, a short zone, and short queues, because the simulation
     // takes events and datagrams at once. Its experiments ask no questions.
     let limits = Limits { text_bytes: 20, events: 64, outbox: 64, relays: 16, ..members_alone(10_000) };
-    let params = Params::new(&Config::default(), &limits).expect("agrees with itself").without_questions();
+    let params = params_with(&Config::default(), &limits).without_questions();
     let all = 10_000 * Node::memory_bytes(&params);
     println!("{} bytes for each node", all / 10_000);
     assert!(all <= 17 << 30, "{all} bytes");

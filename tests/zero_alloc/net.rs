@@ -14,9 +14,10 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options};
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
-use bruit::{
-    Class, Config, DropReason, Identity, Limits, Name, Order, Params, Profile, Question, Topic, Voters, Write,
-};
+use bruit::{Class, Config, DropReason, Identity, Limits, Order, Params, Profile, Question, Topic, Voters, Write};
+
+use crate::common::params::params_with;
+use crate::common::real::{alive, fresh_identity, loopback};
 
 const NODES: usize = 32;
 /// The number of nodes with data folders.
@@ -41,26 +42,15 @@ pub fn count() {
     }
 }
 
-fn loopback() -> SocketAddr {
-    "127.0.0.1:0".parse().expect("an address")
-}
-
 fn params() -> Params {
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(64)).expect("a profile is consistent");
+    let params = params_with(&Config::new(Profile::Local), &Limits::for_members(64));
     let voters = Voters::new(NODES as u32).expect("not 0");
     let params = params.with_fast_suspicion(bruit::FastSuspicion::default()).expect("it fits the profile");
     params.with_fence(voters, Duration::from_secs(5)).expect("longer than a probe interval")
 }
 
 fn identity(i: usize) -> Identity<'static> {
-    Identity {
-        name: Name::new(&format!("node-{i}")).expect("a name"),
-        cluster: "zero",
-        addr: loopback(),
-        boot: net::fresh_boot().expect("random bits"),
-        zone: "here",
-        tags: &[("role", "test")],
-    }
+    Identity { zone: "here", tags: &[("role", "test")], ..fresh_identity(&format!("node-{i}"), "zero", loopback()) }
 }
 
 fn bind(i: usize, seeds: &[SocketAddr]) -> (Loop, Handle) {
@@ -109,10 +99,6 @@ fn start() -> Vec<Handle> {
     }
     run(shared);
     nodes
-}
-
-fn alive(handle: &Handle) -> usize {
-    handle.members().iter().filter(|m| m.state == State::Alive).count()
 }
 
 #[test]

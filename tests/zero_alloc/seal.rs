@@ -3,10 +3,11 @@
 
 use bruit::seal::{Cipher, Key, Keyring, Sealing};
 use bruit::wire::MAX_MAX_DATAGRAM;
-use bruit::{Config, Input, Instant, Limits, Params, Span};
+use bruit::{Input, Instant, Profile, Span};
 
 use crate::common::allocations::counted;
 use crate::common::pair::{Pair, addr};
+use crate::common::params::params;
 
 #[test]
 fn sealed_datagrams_allocate_nothing() {
@@ -16,7 +17,7 @@ fn sealed_datagrams_allocate_nothing() {
 fn check(cipher: Cipher) {
     let key = Key::for_cipher(cipher, &core::array::from_fn(|i| i as u8)).expect("a key");
     let sealing = Sealing::new(Keyring::new([key]).expect("a key"));
-    let params = Params::new(&Config::default(), &Limits::for_members(16)).expect("consistent");
+    let params = params(Profile::Lan, 16);
     let params = params.with_sealing(sealing.clone()).expect("rumors are short enough");
     let mut pair = Pair::joined(&params, 7, Instant::ZERO + Span::secs(1), |_| ());
     let (mut kept, mut kept_len, mut buf) = ([0; MAX_MAX_DATAGRAM], 0, [0; MAX_MAX_DATAGRAM]);

@@ -7,6 +7,7 @@ use bruit::testing::{self, Network};
 use bruit::{Class, Identity, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
 use super::{attribute, cluster, ready, wait, with_keys};
+use crate::common::real::defaults;
 use crate::common::waiting::{PATIENCE, until};
 
 #[test]
@@ -187,8 +188,8 @@ fn views_do_not_need_the_event_loop() {
 
     let (name, addr, boot) = ("b".parse().expect("a name"), crate::address_of(47), bruit::BootId::random());
     let identity = Identity { name, cluster: "views", addr, boot, zone: "", tags: &[("role", "db")] };
-    let (looped, b) = Loop::new(testing::params(), &identity, &[], &Options { bind: addr, ..crate::defaults() })
-        .expect("a free port");
+    let (looped, b) =
+        Loop::new(testing::params(), &identity, &[], &Options { bind: addr, ..defaults() }).expect("a free port");
     let mut views = b.views();
     let first = views.next_within(Duration::ZERO).expect("the loop has never run");
     assert_eq!((first.members().len(), first.me().tag("role")), (1, Some("db")));

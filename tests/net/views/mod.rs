@@ -11,6 +11,7 @@ use bruit::net::{Builder, Handle, View, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Limits, Params};
 
+use crate::common::params::params_with;
 use crate::common::waiting::PATIENCE;
 
 fn ready(builder: Builder) -> Handle {
@@ -29,7 +30,7 @@ fn cluster<const N: usize>(network: &Network, names: [&str; N]) -> [Handle; N] {
 }
 
 fn with_keys(state_keys: u32) -> Params {
-    Params::new(&testing::config(), &Limits { state_keys, ..Limits::for_members(8) }).expect("consistent")
+    params_with(&testing::config(), &Limits { state_keys, ..Limits::for_members(8) })
 }
 
 /// Returns the first view of a node for which a condition holds.

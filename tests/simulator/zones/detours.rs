@@ -3,8 +3,9 @@
 use bruit::sim::{Build, Death, HostId};
 use bruit::{Class, Notice, Publication, SharedOp, SharedWrite, Span, Topic};
 
-use super::sites::{Sites, cut, params, see_down, sites, spec, zone_notices};
+use super::sites::{Sites, cut, params, see_down, sites, zone_notices};
 use super::support::link;
+use crate::common::clusters::in_zone;
 
 /// Returns how many probes of all members have ended in an accusation.
 fn accusations(world: &Sites) -> u64 {
@@ -64,7 +65,7 @@ fn older_members_serve_as_helpers() {
     let (mut world, [eu, us]) = sites(1, [("eu", 1), ("us", 3)], &params);
     for name in ["old-1", "old-2"] {
         let (older, seeds) = (Build::default().with_protocol(3), [world.addr(eu[0])]);
-        world.start_build(&spec(name, "eu", &params), older, &seeds).expect("a good spec");
+        world.start_build(&in_zone(name, "eu", &params), older, &seeds).expect("a good spec");
     }
     world.run_for(Span::secs(15));
     cut(&mut world, &us, &eu);
@@ -144,7 +145,9 @@ fn a_death_that_older_members_forward_is_confirmed_at_once() {
         let (mut world, [eu, _, _]) = sites(seed, [("eu", 4), ("us", 1), ("ap", 1)], &params);
         for (zone, nth) in ["us", "ap"].into_iter().flat_map(|zone| (0..4).map(move |nth| (zone, nth))) {
             let (older, seeds) = (Build::default().with_protocol(3), [world.addr(eu[0])]);
-            world.start_build(&spec(&format!("old-{zone}-{nth}"), zone, &params), older, &seeds).expect("a good spec");
+            world
+                .start_build(&in_zone(&format!("old-{zone}-{nth}"), zone, &params), older, &seeds)
+                .expect("a good spec");
         }
         world.run_for(Span::secs(20));
         // Traffic carries the suspicion to the other zones before the verdict.

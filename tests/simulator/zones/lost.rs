@@ -4,7 +4,8 @@ use bruit::sim::{Death, HostId};
 use bruit::wire::State;
 use bruit::{Class, Notice, Refusal, Span, Voters, Write};
 
-use super::sites::{Sites, cut, params, see_down, sites, spec, zone_notices};
+use super::sites::{Sites, cut, params, see_down, sites, zone_notices};
+use crate::common::clusters::in_zone;
 
 fn crash(world: &mut Sites, hosts: &[HostId]) {
     hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
@@ -122,7 +123,7 @@ fn short_lived_zones_leave_room_for_a_real_one() {
     let (mut world, [eu]) = sites(5, [("eu", 3)], &params);
     let seeds = [world.addr(eu[0])];
     let mut start = |name: String, zone: &str| {
-        let host = world.start(&spec(&name, zone, &params), &seeds).expect("a good spec");
+        let host = world.start(&in_zone(&name, zone, &params), &seeds).expect("a good spec");
         world.run_for(Span::secs(1));
         host
     };

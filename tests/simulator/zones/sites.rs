@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, HostId, Observer, Spec, World};
+use bruit::sim::{Bounds, HostId, Observer, World};
 use bruit::{Config, Event, Instant, Limits, NodeId, Notice, Order, Params, RumorId, Span, ZoneLinks};
 
 use super::support::link;
+use crate::common::clusters::in_zone;
+use crate::common::params::params_with;
 
 /// The view of programs that only listen to the events of their nodes.
 #[derive(Default)]
@@ -34,12 +36,8 @@ pub type Sites = World<Listeners>;
 
 /// Returns the default parameters, with this `down_after` in seconds.
 pub fn params(down_after: u64) -> Params {
-    let params = Params::new(&Config::default(), &Limits::for_members(64)).expect("consistent");
+    let params = params_with(&Config::default(), &Limits::for_members(64));
     params.with_zone_links(ZoneLinks::default().with_down_after(Span::secs(down_after).into())).expect("in range")
-}
-
-pub fn spec(name: &str, zone: &str, params: &Params) -> Spec {
-    Spec { zone: zone.to_owned(), ..Spec::new(name, params.clone()) }
 }
 
 /// Returns a quiet cluster with this many members in each zone, and the hosts of each zone. Zones are 20 ms apart.
@@ -47,7 +45,7 @@ pub fn sites<const N: usize>(seed: u64, zones: [(&str, usize); N], params: &Para
     let mut world = World::watched(seed, Bounds { hosts: 64, ..Bounds::default() }, Listeners::default());
     let mut specs = Vec::new();
     for (zone, count) in zones {
-        specs.extend((0..count).map(|nth| spec(&format!("{zone}-{seed}-{nth}"), zone, params)));
+        specs.extend((0..count).map(|nth| in_zone(&format!("{zone}-{seed}-{nth}"), zone, params)));
         for (other, _) in zones.iter().filter(|(other, _)| *other != zone) {
             world.network.set_zones(zone, other, link(20, 0));
         }

@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{
-    Class, Config, Event, Instant, Limits, Node, Order, Params, Publication, RumorId, SharedOp, SharedValue,
-    SharedWrite, Span, Topic, ZoneLinks,
+    Class, Config, Event, Instant, Limits, Node, Order, Publication, RumorId, SharedOp, SharedValue, SharedWrite, Span,
+    Topic, ZoneLinks,
 };
+
+use crate::common::clusters::in_zone;
+use crate::common::params::params_with;
 
 pub const ZONES: [&str; 3] = ["eu", "us", "ap"];
 
@@ -74,10 +77,10 @@ pub fn cluster(seed: u64, zones: usize, each: u32, between: Link, links: &ZoneLi
         state_value: 4_096,
         ..Limits::for_members(nodes + 8)
     };
-    let params = Params::new(&Config::default(), &limits).expect("consistent");
+    let params = params_with(&Config::default(), &limits);
     let params = params.with_zone_links(links.clone()).expect("in range");
     let zone = |n: u32| (n % zones as u32) as usize;
-    let spec = |n| Spec { zone: ZONES[zone(n)].to_owned(), ..Spec::new(&format!("n{n}"), params.clone()) };
+    let spec = |n| in_zone(&format!("n{n}"), ZONES[zone(n)], &params);
     let specs: Vec<Spec> = (0..nodes).map(spec).collect();
     let bounds = Bounds { hosts: nodes + 8, events: 0, in_flight: 1 << 20, ..Bounds::default() };
     let watch = Watch { zones: (0..nodes).map(zone).collect(), ..Watch::default() };

@@ -4,7 +4,8 @@ use bruit::Span;
 use bruit::sim::check::unwatched;
 use bruit::sim::{Bounds, Build, Death, World};
 
-use super::sites::{Listeners, params, see_down, sites, spec};
+use super::sites::{Listeners, params, see_down, sites};
+use crate::common::clusters::in_zone;
 
 /// The numbers of members in three zones, and without a zone.
 const MIXTURES: [[usize; 4]; 6] = [[3, 3, 2, 0], [3, 3, 0, 2], [4, 4, 1, 0], [3, 3, 3, 4], [5, 2, 1, 1], [2, 2, 0, 0]];
@@ -32,7 +33,7 @@ fn gaps_that_older_members_leave_are_filled() {
         for (zone, versions) in [("eu", &[4, 4, 4, 3, 3][..]), ("us", &[4, 4, 4, 3, 1]), ("ap", &[3]), ("", &[4, 2, 1])]
         {
             for (nth, version) in versions.iter().enumerate() {
-                let spec = spec(&format!("{zone}-{seed}-{nth}"), zone, &params);
+                let spec = in_zone(&format!("{zone}-{seed}-{nth}"), zone, &params);
                 let host = world.start_build(&spec, Build::default().with_protocol(*version), &seeds).expect("valid");
                 seeds = vec![world.addr(host)];
                 // The zones are brought in node by node.

@@ -1,0 +1,53 @@
+//! The parameters and identities of nodes.
+
+use core::net::SocketAddr;
+
+use bruit::seal::{Key, Keyring, Sealing};
+use bruit::{BootId, Config, Identity, Limits, Name, Params, Profile};
+
+/// Returns the parameters for a configuration profile, with room for `members` members.
+pub fn params(profile: Profile, members: u32) -> Params {
+    tuned(profile, members, |_| ())
+}
+
+/// Returns the parameters for a configuration profile after `change` has changed some fields.
+pub fn tuned(profile: Profile, members: u32, change: impl FnOnce(&mut Config)) -> Params {
+    let mut config = Config::new(profile);
+    change(&mut config);
+    params_with(&config, &Limits::for_members(members))
+}
+
+/// Returns the parameters for any configuration and limits that agree with each other.
+#[track_caller]
+pub fn params_with(config: &Config, limits: &Limits) -> Params {
+    Params::new(config, limits).expect("settings that agree with each other")
+}
+
+/// Returns limits with little room for rumors and keys, for tests that start thousands of nodes. If the allocator reuses
+/// memory, it must clear it. So even unused room would take time and memory.
+pub fn small_limits(members: u32) -> Limits {
+    Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 64, state_bytes: 32 << 10, ..Limits::for_members(members) }
+}
+
+/// Returns the parameters with a key, if `is_sealed` is set. All nodes get the same key.
+pub fn sealed_if(is_sealed: bool, params: Params) -> Params {
+    let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
+    if is_sealed { params.with_sealing(Sealing::new(keys)).expect("rumors are short enough") } else { params }
+}
+
+/// Returns the `local` profile with the lowest limit on datagrams that is permitted.
+pub fn smallest_budget() -> Config {
+    Config {
+        datagrams_per_second: 100,
+        bytes_per_second: 100_000,
+        eager_per_second: 0,
+        strangers_per_second: 40,
+        repair_per_second: 40,
+        ..Config::new(Profile::Local)
+    }
+}
+
+/// Returns the identity of a node without a zone or tags.
+pub fn identity<'a>(name: &str, cluster: &'a str, addr: SocketAddr, boot: BootId) -> Identity<'a> {
+    Identity { name: Name::new(name).expect("a name"), cluster, addr, boot, zone: "", tags: &[] }
+}
