@@ -101,6 +101,7 @@ impl Nodes {
 
 #[test]
 fn aggregation_never_allocates_after_start() {
+    let _cores = crate::CORES.read();
     for averages in [1, 3, 16] {
         let params = params_with(&Config::default(), &Limits { averages, ..Limits::for_members(16) });
         let identity = identity("counted", "averages", addr(0), BootId::from_u64(1));

@@ -16,8 +16,13 @@ mod seal;
 mod sim;
 
 use std::alloc::{GlobalAlloc, Layout};
+use std::sync::RwLock;
 
 use common::allocations::Counting;
+
+/// The long tests in virtual time hold this lock for reading, and the test of 32 real nodes for writing. Its event loops
+/// must answer their handles within 100 ms, so it needs the cores for itself. A poisoned lock is held all the same.
+static CORES: RwLock<()> = RwLock::new(());
 
 /// [`Counting`], which also tells the tests of event loops about each allocation. They cannot read the count of a thread
 /// while it runs a loop.

@@ -103,6 +103,7 @@ fn start() -> Vec<Handle> {
 
 #[test]
 fn running_loops_never_allocate() {
+    let _cores = crate::CORES.write();
     std::fs::create_dir_all(folders().join("3/state.new")).expect("it is writable");
     let mut nodes = start();
     let began = Instant::now();

@@ -60,6 +60,7 @@ const BEYOND_INPUTS: &str = "counter state_sums_mended";
 
 #[test]
 fn inputs_allocate_nothing() {
+    let _cores = crate::CORES.read();
     let clusters = SEEDS.map(|seed| std::thread::spawn(move || play(Hosts::new(seed), INPUTS / SEEDS.len() as u64)));
     let fast = std::thread::spawn(|| play(Hosts::with(SEEDS[0], Some(FastSuspicion::default())), INPUTS / 4));
     let mut seen = play_folds(SEEDS[0]);
@@ -84,6 +85,7 @@ fn inputs_allocate_nothing() {
 
 #[test]
 fn questions_allocate_nothing() {
+    let _cores = crate::CORES.read();
     let (mut all, payload) = (Hosts::new(SEEDS[0]), vec![7; bruit::QUESTION_PAYLOAD_MAX]);
     let (mut long_answers, mut missing) = (0, 0);
     all.run_for(Span::secs(5));

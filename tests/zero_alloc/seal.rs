@@ -11,6 +11,7 @@ use crate::common::params::params;
 
 #[test]
 fn sealed_datagrams_allocate_nothing() {
+    let _cores = crate::CORES.read();
     Cipher::ALL.iter().copied().for_each(check);
 }
 

@@ -8,6 +8,7 @@ use crate::common::allocations::tally;
 
 #[test]
 fn random_histories_never_allocate() {
+    let _cores = crate::CORES.read();
     for seed in 0..30 {
         let played = History::draw(seed, Size { nodes: 8, acts: 20 }).play(Some(|| tally().allocations));
         assert_eq!(played.found, [], "seed {seed}");
@@ -17,6 +18,7 @@ fn random_histories_never_allocate() {
 
 #[test]
 fn fast_suspicion_never_allocates() {
+    let _cores = crate::CORES.read();
     let histories = (0..1_000).map(|seed| History::draw(seed, Size { nodes: 6, acts: 12 }));
     let mut counters = bruit::Counters::default();
     for history in histories.filter(|history| history.features.has_fast_suspicion()).take(5) {
