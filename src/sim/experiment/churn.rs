@@ -19,7 +19,7 @@
 use super::distribution::Distribution;
 use super::known_changes::{KnownChanges, SpreadingChange};
 use super::runs::{MemoryNeed, Progress, Runs, trace_of};
-use super::{Base, Memory, SetupError, check_capacities, millis};
+use super::{Base, Memory, SetupError, check_capacities, check_range, millis};
 use crate::config::{Params, Profile};
 use crate::node::Node;
 use crate::sim::{Death, HostId, Spec, World};
@@ -63,9 +63,6 @@ impl Setup {
 
     /// Returns the parameters that the nodes need at this rate of joins, and the memory that all of them need together.
     fn params(&self, rate: f64) -> Result<(Params, MemoryNeed), SetupError> {
-        if !(0.01..=10_000.0).contains(&rate) {
-            return Err(SetupError::OutOfRange { field: "rate", got: rate, min: 0.01, max: 10_000.0 });
-        }
         // The member tables need room for all members that join at this rate, because departed members keep their slots
         // for a while.
         let params = self.base.params(self.changes(rate).saturating_add(64))?;
@@ -121,9 +118,7 @@ pub struct Report {
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_watched(10, setup.runs, setup.watch)?;
-    if let Some(&got) = setup.rates.iter().find(|rate| !(0.01..=10_000.0).contains(*rate)) {
-        return Err(SetupError::OutOfRange { field: "rate", got, min: 0.01, max: 10_000.0 });
-    }
+    setup.rates.iter().try_for_each(|rate| check_range("rate", *rate, 0.01..=10_000.0))?;
     let mut report = Report { rows: Vec::new(), ceiling: None, trace_hash: 0 };
     let mut traces = Vec::new();
     let all: Vec<_> = setup.rates.iter().map(|rate| setup.params(*rate)).collect::<Result<_, _>>()?;
@@ -131,8 +126,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
     for ((rate, (params, need)), nth) in setup.rates.iter().zip(&all).zip(0..) {
         let memory = setup.base.memory(params);
         let progress = |done, _| progress(each * nth + done, each * all.len() as u32);
-        let played = setup.runs.play_within_memory(*need, &progress, |seed| play(setup, *rate, params, seed));
-        let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+        let played = setup.runs.try_play(*need, &progress, |seed| play(setup, *rate, params, seed))?;
         traces.extend(played.iter().map(|p| p.trace));
         let row = row(setup, *rate, memory, &played);
         let lags = row.lags;

@@ -152,8 +152,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
     let (memory, need) = (setup.base.memory(&params), setup.base.memory_need(&params)?);
     let played = setup
         .runs
-        .play_in_clusters(RUNS_A_CLUSTER, need, progress, |seed, crashes, ended| play(setup, seed, crashes, ended));
-    let played: Vec<_> = played.into_iter().collect::<Result<_, SetupError>>()?;
+        .play_in_clusters(RUNS_A_CLUSTER, need, progress, |seed, crashes, ended| play(setup, seed, crashes, ended))?;
     let crashes: Vec<_> = played.iter().flat_map(|world| &world.crashes).collect();
     let sorted_ms = |time: fn(&Crash) -> Option<Span>| -> Vec<f64> {
         let mut sample: Vec<_> = crashes.iter().filter_map(|c| time(c)).map(|s| s.as_nanos() as f64 * 1e-6).collect();

@@ -78,16 +78,10 @@ pub struct Report {
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_watched(2, setup.runs, setup.watch)?;
-    let each = setup.runs.count;
-    let all_runs = Runs { count: each * setup.losses_permille.len() as u32, seed: 0 };
     let params = setup.base.params(0)?;
     let (memory, need) = (setup.base.memory(&params), setup.base.memory_need(&params)?);
-    let played = all_runs.play_within_memory(need, progress, |nth| {
-        let loss_permille = setup.losses_permille[nth as usize / each as usize];
-        play(setup, loss_permille, setup.runs.seed.wrapping_add(nth % u64::from(each)))
-    });
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
-    let rows = setup.losses_permille.iter().zip(played.chunks(each as usize));
+    let played = setup.runs.play_cases(&setup.losses_permille, need, progress, |loss, seed| play(setup, loss, seed))?;
+    let rows = setup.losses_permille.iter().zip(played.chunks(setup.runs.count as usize));
     Ok(Report {
         rows: rows.map(|(loss, runs)| row(*loss, runs)).collect(),
         memory,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, SetupError, millis};
+use super::{Base, SetupError, check_range, millis};
 use crate::config::{FastSuspicion, Params, Profile};
 use crate::events::Event;
 use crate::measure::Counters;
@@ -81,17 +81,13 @@ pub struct Report {
 /// If the setup is not valid, or the nodes do not form a cluster.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_watched(2, setup.runs, setup.watch)?;
-    if setup.starved > setup.base.nodes {
-        let (got, max) = (f64::from(setup.starved), f64::from(setup.base.nodes));
-        return Err(SetupError::OutOfRange { field: "starved", got, min: 0.0, max });
-    }
+    check_range("starved", setup.starved, 0..=setup.base.nodes)?;
     let mut params = setup.base.params(0)?.with_fast_suspicion(setup.fast)?;
     if let Some(keys) = numbered_keys(&[1]) {
         params = params.with_sealing(keys)?;
     }
     let need = setup.base.memory_need(&params)?;
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, &params, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, &params, seed))?;
     let stops = || played.iter().flat_map(|run| &run.stops);
     Ok(Report {
         suspected_ms: stops().filter_map(|(suspected, _)| *suspected).collect(),

@@ -109,8 +109,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
     setup.runs.check()?;
     let params = setup.base.params(1)?;
     let (memory, need) = (setup.base.memory(&params), setup.base.memory_need(&params)?);
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, &params, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, &params, seed))?;
     let over_runs = |figure: fn(&RunResult) -> Option<f64>| played.iter().filter_map(figure).collect();
     Ok(Report {
         half_joined_ms: over_runs(|p| p.half_joined_ms),
@@ -186,11 +185,11 @@ fn join_one_more(setup: &Setup, params: &Params, world: &mut World) -> Result<La
     let limit = begin + setup.limit;
     while (times.knows_all_ms.is_none() || times.known_by_all_ms.is_none()) && world.now() < limit {
         world.run_for(Span::millis(1));
-        let now_ms = Some(millis(world.now().since(begin)));
+        let now_ms = millis(world.now().since(begin));
         let (up, known_by) = (world.up_at(late), nodes_that_know(world));
-        times.knows_all_ms = times.knows_all_ms.or(now_ms.filter(|_| up == nodes + 1));
-        times.known_by_half_ms = times.known_by_half_ms.or(now_ms.filter(|_| known_by * 2 >= nodes));
-        times.known_by_all_ms = times.known_by_all_ms.or(now_ms.filter(|_| known_by == nodes));
+        times.knows_all_ms = times.knows_all_ms.or((up == nodes + 1).then_some(now_ms));
+        times.known_by_half_ms = times.known_by_half_ms.or((known_by * 2 >= nodes).then_some(now_ms));
+        times.known_by_all_ms = times.known_by_all_ms.or((known_by == nodes).then_some(now_ms));
     }
     Ok(times)
 }

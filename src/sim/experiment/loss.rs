@@ -29,6 +29,7 @@ use core::time::Duration;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
+use super::swim::plain_swim;
 use super::{Base, SetupError, check_capacities};
 use crate::config::{Config, FANOUT_MAX, Profile, Sends};
 use crate::events::Event;
@@ -123,31 +124,11 @@ fn swim(bruit: &Config, nodes: u32) -> Config {
     let swim = Config {
         probe_interval: PERIOD,
         helpers: 1,
-        direct_pings: 1,
-        helper_rounds: 1,
-        helper_nacks: false,
-        ack_floor: ACK,
-        ack_prior: ACK,
-        ack_ceiling: ACK,
-        suspicion_factor: 1,
-        confirmations: 0,
-        accusers: 0,
-        volunteers: 0,
-        loud_suspicions: true,
-        buddy: false,
-        any_proof: false,
-        health_max: 0,
-        lag_grace: false,
-        kernel_evidence: false,
         gossip_interval,
         fanout: 1,
-        expected_loss_permille: 0,
         sends: Sends::Times(send_limit(nodes)),
-        quiet_after: 0,
-        claims_per_second: bruit.datagrams_per_second,
-        eager_per_second: 0,
         repair_per_second: 0,
-        ..bruit.clone()
+        ..plain_swim(bruit, ACK)
     };
     // A suspicion lasts for `pause_to_forgive` plus twice the time in which an update reaches all members. Subtract the
     // second part here, so that the sum is the length in the paper.
@@ -218,17 +199,11 @@ pub struct Report {
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_watched(3, setup.runs, setup.watch)?;
-    let each = setup.runs.count;
-    let all_runs = Runs { count: each * Row::ALL.len() as u32, seed: 0 };
     // The memory that a cluster needs limits how many runs can be played at the same time. It is computed for bruit
     // only, because it is about the same for all protocols.
     let need = setup.base.memory_need(&setup.base.params(0)?)?;
-    let played = all_runs.play_within_memory(need, progress, |nth| {
-        let (row, run) = (Row::ALL[nth as usize / each as usize], nth % u64::from(each));
-        play(setup, row, setup.runs.seed.wrapping_add(run))
-    });
-    let played: Vec<_> = played.into_iter().collect::<Result<_, SetupError>>()?;
-    let rows = Row::ALL.into_iter().zip(played.chunks(each as usize)).map(|(row, runs)| RowReport {
+    let played = setup.runs.play_cases(&Row::ALL, need, progress, |row, seed| play(setup, row, seed))?;
+    let rows = Row::ALL.into_iter().zip(played.chunks(setup.runs.count as usize)).map(|(row, runs)| RowReport {
         row,
         stable: runs.iter().filter_map(|run| run.course.last().copied()).collect(),
         course: mean_course(runs),

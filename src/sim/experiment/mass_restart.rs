@@ -11,7 +11,7 @@ use super::distribution::Distribution;
 use super::false_death_count::FalseDeathCount;
 use super::runs::{Progress, Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, SetupError, check_capacities, run_until_ms};
+use super::{Base, SetupError, check_capacities, check_range, run_until_ms};
 use crate::config::{Params, Profile};
 use crate::members::MemberView;
 use crate::node::Node;
@@ -96,14 +96,10 @@ struct RunResult {
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_nodes(2)?;
     setup.runs.check()?;
-    if setup.survivors >= setup.base.nodes {
-        let max = f64::from(setup.base.nodes - 1);
-        return Err(SetupError::OutOfRange { field: "survivors", got: f64::from(setup.survivors), min: 0.0, max });
-    }
+    check_range("survivors", setup.survivors, 0..=setup.base.nodes - 1)?;
     let params = setup.base.params(0)?;
     let need = setup.base.memory_need(&params)?;
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, &params, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, &params, seed))?;
     Ok(Report {
         all_back_ms: played.iter().filter_map(|p| p.all_back_ms).collect(),
         back: Timeline::over(&played.iter().map(|p| &p.back).collect::<Vec<_>>()),

@@ -26,6 +26,7 @@ pub mod state;
 pub mod steady;
 pub mod storm;
 pub mod stream;
+mod swim;
 mod timeline;
 pub mod zones;
 
@@ -35,6 +36,7 @@ pub use runs::{Progress, Runs, trace_of};
 pub use timeline::Moment;
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::link::Link;
@@ -217,18 +219,21 @@ impl Base {
     /// # Errors
     /// If there are fewer than `min` nodes, or more than 100,000.
     pub fn check_nodes(&self, min: u32) -> Result<(), SetupError> {
-        const MAX: u32 = 100_000;
-        if (min..=MAX).contains(&self.nodes) {
-            Ok(())
-        } else {
-            Err(SetupError::OutOfRange {
-                field: "nodes",
-                got: f64::from(self.nodes),
-                min: f64::from(min),
-                max: f64::from(MAX),
-            })
-        }
+        check_range("nodes", self.nodes, min..=100_000)
     }
+}
+
+/// Returns an error if the setting `field` is outside its range.
+fn check_range<T: Copy + PartialOrd + Into<f64>>(
+    field: &'static str,
+    got: T,
+    range: RangeInclusive<T>,
+) -> Result<(), SetupError> {
+    if range.contains(&got) {
+        return Ok(());
+    }
+    let [got, min, max] = [got, *range.start(), *range.end()].map(T::into);
+    Err(SetupError::OutOfRange { field, got, min, max })
 }
 
 /// Returns an error if an observation time is shorter than a millisecond or longer than 31 days.
@@ -345,6 +350,13 @@ mod tests {
         let base = Base::new(10_000, Profile::Lan);
         let memory = base.memory(&base.params(0).expect("the profile agrees with itself"));
         assert!(memory.all_bytes < 20 << 30, "{memory:?}");
+    }
+
+    #[test]
+    fn ranges_include_both_ends() {
+        assert_eq!([1, 2, 50, 51].map(|got| check_range("zones", got, 2..=50).is_ok()), [false, true, true, false]);
+        let error = check_range("rate", f64::NAN, 0.01..=10.0).expect_err("no range contains it");
+        assert_eq!(error.to_string(), "rate is NaN; it may be 0.01 to 10");
     }
 
     #[test]

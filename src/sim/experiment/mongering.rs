@@ -21,7 +21,7 @@ use libm::{floor, log10, pow};
 use super::distribution::Distribution;
 use super::quiet_cluster::{ClusterSetup, QuietCluster, Timing, UpdateKind};
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Engine, SetupError};
+use super::{Base, Engine, SetupError, check_range};
 use crate::config::{Profile, SENDS_MAX};
 use crate::plan::{Calls, Counts, Mongering, Outcome, Stops};
 use crate::types::Rng;
@@ -207,10 +207,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
 fn play_nodes(setup: &Setup, progress: Progress<'_>) -> Result<(Vec<Outcome>, u64), SetupError> {
     let mut base = setup.base.clone();
     base.config.fanout = 1;
-    if setup.k > SENDS_MAX {
-        let (got, max) = (f64::from(setup.k), f64::from(SENDS_MAX));
-        return Err(SetupError::OutOfRange { field: "k", got, min: 1.0, max });
-    }
+    check_range("k", setup.k, 1..=SENDS_MAX)?;
     let sites = f64::from(base.nodes);
     let (feedback, coin) = (setup.rule.counts == Counts::Feedback, setup.rule.stops == Stops::Coin);
     let rule = crate::config::Rule { feedback, coin, k: setup.k };
@@ -236,8 +233,7 @@ fn play_nodes(setup: &Setup, progress: Progress<'_>) -> Result<(Vec<Outcome>, u6
             };
             let outcomes: Vec<_> = (0..count).map(|_| one(&mut cluster)).inspect(|_| ended()).collect();
             Ok((outcomes, cluster.world.trace()))
-        });
-    let played: Vec<_> = played.into_iter().collect::<Result<_, SetupError>>()?;
+        })?;
     let trace_hash = trace_of(played.iter().map(|(_, trace)| *trace));
     Ok((played.into_iter().flat_map(|(outcomes, _)| outcomes).collect(), trace_hash))
 }

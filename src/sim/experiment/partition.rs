@@ -9,7 +9,7 @@ use super::distribution::Distribution;
 use super::false_death_count::FalseDeathCount;
 use super::runs::{Progress, Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, SetupError, check_capacities, run_until_ms};
+use super::{Base, SetupError, check_capacities, check_range, run_until_ms};
 use crate::config::{Params, Profile};
 use crate::sim::{HostId, World};
 use crate::types::Span;
@@ -99,17 +99,14 @@ struct RunResult {
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_nodes(2)?;
     setup.runs.check()?;
-    if !(1..=99).contains(&setup.side_percent) {
-        return Err(SetupError::OutOfRange { field: "split", got: f64::from(setup.side_percent), min: 1.0, max: 99.0 });
-    }
+    check_range("split", setup.side_percent, 1..=99)?;
     if side_size(setup) == 0 {
         let why = "one side of the split would have no node; take more nodes, or a share nearer to 50/50";
         return Err(SetupError::Together(why));
     }
     let params = setup.base.params(0)?;
     let need = setup.base.memory_need(&params)?;
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, &params, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, &params, seed))?;
     Ok(Report {
         apart_ms: played.iter().filter_map(|p| p.apart_ms).collect(),
         one_view_ms: played.iter().filter_map(|p| p.one_view_ms).collect(),

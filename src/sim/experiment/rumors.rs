@@ -220,8 +220,7 @@ fn play(
     let played = setup.runs.play_in_clusters(runs_a_cluster, need, progress, |seed, count, ended| {
         let (world, hosts) = create_cluster(&base, &params, seed)?;
         play_in_cluster(setup, world, &hosts, count, ended)
-    });
-    let played: Vec<_> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    })?;
     let (records, traces): (Vec<_>, Vec<_>) = played.into_iter().unzip();
     Ok((records.into_iter().flatten().collect(), traces))
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use xxhash_rust::xxh3::Xxh3;
 
-use super::SetupError;
+use super::{SetupError, check_range};
 
 /// The most bytes that several clusters may need together if they are simulated at the same time. A single cluster may
 /// need more.
@@ -32,7 +32,7 @@ pub(super) struct MemoryNeed {
 
 impl MemoryNeed {
     /// The memory need of clusters that are so small that it does not limit their number.
-    const NEGLIGIBLE: Self = Self { cluster_bytes: 0, limit_bytes: u64::MAX };
+    pub const NEGLIGIBLE: Self = Self { cluster_bytes: 0, limit_bytes: u64::MAX };
 
     /// Returns how many clusters may be simulated at the same time.
     fn clusters_at_once(self) -> usize {
@@ -56,11 +56,7 @@ impl Runs {
     /// # Errors
     /// If there are no runs, or more than 1,000,000.
     pub fn check(self) -> Result<(), SetupError> {
-        const MAX: u32 = 1_000_000;
-        if (1..=MAX).contains(&self.count) {
-            return Ok(());
-        }
-        Err(SetupError::OutOfRange { field: "runs", got: f64::from(self.count), min: 1.0, max: f64::from(MAX) })
+        check_range("runs", self.count, 1..=1_000_000)
     }
 
     /// Calls `run` with the seed of each run. Returns the results in the order of the seeds.
@@ -68,9 +64,31 @@ impl Runs {
         self.play_within_memory(MemoryNeed::NEGLIGIBLE, progress, run)
     }
 
+    /// Like [`Runs::play_within_memory`], for runs that can fail. Returns the error of the first seed that has one.
+    pub(super) fn try_play<T: Send>(
+        self,
+        need: MemoryNeed,
+        progress: Progress<'_>,
+        run: impl Fn(u64) -> Result<T, SetupError> + Sync,
+    ) -> Result<Vec<T>, SetupError> {
+        self.play_within_memory(need, progress, run).into_iter().collect()
+    }
+
+    /// Plays all runs for each case, with the same seeds. The results of one case follow each other.
+    pub(super) fn play_cases<C: Copy + Sync, T: Send>(
+        self,
+        cases: &[C],
+        need: MemoryNeed,
+        progress: Progress<'_>,
+        run: impl Fn(C, u64) -> Result<T, SetupError> + Sync,
+    ) -> Result<Vec<T>, SetupError> {
+        let (all, each) = (Self { count: self.count * cases.len() as u32, seed: 0 }, u64::from(self.count));
+        all.try_play(need, progress, |nth| run(cases[(nth / each) as usize], self.seed.wrapping_add(nth % each)))
+    }
+
     /// Calls `run` with the seed of each run, but for no more runs at the same time than the memory allows. Returns the
     /// results in the order of the seeds.
-    pub(super) fn play_within_memory<T: Send>(
+    fn play_within_memory<T: Send>(
         self,
         need: MemoryNeed,
         progress: Progress<'_>,
@@ -118,14 +136,14 @@ impl Runs {
         runs_a_cluster: u32,
         need: MemoryNeed,
         progress: Progress<'_>,
-        play: impl Fn(u64, u32, RunEnded<'_>) -> T + Sync,
-    ) -> Vec<T> {
+        play: impl Fn(u64, u32, RunEnded<'_>) -> Result<T, SetupError> + Sync,
+    ) -> Result<Vec<T>, SetupError> {
         let count = self.count;
         let clusters = Self { count: count.div_ceil(runs_a_cluster), ..self };
         let done = AtomicU32::new(0);
         let ended = || progress(done.fetch_add(1, Ordering::Relaxed) + 1, count);
         progress(0, count);
-        clusters.play_within_memory(need, &|_, _| (), |seed| {
+        clusters.try_play(need, &|_, _| (), |seed| {
             let runs_before = (seed.wrapping_sub(self.seed) as u32) * runs_a_cluster;
             play(seed, (count - runs_before).min(runs_a_cluster), &ended)
         })
@@ -175,13 +193,20 @@ mod tests {
         let progress = |done, of| reported.lock().expect("nobody panics").push((done, of));
         let world = |seed: u64, count, ended: RunEnded<'_>| {
             (0..count).for_each(|_| ended());
-            (seed, count)
+            Ok((seed, count))
         };
         let played = Runs { count: 25, seed: 7 }.play_in_clusters(10, MemoryNeed::NEGLIGIBLE, &progress, world);
-        assert_eq!(played, [(7, 10), (8, 10), (9, 5)]);
+        assert_eq!(played, Ok(vec![(7, 10), (8, 10), (9, 5)]));
         let mut reported = reported.into_inner().expect("nobody panics");
         reported.sort_unstable();
         assert_eq!(reported, (0..=25).map(|done| (done, 25)).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn all_cases_get_the_same_seeds() {
+        let run = |case, seed| Ok((case, seed));
+        let played = Runs { count: 2, seed: 7 }.play_cases(&['a', 'b'], MemoryNeed::NEGLIGIBLE, &|_, _| (), run);
+        assert_eq!(played, Ok(vec![('a', 7), ('a', 8), ('b', 7), ('b', 8)]));
     }
 
     #[test]

@@ -81,7 +81,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>, clock: &(dyn Fn() -> Duration 
     let params = setup.base.params(0)?;
     let node_seconds = f64::from(setup.base.nodes) * setup.watch.as_micros() as f64 / 1e6;
     let (memory, need) = (setup.base.memory(&params), setup.base.memory_need(&params)?);
-    let played = setup.runs.play_within_memory(need, progress, |seed| {
+    let played = setup.runs.try_play(need, progress, |seed| {
         let mut world = setup.base.world(seed, 0);
         world.form(&setup.base.specs(&params))?;
         world.run_for(setup.settle);
@@ -98,8 +98,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>, clock: &(dyn Fn() -> Duration 
             suspicions,
             trace: world.trace(),
         })
-    });
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    })?;
     let over_runs = |figure: fn(&RunResult) -> f64| played.iter().map(figure).collect();
     Ok(Report {
         datagrams_per_node_s: over_runs(|run| run.datagrams_per_node_s),

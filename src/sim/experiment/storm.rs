@@ -16,7 +16,7 @@ use super::distribution::Distribution;
 use super::known_changes::{KnownChanges, SpreadingChange};
 use super::runs::{Runs, trace_of};
 use super::timeline::{Moment, Timeline};
-use super::{Base, Memory, Retained, SetupError, millis};
+use super::{Base, Memory, Retained, SetupError, check_range, millis};
 use crate::config::{Params, Profile};
 use crate::events::Event;
 use crate::rumors::{Order, Publication};
@@ -88,16 +88,9 @@ impl Setup {
     /// Checks the setup. Returns the parameters of the nodes.
     fn check(&self) -> Result<Params, SetupError> {
         self.base.check_watched(10, self.runs, self.watch)?;
-        let ranges = [
-            ("rumors", f64::from(self.rumors), 1.0, 10_000.0),
-            ("retained", f64::from(self.retained), 64.0, f64::from(1_u32 << 20)),
-            ("rate", self.rate, 0.0, 1_000.0),
-        ];
-        for (field, got, min, max) in ranges {
-            if !(min..=max).contains(&got) {
-                return Err(SetupError::OutOfRange { field, got, min, max });
-            }
-        }
+        check_range("rumors", self.rumors, 1..=10_000)?;
+        check_range("retained", self.retained, 64..=1 << 20)?;
+        check_range("rate", self.rate, 0.0..=1_000.0)?;
         let retained = Retained {
             origins: self.base.nodes,
             // The rumors of one node may arrive in any order, so the window must have room for all of them.
@@ -285,9 +278,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
     let (memory, need) = (setup.base.memory(&params), setup.base.memory_need(&params)?);
     let (mut rows, mut traces) = (Vec::new(), Vec::new());
     for part in parts {
-        let played =
-            setup.runs.play_within_memory(need, &|_, _| (), |seed| play(setup, *part, &params, seed, progress));
-        let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+        let played = setup.runs.try_play(need, &|_, _| (), |seed| play(setup, *part, &params, seed, progress))?;
         traces.extend(played.iter().map(|p| p.trace));
         rows.push(row(*part, &played));
     }

@@ -4,7 +4,7 @@
 use super::distribution::Distribution;
 use super::rumors::{Row, Setup};
 use super::runs::{Progress, RunEnded, trace_of};
-use super::{Retained, SetupError, check_capacities, millis};
+use super::{Retained, SetupError, check_capacities, check_range, millis};
 use crate::events::Event;
 use crate::rumors::{Order, Publication};
 use crate::sim::{HostId, Observer, Passing, World};
@@ -97,9 +97,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Row, SetupError> {
 /// # Errors
 /// As [`run`], and if the rate is not between 1 and 20,000.
 pub fn run_at(setup: &Setup, rate: u32, progress: Progress<'_>) -> Result<(Row, u64), SetupError> {
-    if !(1..=RATE_MAX).contains(&rate) {
-        return Err(SetupError::OutOfRange { field: "rate", got: rate.into(), min: 1.0, max: RATE_MAX.into() });
-    }
+    check_range("rate", rate, 1..=RATE_MAX)?;
     run_with_gap(setup, Span::secs(1) / rate, progress)
 }
 
@@ -123,18 +121,19 @@ fn run_with_gap(setup: &Setup, gap: Span, progress: Progress<'_>) -> Result<(Row
     let retained = Retained { origins: 1, window: 2 * rumors, rumors, bytes: rumors * setup.payload.max(16) };
     let params = setup.base.publishing(0, retained)?;
     let need = setup.base.memory_need(&params)?;
-    let streams = setup.runs.play_in_clusters(RUNS_A_WORLD.max(in_interval), need, progress, |seed, count, ended| {
-        let mut world = setup.base.watched(seed, 0, Watch::default());
-        let hosts = world.form(&setup.base.specs(&params))?;
-        world.run_for(Span::secs(10));
-        for host in &hosts {
-            world.subscribe(*host, None, Order::Arrival).expect("there is room for one topic");
-        }
-        play(setup, &mut world, &hosts, (pace, count), ended);
-        check_capacities(&world)?;
-        Ok((core::mem::take(&mut world.observer), world.trace()))
-    });
-    let (streams, traces): (Vec<Watch>, Vec<u64>) = streams.into_iter().collect::<Result<_, SetupError>>()?;
+    let streams =
+        setup.runs.play_in_clusters(RUNS_A_WORLD.max(in_interval), need, progress, |seed, count, ended| {
+            let mut world = setup.base.watched(seed, 0, Watch::default());
+            let hosts = world.form(&setup.base.specs(&params))?;
+            world.run_for(Span::secs(10));
+            for host in &hosts {
+                world.subscribe(*host, None, Order::Arrival).expect("there is room for one topic");
+            }
+            play(setup, &mut world, &hosts, (pace, count), ended);
+            check_capacities(&world)?;
+            Ok((core::mem::take(&mut world.observer), world.trace()))
+        })?;
+    let (streams, traces): (Vec<Watch>, Vec<u64>) = streams.into_iter().unzip();
     Ok((row(setup, &streams), trace_of(traces)))
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Retained, SetupError, check_capacities, millis};
+use super::{Base, Retained, SetupError, check_capacities, check_range, millis};
 use crate::config::{Params, Profile};
 use crate::events::Event;
 use crate::rumors::{Order, Publication};
@@ -97,7 +97,10 @@ impl Observer for ZoneTraffic {
         let Some(to) = passing.to.map(|to| self.zone(to)) else { return };
         let crosses = self.zone(passing.from) != to;
         self.bytes[usize::from(crosses)] += (passing.bytes.len() + HEADER_BYTES) as u64;
-        for section in passing.sections().into_iter().flatten().filter(|_| crosses) {
+        if !crosses {
+            return;
+        }
+        for section in passing.sections().into_iter().flatten() {
             if let Section::Rumors(rumors) = section {
                 rumors.into_iter().for_each(|rumor| *self.copies.entry((rumor.id, to)).or_default() += 1);
             }
@@ -127,18 +130,13 @@ struct RunResult {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    let range = |field, got: u32, min: u32, max: u32| {
-        let [got, min, max] = [got, min, max].map(f64::from);
-        if (min..=max).contains(&got) { Ok(()) } else { Err(SetupError::OutOfRange { field, got, min, max }) }
-    };
-    range("zones", setup.zones, 2, 50)?;
-    range("rumors", setup.rumors, 1, 10_000)?;
+    check_range("zones", setup.zones, 2..=50)?;
+    check_range("rumors", setup.rumors, 1..=10_000)?;
     setup.base.check_watched(setup.zones * 3, setup.runs, setup.watch)?;
     let (origins, bytes) = (setup.rumors.min(setup.base.nodes), 64 * MIN_MAX_DATAGRAM as u32);
     let params = setup.base.publishing(0, Retained { origins, window: 64, rumors: 1_024, bytes })?;
     let need = setup.base.memory_need(&params)?;
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, &params, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, &params, seed))?;
     let all = |of: fn(&RunResult) -> &Vec<f64>| played.iter().flat_map(of).copied().collect();
     let seconds = setup.watch.as_nanos() as f64 / 1e9 * played.len() as f64;
     let quiet_bytes_s = |crosses: usize| played.iter().map(|p| p.quiet_bytes[crosses]).sum::<u64>() as f64 / seconds;

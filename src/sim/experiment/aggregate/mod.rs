@@ -13,8 +13,8 @@
 mod models;
 
 use super::distribution::Distribution;
-use super::runs::{Progress, Runs, trace_of};
-use super::{Base, Engine, SetupError, check_capacities};
+use super::runs::{MemoryNeed, Progress, Runs, trace_of};
+use super::{Base, Engine, SetupError, check_capacities, check_range};
 use crate::config::Profile;
 use crate::sim::{Death, HostId, World};
 use crate::types::{Rng, Span};
@@ -122,20 +122,13 @@ struct RunResult {
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.base.check_nodes(8)?;
     setup.runs.check()?;
-    let ranges = [("rounds", setup.rounds, 1, 10_000), ("crashed", setup.crashed_permille, 0, 500)];
-    for (field, got, min, max) in ranges {
-        if !(min..=max).contains(&got) {
-            return Err(SetupError::OutOfRange { field, got: got.into(), min: min.into(), max: max.into() });
-        }
-    }
-    let played = match setup.method.engine() {
-        Engine::Node => {
-            let need = setup.base.memory_need(&setup.base.params(0)?)?;
-            setup.runs.play_within_memory(need, progress, |seed| play(setup, seed))
-        }
-        Engine::Model => setup.runs.play(progress, |seed| play(setup, seed)),
+    check_range("rounds", setup.rounds, 1..=10_000)?;
+    check_range("crashed", setup.crashed_permille, 0..=500)?;
+    let need = match setup.method.engine() {
+        Engine::Node => setup.base.memory_need(&setup.base.params(0)?)?,
+        Engine::Model => MemoryNeed::NEGLIGIBLE,
     };
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, _>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, seed))?;
     let right = |run: &RunResult| {
         let wrong = run.worst.iter().rposition(|error| *error > RIGHT_ERROR_MAX).map_or(0, |last| last + 1);
         (wrong < run.worst.len()).then_some(wrong as f64 + 1.0)

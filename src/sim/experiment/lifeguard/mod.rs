@@ -32,7 +32,7 @@ pub use rows::Row;
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};
-use super::{Base, SetupError};
+use super::{Base, SetupError, check_range};
 use crate::config::Profile;
 use crate::sim::{Bounds, HostId, World};
 use crate::types::Span;
@@ -128,17 +128,10 @@ impl Setup {
     /// Checks the setup.
     fn check(&self) -> Result<(), SetupError> {
         self.base.check_watched(8, self.runs, self.watch)?;
-        let refuse = |field, got: f64, min: f64, max: f64| Err(SetupError::OutOfRange { field, got, min, max });
         for cell in &self.cells {
-            let most = self.base.nodes / 2;
-            if !(1..=most).contains(&cell.members) {
-                return refuse("blocked members", f64::from(cell.members), 1.0, f64::from(most));
-            }
-            for (field, span) in [("the block in ms", cell.pause), ("the interval in ms", cell.interval)] {
-                if !(1..=600_000).contains(&span.as_millis()) {
-                    return refuse(field, span.as_millis() as f64, 1.0, 600_000.0);
-                }
-            }
+            check_range("blocked members", cell.members, 1..=self.base.nodes / 2)?;
+            check_range("the block in ms", cell.pause.as_millis() as f64, 1.0..=600_000.0)?;
+            check_range("the interval in ms", cell.interval.as_millis() as f64, 1.0..=600_000.0)?;
         }
         Ok(())
     }
@@ -221,17 +214,11 @@ pub struct Report {
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
     setup.check()?;
     let seeds = setup.runs.count as usize;
-    let cells = setup.cells.len();
-    let all_runs = Runs { count: (setup.rows.len() * cells * seeds) as u32, seed: 0 };
+    let cases: Vec<_> = setup.rows.iter().flat_map(|row| setup.cells.iter().map(|cell| (*row, *cell))).collect();
     // The memory that a cluster needs limits how many runs can be played at the same time. It is computed for bruit
     // only, because it is about the same for all detectors.
     let need = setup.base.memory_need(&setup.base.params(0)?)?;
-    let played = all_runs.play_within_memory(need, progress, |nth| {
-        let nth = nth as usize;
-        let (row, cell) = (setup.rows[nth / (cells * seeds)], setup.cells[nth / seeds % cells]);
-        play(setup, row, cell, setup.runs.seed.wrapping_add((nth % seeds) as u64))
-    });
-    let played: Vec<_> = played.into_iter().collect::<Result<_, SetupError>>()?;
+    let played = setup.runs.play_cases(&cases, need, progress, |(row, cell), seed| play(setup, row, cell, seed))?;
     let trace_hash = trace_of(played.iter().map(|(_, trace)| *trace));
     let mut figures = played.into_iter().map(|(figures, _)| figures);
     let mut cell = |blocks: &Blocks| Cell { blocks: *blocks, runs: figures.by_ref().take(seeds).collect() };

@@ -10,6 +10,7 @@ use libm::log10;
 
 use crate::config::{Config, Sends};
 use crate::members::updates::spread::Spread;
+use crate::sim::experiment::swim::plain_swim;
 use crate::types::Span;
 
 /// The parameter α of the Lifeguard paper. In a cluster of n members, a suspicion lasts at least α · log10(n) probe
@@ -94,38 +95,17 @@ impl Row {
     }
 }
 
-/// Returns the configuration of plain SWIM: one ping, one round of helpers, the same ack time-out for all members, and
-/// suspicions of fixed length. A single accuser is enough to declare a member dead.
+/// Returns the configuration of plain SWIM, with the parameters of the Lifeguard paper.
 fn swim(bruit: &Config, nodes: u32) -> Config {
     let period = Span::from(bruit.probe_interval);
     let ack = Duration::from_nanos(period.permille(ACK_PERMILLE).as_nanos());
     let gossip_interval = bruit.probe_interval / ROUNDS;
     let swim = Config {
         helpers: 3,
-        direct_pings: 1,
-        helper_rounds: 1,
-        helper_nacks: false,
-        ack_floor: ack,
-        ack_prior: ack,
-        ack_ceiling: ack,
-        suspicion_factor: 1,
-        confirmations: 0,
-        accusers: 0,
-        volunteers: 0,
-        loud_suspicions: true,
-        buddy: false,
-        any_proof: false,
-        health_max: 0,
-        lag_grace: false,
-        kernel_evidence: false,
         gossip_interval,
         fanout: FANOUT,
-        expected_loss_permille: 0,
         sends: Sends::Times(RETRANSMITS * decimal_digits(nodes)),
-        quiet_after: 0,
-        claims_per_second: bruit.datagrams_per_second,
-        eager_per_second: 0,
-        ..bruit.clone()
+        ..plain_swim(bruit, ack)
     };
     Config { pause_to_forgive: pause_to_forgive(&swim, nodes), ..swim }
 }

@@ -173,8 +173,7 @@ fn play(setup: &Setup, model: &Model, progress: Progress<'_>) -> Result<(Vec<Spr
             let mut cluster = cluster_setup.create(seed)?;
             let records: Vec<_> = (0..count).map(|_| cluster.spread_to_all()).inspect(|_| ended()).collect();
             Ok((records, cluster.world.trace()))
-        });
-    let played: Vec<_> = played.into_iter().collect::<Result<_, SetupError>>()?;
+        })?;
     let trace_hash = trace_of(played.iter().map(|(_, trace)| *trace));
     Ok((played.into_iter().flat_map(|(records, _)| records).collect(), trace_hash))
 }

@@ -6,7 +6,10 @@ use core::time::Duration;
 use super::STATE_KINDS;
 use super::feed::{OwnerKeys, feed, params_for_owners};
 use crate::config::{Config, Profile, Sends};
-use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, check_watch, trace_of};
+use crate::sim::experiment::runs::MemoryNeed;
+use crate::sim::experiment::{
+    Distribution, Progress, Runs, SetupError, check_capacities, check_range, check_watch, trace_of,
+};
 use crate::sim::{Bounds, Latency, Link, Observer, Passing, Spec, World};
 use crate::types::Span;
 
@@ -91,14 +94,10 @@ struct RunResult {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>, clock: &(dyn Fn() -> Duration + Sync)) -> Result<Report, SetupError> {
-    if setup.owners > super::OWNERS_MAX {
-        let (got, max) = (setup.owners.into(), super::OWNERS_MAX.into());
-        return Err(SetupError::OutOfRange { field: "owners", got, min: 0.0, max });
-    }
+    check_range("owners", setup.owners, 0..=super::OWNERS_MAX)?;
     check_watch(setup.watch)?;
     setup.runs.check()?;
-    let played = setup.runs.play(progress, |seed| play(setup, seed, clock));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, _>>()?;
+    let played = setup.runs.try_play(MemoryNeed::NEGLIGIBLE, progress, |seed| play(setup, seed, clock))?;
     let over_runs = |figure: fn(&RunResult) -> f64| played.iter().map(figure).collect();
     Ok(Report {
         about_state: over_runs(|run| run.about_state),

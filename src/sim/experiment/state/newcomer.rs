@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 use super::feed::{OwnerKeys, feed, params_for_owners};
 use super::{KEY, KEYS, VALUE};
 use crate::config::{Config, Profile, Sends};
-use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, trace_of};
+use crate::sim::experiment::runs::MemoryNeed;
+use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, check_range, trace_of};
 use crate::sim::{Bounds, Latency, Link, Observer, Passing, Spec, World};
 use crate::types::Span;
 
@@ -85,13 +86,9 @@ struct RunResult {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    if !(1..=super::OWNERS_MAX).contains(&setup.owners) {
-        let (got, max) = (setup.owners.into(), super::OWNERS_MAX.into());
-        return Err(SetupError::OutOfRange { field: "owners", got, min: 1.0, max });
-    }
+    check_range("owners", setup.owners, 1..=super::OWNERS_MAX)?;
     setup.runs.check()?;
-    let played = setup.runs.play(progress, |seed| play(setup, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, _>>()?;
+    let played = setup.runs.try_play(MemoryNeed::NEGLIGIBLE, progress, |seed| play(setup, seed))?;
     let state_bytes = u64::from(setup.owners) * u64::from(KEYS) * (KEY + VALUE) as u64;
     Ok(Report {
         joined_ms: played.iter().map(|run| run.joined_ms).collect(),

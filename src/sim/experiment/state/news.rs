@@ -86,8 +86,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
         _ => None,
     };
     let need = setup.base.memory_need(&writer_params(&setup.base)?)?;
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, _>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, seed))?;
     let interval_ms = interval.as_nanos() as f64 / 1e6;
     Ok(Report {
         intervals: played.iter().map(|run| run.all_ms / interval_ms).collect(),

@@ -9,7 +9,8 @@ use core::time::Duration;
 use super::feed::{OwnerKeys, feed, params_for_owners};
 use super::{KEYS, STATE_KINDS};
 use crate::config::{Config, Profile, Sends};
-use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, trace_of};
+use crate::sim::experiment::runs::MemoryNeed;
+use crate::sim::experiment::{Distribution, Progress, Runs, SetupError, check_capacities, check_range, trace_of};
 use crate::sim::{Bounds, Fate, HostId, Latency, Link, Observer, Passing, Spec, World};
 use crate::types::{Instant, Span};
 use crate::wire::Kind;
@@ -94,17 +95,10 @@ struct RunResult {
 /// # Errors
 /// If the setup is not valid, or if a capacity of a node or of the network was too small.
 pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> {
-    let keys = setup.owners.saturating_mul(KEYS);
-    let ranges =
-        [("owners", setup.owners, 1, crate::sim::experiment::state::OWNERS_MAX), ("differ", setup.differ, 1, keys)];
-    for (field, got, min, max) in ranges {
-        if !(min..=max).contains(&got) {
-            return Err(SetupError::OutOfRange { field, got: got.into(), min: min.into(), max: max.into() });
-        }
-    }
+    check_range("owners", setup.owners, 1..=super::OWNERS_MAX)?;
+    check_range("differ", setup.differ, 1..=setup.owners.saturating_mul(KEYS))?;
     setup.runs.check()?;
-    let played = setup.runs.play(progress, |seed| play(setup, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, _>>()?;
+    let played = setup.runs.try_play(MemoryNeed::NEGLIGIBLE, progress, |seed| play(setup, seed))?;
     let over_runs = |figure: fn(&RunResult) -> f64| played.iter().map(figure).collect();
     Ok(Report {
         bytes: over_runs(|run| run.bytes),

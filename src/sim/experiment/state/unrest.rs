@@ -103,8 +103,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
     setup.base.check_watched(2, setup.runs, setup.watch)?;
     let params = writer_params(&setup.base)?;
     let need = setup.base.memory_need(&params)?;
-    let played = setup.runs.play_within_memory(need, progress, |seed| play(setup, seed));
-    let played: Vec<RunResult> = played.into_iter().collect::<Result<_, _>>()?;
+    let played = setup.runs.try_play(need, progress, |seed| play(setup, seed))?;
     Ok(Report {
         agree_percent: played.iter().map(|run| run.equal as f64 / run.compared.max(1) as f64 * 100.0).collect(),
         compared: played.iter().map(|run| run.compared).sum(),
