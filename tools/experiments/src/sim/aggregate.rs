@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 
 use bruit::sim::experiment::aggregate::{self, Method, Report, Setup};
-use bruit::sim::experiment::trace_of;
+use bruit::sim::experiment::{Distribution, trace_of};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, three_digits};
-use bruit_terminal::progress::Line;
-use serde::Serialize;
+use bruit_terminal::output::{Paint, three_digits};
 
-use super::common::{Common, engine_description, permille, setup_failure};
-use super::document::{DistributionFigures, Document};
+use super::common::{Common, engine_description, permille};
+use super::document::{Json, Object, share};
 use super::heading::{heading, nodes, percent, runs};
 use super::help_defaults::HelpDefaults;
 use super::mongering::small;
+use super::rows::{Column, hash_line, table};
+use super::runner;
 
 /// Averaging by gossip: the number of rounds until all nodes are accurate to 1 %, under several losses
 #[derive(Debug, clap::Args)]
@@ -36,7 +36,7 @@ pub struct Args {
     #[arg(long, value_name = "SHARE", value_parser = permille, default_value = "0")]
     crashed: u32,
     /// The number of rounds
-    #[arg(long, default_value_t = 40)]
+    #[arg(long, default_value_t = Setup::new(Method::Node).rounds)]
     rounds: u32,
     /// Draw the error of the worst node by round, at the highest loss, into this SVG file
     #[arg(long, value_name = "FILE")]
@@ -104,49 +104,31 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     for (name, loss_permille) in names.iter().flat_map(|name| args.losses.iter().map(move |loss| (*name, *loss))) {
         let mut setup = Setup { method: name.method(), ..setup.clone() };
         setup.base.link.loss_permille = loss_permille;
-        let line = Line::new(&format!("aggregate, {}, loss {}", name.label(), percent(loss_permille)));
-        let report = aggregate::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
+        let task = format!("aggregate, {}, loss {}", name.label(), percent(loss_permille));
+        let report = runner::simulate(&task, setup, aggregate::run)?.report;
         rows.push(Row { name, loss_permille, report });
     }
     Ok(Results { setup, rows })
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    crashed: f64,
-    rounds: u32,
-    rows: Vec<RowFigures>,
-}
-
-#[derive(Serialize)]
-struct RowFigures {
-    method: &'static str,
-    engine: &'static str,
-    loss: f64,
-    right_after: DistributionFigures,
-    never: u32,
-    datagrams: DistributionFigures,
-    /// The relative error of the least accurate node after each round: the mean over all runs, and the highest.
-    worst: Vec<(f64, f64)>,
-}
-
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, rows }: &Results) -> Document<'static, Figures> {
-    let share = |permille: u32| f64::from(permille) / 1_000.0;
-    let figures = |row: &Row| RowFigures {
-        method: row.name.label(),
-        engine: row.report.engine.name(),
-        loss: share(row.loss_permille),
-        right_after: row.report.right_after.into(),
-        never: row.report.never,
-        datagrams: row.report.datagrams.into(),
-        worst: row.report.worst.clone(),
+pub fn document(Results { setup, rows }: &Results) -> Object {
+    let row = |Row { name, loss_permille, report }: &Row| {
+        Object::new()
+            .with("method", name.label())
+            .with("engine", report.engine.name())
+            .with("loss", share(*loss_permille))
+            .with("right_after", report.right_after)
+            .with("never", report.never)
+            .with("datagrams", report.datagrams)
+            // The relative error of the least accurate node after each round: the mean over all runs, and the highest.
+            .list("worst", report.worst.iter().map(|&(mean, most)| Json::list([mean, most])))
     };
-    let hash = hash(rows);
-    let rows = rows.iter().map(figures).collect();
-    let figures = Figures { crashed: share(setup.crashed_permille), rounds: setup.rounds, rows };
-    Document::new("aggregate", &setup.base, setup.runs, figures, hash).with_engine_by_row()
+    Object::experiment("aggregate", &setup.base, setup.runs)
+        .with("crashed", share(setup.crashed_permille))
+        .with("rounds", setup.rounds)
+        .list("rows", rows.iter().map(row))
+        .trace_hash(hash(rows))
 }
 
 fn hash(rows: &[Row]) -> u64 {
@@ -158,37 +140,24 @@ pub fn text(Results { setup, rows }: &Results, paint: Paint) -> String {
     let crashed = format!("{} crash", percent(setup.crashed_permille));
     let rounds = format!("{} rounds", setup.rounds);
     let title = heading("aggregate", [nodes(&setup.base), crashed, rounds, runs(setup.runs)]);
-    format!("{title}{}trace hash {:016x}\n", table(rows).render(paint), hash(rows))
+    title + &table(&COLUMNS, rows).render(paint) + &hash_line(hash(rows))
 }
 
-fn table(rows: &[Row]) -> Table {
-    let titles = ["method", ">loss", ">right after", ">most", ">never", ">worst at the end", ">datagrams", "engine"];
-    let mut table = Table::new(&titles);
-    for row in rows {
-        let report = &row.report;
-        let [mean, most] = right_after(report);
-        let cells = [
-            row.name.label().to_owned(),
-            format!("{} %", f64::from(row.loss_permille) / 10.0),
-            mean,
-            most,
-            report.never.to_string(),
-            error_at_end(report),
-            three_digits(report.datagrams.mean),
-            engine_description(report.engine).to_owned(),
-        ];
-        table.row(cells.map(Into::into));
-    }
-    table
-}
+const COLUMNS: [Column<Row>; 8] = [
+    ("method", |row| row.name.label().into()),
+    (">loss", |row| percent(row.loss_permille).into()),
+    (">right after", |row| right_after(&row.report, |d| d.mean).into()),
+    (">most", |row| right_after(&row.report, |d| d.max).into()),
+    (">never", |row| row.report.never.to_string().into()),
+    (">worst at the end", |row| error_at_end(&row.report).into()),
+    (">datagrams", |row| three_digits(row.report.datagrams.mean).into()),
+    ("engine", |row| engine_description(row.report.engine).into()),
+];
 
-/// Returns the number of rounds until the estimates of all nodes are accurate to 1 %, as the mean and the highest over
-/// all runs. Returns dashes if some run ended before that.
-pub fn right_after(report: &Report) -> [String; 2] {
-    if report.never > 0 {
-        return ["-".to_owned(), "-".to_owned()];
-    }
-    [three_digits(report.right_after.mean), three_digits(report.right_after.max)]
+/// Returns one statistic over all runs of the number of rounds until the estimates of all nodes are accurate to 1 %.
+/// Returns a dash if some run ended before that.
+pub fn right_after(report: &Report, of: fn(Distribution) -> f64) -> String {
+    if report.never > 0 { "-".to_owned() } else { three_digits(of(report.right_after)) }
 }
 
 /// Returns the relative error of the least accurate node after the last round, in percent, as the mean over all runs.

@@ -3,17 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bruit::sim::experiment::churn::{self, Report, Setup};
+use bruit::sim::experiment::churn::{self, Report, Row, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{BAD, Cell, GOOD, Paint, Table, bytes, three_digits};
-use serde::Serialize;
+use bruit_terminal::output::{BAD, Cell, GOOD, Paint, bytes, three_digits};
 
 use super::common::Common;
-use super::document::{DistributionFigures, Document, MemoryFigures};
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
-use super::rows::time;
+use super::rows::{Column, hash_line, size, table, time};
 use super::runner;
 
 /// Nodes join and leave at increasing rates, until the members' views lag behind
@@ -37,27 +36,6 @@ pub struct Args {
     pub svg: Option<PathBuf>,
 }
 
-#[derive(Serialize)]
-struct Row {
-    rate: f64,
-    join_known_ms: DistributionFigures,
-    leave_known_ms: DistributionFigures,
-    unknown: u64,
-    skipped: u64,
-    bytes_per_node_s: f64,
-    false_deaths: u64,
-    lags: bool,
-    #[serde(flatten)]
-    memory: MemoryFigures,
-}
-
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    rates: Vec<Row>,
-    ceiling: Option<f64>,
-}
-
 /// The setup of the experiment and its results.
 pub type Results = runner::Results<Setup, Report>;
 
@@ -73,57 +51,45 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let rates = report.rows.iter().map(|row| Row {
-        rate: row.rate,
-        join_known_ms: row.join_known_ms.into(),
-        leave_known_ms: row.leave_known_ms.into(),
-        unknown: row.unknown,
-        skipped: row.skipped,
-        bytes_per_node_s: row.bytes_per_node_s,
-        false_deaths: row.false_deaths,
-        lags: row.lags,
-        memory: row.memory.into(),
-    });
-    let figures = Figures { rates: rates.collect(), ceiling: report.ceiling };
-    Document::new("churn", &setup.base, setup.runs, figures, report.trace_hash)
+pub fn document(Results { setup, report }: &Results) -> Object {
+    let row = |row: &Row| {
+        Object::new()
+            .with("rate", row.rate)
+            .with("join_known_ms", row.join_known_ms)
+            .with("leave_known_ms", row.leave_known_ms)
+            .with("unknown", row.unknown)
+            .with("skipped", row.skipped)
+            .with("bytes_per_node_s", row.bytes_per_node_s)
+            .with("false_deaths", row.false_deaths)
+            .with("lags", row.lags)
+            .memory(row.memory)
+    };
+    Object::on_nodes("churn", &setup.base, setup.runs)
+        .list("rates", report.rows.iter().map(row))
+        .with("ceiling", report.ceiling)
+        .trace_hash(report.trace_hash)
 }
+
+const COLUMNS: [Column<Row>; 11] = [
+    (">joins/s", |row| three_digits(row.rate).into()),
+    (">known p50", |row| time(row.join_known_ms, |d| d.p50).into()),
+    (">known p99", |row| time(row.join_known_ms, |d| d.p99).into()),
+    (">gone p50", |row| time(row.leave_known_ms, |d| d.p50).into()),
+    (">gone p99", |row| time(row.leave_known_ms, |d| d.p99).into()),
+    (">unknown", |row| row.unknown.to_string().into()),
+    (">skipped", |row| row.skipped.to_string().into()),
+    (">sent/node/s", |row| size(row.bytes_per_node_s).into()),
+    (">false deaths", |row| row.false_deaths.to_string().into()),
+    (">memory/node", |row| bytes(row.memory.node_bytes).into()),
+    ("", |row| if row.lags { Cell::new(BAD, "lags") } else { Cell::new(GOOD, "keeps up") }),
+];
 
 /// Returns the results as text for people.
 pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let watch = format!("watched {} at each rate", as_typed(setup.watch));
     let title = heading("churn", [nodes(&setup.base), watch, loss(&setup.base), runs(setup.runs)]);
-    let titles = [
-        ">joins/s",
-        ">known p50",
-        ">known p99",
-        ">gone p50",
-        ">gone p99",
-        ">unknown",
-        ">skipped",
-        ">sent/node/s",
-        ">false deaths",
-        ">memory/node",
-        "",
-    ];
-    let mut table = Table::new(&titles);
-    for row in &report.rows {
-        table.row([
-            three_digits(row.rate).into(),
-            time(row.join_known_ms, |d| d.p50).into(),
-            time(row.join_known_ms, |d| d.p99).into(),
-            time(row.leave_known_ms, |d| d.p50).into(),
-            time(row.leave_known_ms, |d| d.p99).into(),
-            row.unknown.to_string().into(),
-            row.skipped.to_string().into(),
-            bytes(row.bytes_per_node_s.round() as u64).into(),
-            row.false_deaths.to_string().into(),
-            bytes(row.memory.node_bytes).into(),
-            if row.lags { Cell::new(BAD, "lags") } else { Cell::new(GOOD, "keeps up") },
-        ]);
-    }
-    let mut text = title + &table.render(paint);
+    let mut text = title + &table(&COLUMNS, &report.rows).render(paint);
     text += "known, gone: until 99 % of the nodes see a new member as up, or a departed one as gone; skipped: \
              departures of nodes that had not joined yet\n";
-    text + &format!("trace hash {:016x}\n", report.trace_hash)
+    text + &hash_line(report.trace_hash)
 }

@@ -1,5 +1,7 @@
 //! The flags that all experiments share.
 
+use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
 use bruit::Profile;
@@ -64,6 +66,27 @@ impl Common {
             ..base.link
         };
         *runs = Runs { count: self.runs.unwrap_or(runs.count), seed: self.seed };
+    }
+}
+
+/// The value of a flag for a time. It can be printed, so that the flag can take its default from the library.
+#[derive(Clone, Copy, Debug)]
+pub struct Time(pub Duration);
+
+impl FromStr for Time {
+    type Err = humantime::DurationError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        humantime::parse_duration(text).map(Self)
+    }
+}
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.subsec_nanos() {
+            0 => write!(f, "{}s", self.0.as_secs()),
+            _ => humantime::format_duration(self.0).fmt(f),
+        }
     }
 }
 

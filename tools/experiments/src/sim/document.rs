@@ -1,117 +1,152 @@
-//! The parts of the JSON document that all experiments share. Each experiment adds its own figures.
+//! Builds the JSON documents. An experiment names each of its keys once, beside the value.
 
-use bruit::sim::experiment::{self, Base, Distribution, Engine, Memory, Runs};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint};
-use serde::Serialize;
+use bruit::Span;
+use bruit::sim::experiment::{Base, Distribution, Engine, Memory, Moment, Runs};
+use serde::{Serialize, Serializer};
+use serde_json::Value;
 
-use super::rows::Rows;
+/// A JSON object. Unlike that of `serde_json`, it keeps its keys in the order in which they were added.
+#[derive(Default)]
+pub struct Object(Vec<(&'static str, Json)>);
 
-/// The JSON document of one experiment: its setup, its figures, and a hash over the course of the simulation, which is
-/// the same for the same seed.
+/// The value of a key in an [`Object`].
 #[derive(Serialize)]
-pub struct Document<'a, T> {
-    schema: u32,
-    scenario: &'a str,
-    nodes: u32,
-    loss: f64,
-    runs: u32,
-    seed: u64,
-    /// The engine of the experiment: real nodes or a simple model. Missing if each row of the figures has its own
-    /// engine.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    engine: Option<&'static str>,
-    #[serde(flatten)]
-    figures: T,
-    trace_hash: String,
+#[serde(untagged)]
+pub enum Json {
+    Plain(Value),
+    List(Vec<Json>),
+    Object(Object),
 }
 
-impl<'a, T> Document<'a, T> {
-    /// Creates the document of an experiment that was run on real nodes.
-    pub fn new(scenario: &'a str, base: &Base, runs: Runs, figures: T, trace_hash: u64) -> Self {
-        Self {
-            schema: 1,
-            scenario,
-            nodes: base.nodes,
-            loss: f64::from(base.link.loss_permille) / 1_000.0,
-            runs: runs.count,
-            seed: runs.seed,
-            engine: Some(Engine::Node.name()),
-            figures,
-            trace_hash: format!("{trace_hash:016x}"),
+impl Object {
+    /// Creates an object without keys.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Begins a document with its schema version and the name of its experiment.
+    pub fn scenario(name: &str) -> Self {
+        Self::new().with("schema", 1_u32).with("scenario", name)
+    }
+
+    /// Begins the document of an experiment in which each row has its own engine: real nodes or a simple model.
+    pub fn experiment(name: &str, base: &Base, runs: Runs) -> Self {
+        Self::scenario(name)
+            .with("nodes", base.nodes)
+            .with("loss", share(base.link.loss_permille))
+            .with("runs", runs.count)
+            .with("seed", runs.seed)
+    }
+
+    /// Begins the document of an experiment that was run on real nodes.
+    pub fn on_nodes(name: &str, base: &Base, runs: Runs) -> Self {
+        Self::experiment(name, base, runs).with("engine", Engine::Node.name())
+    }
+
+    /// Adds a key. `None` becomes null.
+    pub fn with(mut self, key: &'static str, value: impl Into<Json>) -> Self {
+        debug_assert!(self.0.iter().all(|(known, _)| *known != key), "the key {key} is there already");
+        self.0.push((key, value.into()));
+        self
+    }
+
+    /// Adds a key whose value is a list.
+    pub fn list(self, key: &'static str, items: impl IntoIterator<Item: Into<Json>>) -> Self {
+        self.with(key, Json::list(items))
+    }
+
+    /// Adds the memory that the nodes allocate.
+    pub fn memory(self, memory: Memory) -> Self {
+        self.with("memory_bytes_per_node", memory.node_bytes).with("memory_bytes", memory.all_bytes)
+    }
+
+    /// Ends a document with the hash over the course of the simulation, which is the same for the same seed.
+    pub fn trace_hash(self, hash: u64) -> Self {
+        self.with("trace_hash", format!("{hash:016x}"))
+    }
+}
+
+impl Serialize for Object {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(key, value)| (key, value)))
+    }
+}
+
+impl Json {
+    /// Creates a list.
+    pub fn list(items: impl IntoIterator<Item: Into<Self>>) -> Self {
+        Self::List(items.into_iter().map(Into::into).collect())
+    }
+}
+
+/// Lets the types that `serde_json` converts be values.
+macro_rules! plain {
+    ($($type:ty),*) => {$(
+        impl From<$type> for Json {
+            fn from(value: $type) -> Self {
+                Self::Plain(value.into())
+            }
         }
-    }
-
-    /// Removes the field `engine`, which says whether real nodes or a simple model ran the experiment. This is for
-    /// experiments in which the engine differs from row to row.
-    pub fn with_engine_by_row(self) -> Self {
-        Self { engine: None, ..self }
-    }
+    )*};
 }
 
-impl<T: Serialize> Document<'_, T> {
-    /// Prints the results: as JSON if `json` is true, and otherwise as a table for people, with `title` above it.
-    pub fn show(&self, json: bool, title: &str, rows: &Rows) -> Result<(), Failure> {
-        if json { output::print_json(self) } else { output::print(&format!("{title}{}", rows.render(Paint::stdout()))) }
+plain!(bool, u32, u64, f64, &str, String, serde_json::Map<String, Value>);
+
+impl From<Object> for Json {
+    fn from(object: Object) -> Self {
+        Self::Object(object)
     }
 }
 
-/// The memory that the nodes of an experiment allocate, for the JSON document.
-#[derive(Serialize)]
-pub struct MemoryFigures {
-    memory_bytes_per_node: u64,
-    memory_bytes: u64,
-}
-
-impl From<Memory> for MemoryFigures {
-    fn from(memory: Memory) -> Self {
-        Self { memory_bytes_per_node: memory.node_bytes, memory_bytes: memory.all_bytes }
+impl<T: Into<Self>> From<Option<T>> for Json {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Plain(Value::Null), Into::into)
     }
 }
 
-/// A distribution for the JSON document. All figures of an empty sample are null.
-#[derive(Serialize)]
-pub struct DistributionFigures {
-    count: u64,
-    mean: Option<f64>,
-    standard_error: Option<f64>,
-    min: Option<f64>,
-    p5: Option<f64>,
-    p50: Option<f64>,
-    p95: Option<f64>,
-    p99: Option<f64>,
-    max: Option<f64>,
-}
-
-impl From<Distribution> for DistributionFigures {
+/// All figures of an empty sample are null.
+impl From<Distribution> for Json {
     fn from(d: Distribution) -> Self {
-        let of = |figure: fn(Distribution) -> f64| d.some().map(figure);
-        Self {
-            count: d.count,
-            mean: of(|d| d.mean),
-            standard_error: of(|d| d.standard_error),
-            min: of(|d| d.min),
-            p5: of(|d| d.p5),
-            p50: of(|d| d.p50),
-            p95: of(|d| d.p95),
-            p99: of(|d| d.p99),
-            max: of(|d| d.max),
-        }
+        let of = |figure: f64| (d.count > 0).then_some(figure);
+        Object::new()
+            .with("count", d.count)
+            .with("mean", of(d.mean))
+            .with("standard_error", of(d.standard_error))
+            .with("min", of(d.min))
+            .with("p5", of(d.p5))
+            .with("p50", of(d.p50))
+            .with("p95", of(d.p95))
+            .with("p99", of(d.p99))
+            .with("max", of(d.max))
+            .into()
     }
 }
 
-/// One point of a curve over time, for the JSON document.
-#[derive(Serialize)]
-pub struct Moment {
-    ms: f64,
-    mean: f64,
-    min: f64,
-    max: f64,
+/// One point of a curve over time.
+impl From<&Moment> for Json {
+    fn from(at: &Moment) -> Self {
+        Object::new().with("ms", at.ms).with("mean", at.mean).with("min", at.min).with("max", at.max).into()
+    }
 }
 
-impl Moment {
-    /// Converts all points of a curve into the form that the JSON document has.
-    pub fn curve(moments: &[experiment::Moment]) -> Vec<Self> {
-        moments.iter().map(|&experiment::Moment { ms, mean, min, max }| Self { ms, mean, min, max }).collect()
+/// Converts thousandths into a share between 0 and 1.
+pub fn share(permille: u32) -> f64 {
+    f64::from(permille) / 1e3
+}
+
+/// Returns a time in seconds, in steps of a millisecond.
+pub fn seconds(span: Span) -> f64 {
+    span.as_millis() as f64 / 1e3
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_keep_their_order() {
+        let row = Object::new().with("z", f64::NAN).with("y", None::<u32>);
+        let text = bruit_terminal::output::json(&Object::scenario("x").list("rows", [row]).with("a", 1.0));
+        assert_eq!(text, r#"{"schema":1,"scenario":"x","rows":[{"z":null,"y":null}],"a":1.0}"#);
     }
 }

@@ -1,18 +1,17 @@
 //! `bruit sim false-death`: counts living members that are declared dead because datagrams are lost.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use bruit::sim::experiment::false_death::{self, Report, Setup};
+use bruit::sim::experiment::false_death::{self, Report, Row, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, bytes, three_digits};
-use serde::Serialize;
+use bruit_terminal::output::{Paint, bytes, three_digits};
 
-use super::common::Common;
-use super::document::{DistributionFigures, Document, MemoryFigures};
-use super::heading::{heading, nodes, runs};
+use super::common::{Common, Time};
+use super::document::{Object, seconds, share};
+use super::heading::{heading, nodes, percent, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
+use super::rows::{Column, hash_line, size, table};
 use super::runner;
 
 /// Only datagrams are lost: how many living members are suspected or declared dead
@@ -26,31 +25,11 @@ pub struct Args {
     #[command(flatten)]
     pub common: Common,
     /// How long to observe the cluster
-    #[arg(long, value_name = "TIME", default_value = "600s", value_parser = humantime::parse_duration)]
-    watch: Duration,
+    #[arg(long, value_name = "TIME", default_value_t = Time(Setup::new(Profile::Lan).watch.into()))]
+    watch: Time,
     /// Draw suspicions and verdicts by loss into this SVG file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
-}
-
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    watch_s: f64,
-    losses: Vec<f64>,
-    rows: Vec<Row>,
-    #[serde(flatten)]
-    memory: MemoryFigures,
-}
-
-#[derive(Serialize)]
-struct Row {
-    loss: f64,
-    verdicts: DistributionFigures,
-    suspicions: DistributionFigures,
-    accusations: DistributionFigures,
-    datagrams_per_node_s: DistributionFigures,
-    bytes_per_node_s: DistributionFigures,
 }
 
 /// The setup of the experiment and its results.
@@ -58,7 +37,7 @@ pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
-    let mut setup = Setup { watch: Span::from(args.watch), ..Setup::new(args.common.profile) };
+    let mut setup = Setup { watch: Span::from(args.watch.0), ..Setup::new(args.common.profile) };
     args.common.apply(&mut setup.base, &mut setup.runs);
     if let Some(loss) = args.common.loss {
         setup.losses_permille = vec![loss];
@@ -68,56 +47,44 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
 
 /// Returns the loss rates to try, as shares between 0 and 1.
 fn losses(setup: &Setup) -> Vec<f64> {
-    setup.losses_permille.iter().map(|permille| f64::from(*permille) / 1e3).collect()
+    setup.losses_permille.iter().copied().map(share).collect()
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let row = |row: &false_death::Row| Row {
-        loss: f64::from(row.loss_permille) / 1e3,
-        verdicts: row.verdicts.into(),
-        suspicions: row.suspicions.into(),
-        accusations: row.accusations.into(),
-        datagrams_per_node_s: row.datagrams_per_node_s.into(),
-        bytes_per_node_s: row.bytes_per_node_s.into(),
+pub fn document(Results { setup, report }: &Results) -> Object {
+    let row = |row: &Row| {
+        Object::new()
+            .with("loss", share(row.loss_permille))
+            .with("verdicts", row.verdicts)
+            .with("suspicions", row.suspicions)
+            .with("accusations", row.accusations)
+            .with("datagrams_per_node_s", row.datagrams_per_node_s)
+            .with("bytes_per_node_s", row.bytes_per_node_s)
     };
-    let watch_s = setup.watch.as_millis() as f64 / 1e3;
-    let figures = Figures {
-        watch_s,
-        losses: losses(setup),
-        rows: report.rows.iter().map(row).collect(),
-        memory: report.memory.into(),
-    };
-    Document::new("false-death", &setup.base, setup.runs, figures, report.trace_hash)
+    Object::on_nodes("false-death", &setup.base, setup.runs)
+        .with("watch_s", seconds(setup.watch))
+        .list("losses", losses(setup))
+        .list("rows", report.rows.iter().map(row))
+        .memory(report.memory)
+        .trace_hash(report.trace_hash)
 }
+
+const COLUMNS: [Column<Row>; 7] = [
+    ("loss", |row| percent(row.loss_permille).into()),
+    (">false verdicts", |row| three_digits(row.verdicts.mean).into()),
+    (">most", |row| three_digits(row.verdicts.max).into()),
+    (">own suspicions", |row| three_digits(row.accusations.mean).into()),
+    (">suspicions", |row| three_digits(row.suspicions.mean).into()),
+    (">datagrams/node/s", |row| three_digits(row.datagrams_per_node_s.mean).into()),
+    (">payload/node/s", |row| size(row.bytes_per_node_s.mean).into()),
+];
 
 /// Returns the results as text for people.
 pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let watch = format!("watched {} at each loss", as_typed(setup.watch));
     let title = heading("false-death", [nodes(&setup.base), watch, runs(setup.runs)]);
-    let mut table = Table::new(&[
-        "loss",
-        ">false verdicts",
-        ">most",
-        ">own suspicions",
-        ">suspicions",
-        ">datagrams/node/s",
-        ">payload/node/s",
-    ]);
-    for row in &report.rows {
-        let cells = [
-            format!("{} %", f64::from(row.loss_permille) / 10.0),
-            three_digits(row.verdicts.mean),
-            three_digits(row.verdicts.max),
-            three_digits(row.accusations.mean),
-            three_digits(row.suspicions.mean),
-            three_digits(row.datagrams_per_node_s.mean),
-            bytes(row.bytes_per_node_s.mean.round() as u64),
-        ];
-        table.row(cells.map(Into::into));
-    }
     let [node, all] = [report.memory.node_bytes, report.memory.all_bytes].map(bytes);
-    let mut text = title + &table.render(paint);
+    let mut text = title + &table(&COLUMNS, &report.rows).render(paint);
     text += &format!("memory allocated: {node} by a node, {all} by all\n");
-    text + &format!("trace hash {:016x}\n", report.trace_hash)
+    text + &hash_line(report.trace_hash)
 }

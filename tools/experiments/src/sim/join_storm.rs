@@ -6,10 +6,9 @@ use bruit::Profile;
 use bruit::sim::experiment::join_storm::{self, Report, Setup};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::Paint;
-use serde::Serialize;
 
 use super::common::Common;
-use super::document::{DistributionFigures, Document, MemoryFigures, Moment};
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
 use super::rows::Rows;
@@ -26,24 +25,6 @@ pub struct Args {
     pub svg: Option<PathBuf>,
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    half_joined_ms: DistributionFigures,
-    all_joined_ms: DistributionFigures,
-    all_know_all_ms: DistributionFigures,
-    known: Vec<Moment>,
-    unfinished: u32,
-    bytes_per_node: DistributionFigures,
-    datagrams_per_node: DistributionFigures,
-    late_knows_all_ms: DistributionFigures,
-    late_known_by_half_ms: DistributionFigures,
-    late_known_by_all_ms: DistributionFigures,
-    suspicions: u64,
-    #[serde(flatten)]
-    memory: MemoryFigures,
-}
-
 /// The setup of the experiment and its results.
 pub type Results = runner::Results<Setup, Report>;
 
@@ -55,22 +36,21 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let figures = Figures {
-        half_joined_ms: report.half_joined_ms.into(),
-        all_joined_ms: report.all_joined_ms.into(),
-        all_know_all_ms: report.all_know_all_ms.into(),
-        known: Moment::curve(&report.known),
-        unfinished: report.unfinished,
-        bytes_per_node: report.bytes_per_node.into(),
-        datagrams_per_node: report.datagrams_per_node.into(),
-        late_knows_all_ms: report.late_knows_all_ms.into(),
-        late_known_by_half_ms: report.late_known_by_half_ms.into(),
-        late_known_by_all_ms: report.late_known_by_all_ms.into(),
-        suspicions: report.suspicions,
-        memory: report.memory.into(),
-    };
-    Document::new("join-storm", &setup.base, setup.runs, figures, report.trace_hash)
+pub fn document(Results { setup, report }: &Results) -> Object {
+    Object::on_nodes("join-storm", &setup.base, setup.runs)
+        .with("half_joined_ms", report.half_joined_ms)
+        .with("all_joined_ms", report.all_joined_ms)
+        .with("all_know_all_ms", report.all_know_all_ms)
+        .list("known", &report.known)
+        .with("unfinished", report.unfinished)
+        .with("bytes_per_node", report.bytes_per_node)
+        .with("datagrams_per_node", report.datagrams_per_node)
+        .with("late_knows_all_ms", report.late_knows_all_ms)
+        .with("late_known_by_half_ms", report.late_known_by_half_ms)
+        .with("late_known_by_all_ms", report.late_known_by_all_ms)
+        .with("suspicions", report.suspicions)
+        .memory(report.memory)
+        .trace_hash(report.trace_hash)
 }
 
 /// Returns the results as text for people.

@@ -8,12 +8,11 @@ use bruit::sim::experiment::Distribution;
 use bruit::sim::experiment::lifeguard::{self, Blocks, Figures as Run, Report, RowReport, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, bytes, three_digits};
+use bruit_terminal::output::{Paint, Table, bytes, three_digits};
 use bruit_terminal::plot;
-use serde::Serialize;
 
 use super::common::Common;
-use super::document::{DistributionFigures, Document};
+use super::document::{Json, Object, seconds};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
 use super::rows::time;
@@ -51,42 +50,6 @@ pub struct Args {
     svg_latency: Option<PathBuf>,
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    watch_s: f64,
-    rows: Vec<Row>,
-}
-
-#[derive(Serialize)]
-struct Row {
-    name: &'static str,
-    false_positives: u64,
-    false_positives_at_healthy: u64,
-    messages: u64,
-    bytes: u64,
-    percent_of_first_row: Option<[Option<f64>; 4]>,
-    paper_percent: Option<[f64; 4]>,
-    false_positives_per_run: DistributionFigures,
-    false_positives_at_healthy_per_run: DistributionFigures,
-    messages_per_run: DistributionFigures,
-    bytes_per_run: DistributionFigures,
-    first_detected_ms: DistributionFigures,
-    all_detected_ms: DistributionFigures,
-    cells: Vec<Cell>,
-}
-
-#[derive(Serialize)]
-struct Cell {
-    starved: u32,
-    pause_ms: u64,
-    interval_ms: u64,
-    false_positives: u64,
-    false_positives_at_healthy: u64,
-    messages: u64,
-    bytes: u64,
-}
-
 /// The columns of the tables in the Lifeguard paper, each as a function that reads the count from a run.
 pub const COLUMNS: [fn(&Run) -> u64; 4] =
     [|r| r.false_positives, |r| r.false_positives_at_healthy, |r| r.messages, |r| r.bytes];
@@ -99,11 +62,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     plot::writable(args.svg.as_deref())?;
     plot::writable(args.svg_latency.as_deref())?;
     let results = simulate(args)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&text(&results, Paint::stdout()))
-    };
+    let shown = runner::show(&args.common, &results, document, text);
     let saved = plot::save(args.svg.as_deref(), || picture::false_positives(&results));
     plot::save(args.svg_latency.as_deref(), || picture::latency(&results))?;
     saved.and(shown)
@@ -111,8 +70,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 
 /// Runs the experiment.
 pub fn simulate(args: &Args) -> Result<Results, Failure> {
-    let setup = setup(args);
-    runner::simulate("lifeguard", setup, lifeguard::run)
+    runner::simulate("lifeguard", setup(args), lifeguard::run)
 }
 
 fn setup(args: &Args) -> Setup {
@@ -124,14 +82,14 @@ fn setup(args: &Args) -> Setup {
         _ if args.whole => whole.to_vec(),
         _ => distinct(cells.iter().map(usual)),
     };
-    let members = match &args.starved[..] {
+    let starved = match &args.starved[..] {
         [] if args.whole => Setup::MEMBERS.to_vec(),
-        [] => distinct(setup.cells.iter().map(|cell| cell.members)),
+        [] => members(&setup),
         given => given.to_vec(),
     };
     let pauses = part(given(&args.pause), &Setup::PAUSES, |cell| cell.pause, &setup.cells);
     let intervals = part(given(&args.interval), &Setup::INTERVALS, |cell| cell.interval, &setup.cells);
-    setup.cells = Setup::grid(&members, &pauses, &intervals);
+    setup.cells = Setup::grid(&starved, &pauses, &intervals);
     setup
 }
 
@@ -156,43 +114,37 @@ pub fn percent(report: &Report, row: &RowReport) -> Option<[Option<f64>; 4]> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
+pub fn document(Results { setup, report }: &Results) -> Object {
     let row = |row: &RowReport| {
-        let [false_positives, false_positives_at_healthy, messages, bytes] = COLUMNS.map(|column| row.total(column));
-        let [all, healthy, sent, payload] = COLUMNS.map(|column| row.spread(column).into());
-        Row {
-            name: row.row.name(),
-            false_positives,
-            false_positives_at_healthy,
-            messages,
-            bytes,
-            percent_of_first_row: percent(report, row),
-            paper_percent: row.row.printed(),
-            false_positives_per_run: all,
-            false_positives_at_healthy_per_run: healthy,
-            messages_per_run: sent,
-            bytes_per_run: payload,
-            first_detected_ms: row.times(|run| &run.first_detected_ms).into(),
-            all_detected_ms: row.times(|run| &run.all_detected_ms).into(),
-            cells: row.cells.iter().map(cell).collect(),
-        }
+        with_counts(Object::new().with("name", row.row.name()), |column| row.total(column))
+            .with("percent_of_first_row", percent(report, row).map(Json::list))
+            .with("paper_percent", row.row.printed().map(Json::list))
+            .with("false_positives_per_run", row.spread(|run| run.false_positives))
+            .with("false_positives_at_healthy_per_run", row.spread(|run| run.false_positives_at_healthy))
+            .with("messages_per_run", row.spread(|run| run.messages))
+            .with("bytes_per_run", row.spread(|run| run.bytes))
+            .with("first_detected_ms", row.times(|run| &run.first_detected_ms))
+            .with("all_detected_ms", row.times(|run| &run.all_detected_ms))
+            .list("cells", row.cells.iter().map(cell))
     };
-    let watch_s = setup.watch.as_millis() as f64 / 1e3;
-    let figures = Figures { watch_s, rows: report.rows.iter().map(row).collect() };
-    Document::new("lifeguard", &setup.base, setup.runs, figures, report.trace_hash)
+    Object::on_nodes("lifeguard", &setup.base, setup.runs)
+        .with("watch_s", seconds(setup.watch))
+        .list("rows", report.rows.iter().map(row))
+        .trace_hash(report.trace_hash)
 }
 
-fn cell(cell: &lifeguard::Cell) -> Cell {
-    let of = |column: fn(&Run) -> u64| cell.runs.iter().map(column).sum();
-    Cell {
-        starved: cell.blocks.members,
-        pause_ms: cell.blocks.pause.as_millis(),
-        interval_ms: cell.blocks.interval.as_millis(),
-        false_positives: of(|r| r.false_positives),
-        false_positives_at_healthy: of(|r| r.false_positives_at_healthy),
-        messages: of(|r| r.messages),
-        bytes: of(|r| r.bytes),
-    }
+fn cell(lifeguard::Cell { blocks, runs }: &lifeguard::Cell) -> Object {
+    let object = Object::new()
+        .with("starved", blocks.members)
+        .with("pause_ms", blocks.pause.as_millis())
+        .with("interval_ms", blocks.interval.as_millis());
+    with_counts(object, |column| runs.iter().map(column).sum())
+}
+
+/// Adds the `total` of each of the [`COLUMNS`].
+fn with_counts(object: Object, total: impl Fn(fn(&Run) -> u64) -> u64) -> Object {
+    let keys = ["false_positives", "false_positives_at_healthy", "messages", "bytes"];
+    keys.into_iter().zip(COLUMNS).fold(object, |object, (key, column)| object.with(key, total(column)))
 }
 
 fn members(setup: &Setup) -> Vec<u32> {
@@ -237,12 +189,12 @@ fn table(report: &Report) -> Table {
         let counts = [row.row.name().to_owned(), all.to_string(), healthy.to_string(), messages.to_string()];
         let shares = percent(report, row).into_iter().flatten().map(share);
         let cells = counts.into_iter().chain([bytes(payload)]).chain(shares).chain([first, everybody]);
-        table.row(cells.map(Into::into));
+        table.text_row(cells);
     }
     for row in &report.rows {
         let Some(printed) = row.row.printed() else { continue };
         let counts = [format!("{}, paper", row.row.name()), String::new(), String::new(), String::new(), String::new()];
-        table.row(counts.into_iter().chain(printed.map(|p| share(Some(p)))).map(Into::into));
+        table.text_row(counts.into_iter().chain(printed.map(|p| share(Some(p)))));
     }
     table.row(["trace hash".into(), format!("{:016x}", report.trace_hash).into()]);
     table

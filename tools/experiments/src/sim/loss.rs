@@ -6,10 +6,9 @@ use bruit::Profile;
 use bruit::sim::experiment::loss::{self, Report, Setup};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{Paint, Table, three_digits};
-use serde::Serialize;
 
 use super::common::Common;
-use super::document::{DistributionFigures, Document};
+use super::document::{Object, seconds};
 use super::heading::{heading, loss as lost, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
 use super::runner;
@@ -25,23 +24,6 @@ pub struct Args {
     pub svg: Option<PathBuf>,
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    watch_s: f64,
-    rows: Vec<Row>,
-}
-
-#[derive(Serialize)]
-struct Row {
-    name: &'static str,
-    stable: DistributionFigures,
-    suspicions: DistributionFigures,
-    /// The number of members that have not been declared failed, every 5 s.
-    members_every_5s: Vec<f64>,
-    paper_stable: Option<u32>,
-}
-
 /// The setup of the experiment and its results.
 pub type Results = runner::Results<Setup, Report>;
 
@@ -53,17 +35,25 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let row = |row: &loss::RowReport| Row {
-        name: row.row.name(),
-        stable: row.stable.into(),
-        suspicions: row.suspicions.into(),
-        members_every_5s: row.course.clone(),
-        paper_stable: row.row.printed().filter(|_| setup.is_printed()),
+pub fn document(Results { setup, report }: &Results) -> Object {
+    let row = |row: &loss::RowReport| {
+        Object::new()
+            .with("name", row.row.name())
+            .with("stable", row.stable)
+            .with("suspicions", row.suspicions)
+            // The number of members that have not been declared failed, every 5 s.
+            .list("members_every_5s", row.course.iter().copied())
+            .with("paper_stable", printed(setup, row.row))
     };
-    let watch_s = setup.watch.as_millis() as f64 / 1e3;
-    let figures = Figures { watch_s, rows: report.rows.iter().map(row).collect() };
-    Document::new("loss", &setup.base, setup.runs, figures, report.trace_hash)
+    Object::on_nodes("loss", &setup.base, setup.runs)
+        .with("watch_s", seconds(setup.watch))
+        .list("rows", report.rows.iter().map(row))
+        .trace_hash(report.trace_hash)
+}
+
+/// Returns how many members were left in the SWIM paper, if the setup is that of the paper.
+fn printed(setup: &Setup, row: loss::Row) -> Option<u32> {
+    if setup.is_printed() { row.printed() } else { None }
 }
 
 /// Returns the results as text for people.
@@ -72,16 +62,14 @@ pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let title = heading("loss", [nodes(&setup.base), lost(&setup.base), watch, runs(setup.runs)]);
     let mut table = Table::new(&["", ">left", ">least", ">most", ">SWIM's", ">suspicions"]);
     for row in &report.rows {
-        let printed = row.row.printed().filter(|_| setup.is_printed());
-        let cells = [
+        table.text_row([
             row.row.name().to_owned(),
             three_digits(row.stable.mean),
             three_digits(row.stable.min),
             three_digits(row.stable.max),
-            printed.map_or_else(|| "-".to_owned(), |n| n.to_string()),
+            printed(setup, row.row).map_or_else(|| "-".to_owned(), |n| n.to_string()),
             three_digits(row.suspicions.mean),
-        ];
-        table.row(cells.map(Into::into));
+        ]);
     }
     table.row(["trace hash".into(), format!("{:016x}", report.trace_hash).into()]);
     title + &table.render(paint)

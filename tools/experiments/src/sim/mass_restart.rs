@@ -7,10 +7,9 @@ use bruit::sim::experiment::mass_restart::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::Paint;
-use serde::Serialize;
 
 use super::common::Common;
-use super::document::{DistributionFigures, Document, Moment};
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
 use super::rows::Rows;
@@ -41,17 +40,6 @@ pub struct Args {
     pub svg: Option<PathBuf>,
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    survivors: u32,
-    all_back_ms: DistributionFigures,
-    back: Vec<Moment>,
-    unfinished: u32,
-    false_deaths: u64,
-    bytes_per_node: DistributionFigures,
-}
-
 /// The setup of the experiment and its results.
 pub type Results = runner::Results<Setup, Report>;
 
@@ -66,16 +54,15 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let figures = Figures {
-        survivors: setup.survivors,
-        all_back_ms: report.all_back_ms.into(),
-        back: Moment::curve(&report.back),
-        unfinished: report.unfinished,
-        false_deaths: report.false_deaths,
-        bytes_per_node: report.bytes_per_node.into(),
-    };
-    Document::new("mass-restart", &setup.base, setup.runs, figures, report.trace_hash)
+pub fn document(Results { setup, report }: &Results) -> Object {
+    Object::on_nodes("mass-restart", &setup.base, setup.runs)
+        .with("survivors", setup.survivors)
+        .with("all_back_ms", report.all_back_ms)
+        .list("back", &report.back)
+        .with("unfinished", report.unfinished)
+        .with("false_deaths", report.false_deaths)
+        .with("bytes_per_node", report.bytes_per_node)
+        .trace_hash(report.trace_hash)
 }
 
 /// Returns the results as text for people.

@@ -1,7 +1,7 @@
 //! `bruit sim`: runs experiments with thousands of real nodes in virtual time.
 //!
-//! Each experiment has one file, with its flags and with its report for people and as JSON. `runner` has the steps that
-//! they share, and `picture` draws the plots.
+//! Each experiment has one file, with its flags and with its report for people and as JSON. The defaults of the flags
+//! come from the `Setup` of the library. `runner` has the steps that all share, and `picture` draws the plots.
 
 mod aggregate;
 mod all;

@@ -7,15 +7,15 @@ use bruit::plan::Calls;
 use bruit::sim::experiment::mongering::{self, Printed, Report, Rule, Setup};
 use bruit::sim::experiment::trace_of;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, three_digits};
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::{Paint, three_digits};
 use libm::exp;
-use serde::Serialize;
 
-use super::common::{Common, setup_failure};
-use super::document::{DistributionFigures, Document};
+use super::common::Common;
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
+use super::rows::{Column, hash_line, table};
+use super::runner;
 
 /// Rumor mongering: nodes stop forwarding a rumor after a while, as in the tables of Demers et al. 1987
 #[derive(Debug, clap::Args)]
@@ -99,71 +99,38 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     args.common.apply(&mut setup.base, &mut setup.runs);
     let mut rows = Vec::new();
     for (name, k) in names.iter().flat_map(|name| args.k.iter().map(move |k| (*name, *k))) {
-        let setup = Setup { rule: name.rule(), k, ..setup.clone() };
-        let line = Line::new(&format!("mongering, {}, k {k}", name.label()));
-        let report = mongering::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-        let printed = name.rule().printed(k).filter(|_| setup.base.nodes == 1_000);
+        let task = format!("mongering, {}, k {k}", name.label());
+        let report = runner::simulate(&task, Setup { rule: name.rule(), k, ..setup.clone() }, mongering::run)?.report;
+        let printed = if setup.base.nodes == 1_000 { name.rule().printed(k) } else { None };
         rows.push(Row { name, k, report, printed });
     }
     Ok(Results { setup, rows })
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    rows: Vec<RowFigures>,
-}
-
-#[derive(Serialize)]
-struct RowFigures {
-    engine: &'static str,
-    calls: &'static str,
-    counts: &'static str,
-    stops: &'static str,
-    k: u32,
-    residue: DistributionFigures,
-    traffic: DistributionFigures,
-    t_avg: DistributionFigures,
-    t_last: DistributionFigures,
-    paper: Option<Paper>,
-}
-
-#[derive(Serialize)]
-struct Paper {
-    table: u32,
-    residue: f64,
-    traffic: f64,
-    t_avg: f64,
-    t_last: f64,
-}
-
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, rows } = results;
-    let figures = |row: &Row| {
-        let rule = row.name.rule();
-        RowFigures {
-            engine: row.report.engine.name(),
-            calls: rule.calls.name(),
-            counts: rule.counts.name(),
-            stops: rule.stops.name(),
-            k: row.k,
-            residue: row.report.residue.into(),
-            traffic: row.report.traffic.into(),
-            t_avg: row.report.average.into(),
-            t_last: row.report.last.into(),
-            paper: row.printed.map(|p| Paper {
-                table: p.table,
-                residue: p.residue,
-                traffic: p.traffic,
-                t_avg: p.average,
-                t_last: p.last,
-            }),
-        }
+pub fn document(Results { setup, rows }: &Results) -> Object {
+    let paper = |paper: Printed| {
+        Object::new()
+            .with("table", paper.table)
+            .with("residue", paper.residue)
+            .with("traffic", paper.traffic)
+            .with("t_avg", paper.average)
+            .with("t_last", paper.last)
     };
-    let hash = hash(rows);
-    Document::new("mongering", &setup.base, setup.runs, Figures { rows: rows.iter().map(figures).collect() }, hash)
-        .with_engine_by_row()
+    let row = |Row { name, k, report, printed }: &Row| {
+        Object::new()
+            .with("engine", report.engine.name())
+            .with("calls", name.rule().calls.name())
+            .with("counts", name.rule().counts.name())
+            .with("stops", name.rule().stops.name())
+            .with("k", *k)
+            .with("residue", report.residue)
+            .with("traffic", report.traffic)
+            .with("t_avg", report.average)
+            .with("t_last", report.last)
+            .with("paper", printed.map(paper))
+    };
+    Object::experiment("mongering", &setup.base, setup.runs).list("rows", rows.iter().map(row)).trace_hash(hash(rows))
 }
 
 fn hash(rows: &[Row]) -> u64 {
@@ -173,40 +140,35 @@ fn hash(rows: &[Row]) -> u64 {
 /// Returns the results as text for people.
 pub fn text(Results { setup, rows }: &Results, paint: Paint) -> String {
     let title = heading("mongering", [nodes(&setup.base), loss(&setup.base), runs(setup.runs)]);
-    format!("{title}{}trace hash {:016x}\n", table(rows).render(paint), hash(rows))
+    title + &table(&COLUMNS, rows).render(paint) + &hash_line(hash(rows))
 }
 
-fn table(rows: &[Row]) -> Table {
-    let paper = ">paper";
-    let titles =
-        ["rule", ">k", ">residue", paper, ">traffic", paper, ">t_avg", paper, ">t_last", paper, "law", "engine"];
-    let mut table = Table::new(&titles);
-    for row in rows {
-        let (report, printed) = (&row.report, row.printed);
-        let paper = |of: fn(&Printed) -> f64, show: fn(f64) -> String| {
-            printed.as_ref().map_or_else(|| "-".to_owned(), |p| show(of(p)))
-        };
-        let law = match row.name.rule().calls {
-            Calls::Push => format!("e^-traffic = {}", small(exp(-report.traffic.mean))),
-            Calls::Pull => String::new(),
-        };
-        let cells = [
-            row.name.label().to_owned(),
-            row.k.to_string(),
-            small(report.residue.mean),
-            paper(|p| p.residue, small),
-            three_digits(report.traffic.mean),
-            paper(|p| p.traffic, three_digits),
-            three_digits(report.average.mean),
-            paper(|p| p.average, three_digits),
-            three_digits(report.last.mean),
-            paper(|p| p.last, three_digits),
-            law,
-            report.engine.name().to_owned(),
-        ];
-        table.row(cells.map(Into::into));
+const COLUMNS: [Column<Row>; 12] = [
+    ("rule", |row| row.name.label().into()),
+    (">k", |row| row.k.to_string().into()),
+    (">residue", |row| small(row.report.residue.mean).into()),
+    (">paper", |row| paper(row, |p| small(p.residue)).into()),
+    (">traffic", |row| three_digits(row.report.traffic.mean).into()),
+    (">paper", |row| paper(row, |p| three_digits(p.traffic)).into()),
+    (">t_avg", |row| three_digits(row.report.average.mean).into()),
+    (">paper", |row| paper(row, |p| three_digits(p.average)).into()),
+    (">t_last", |row| three_digits(row.report.last.mean).into()),
+    (">paper", |row| paper(row, |p| three_digits(p.last)).into()),
+    ("law", |row| law(row).into()),
+    ("engine", |row| row.report.engine.name().into()),
+];
+
+/// Formats a figure of the paper. Returns a dash if the paper has none for this row.
+fn paper(row: &Row, show: fn(Printed) -> String) -> String {
+    row.printed.map_or_else(|| "-".to_owned(), show)
+}
+
+/// Returns the residue that theory predicts from the traffic, for a rule that pushes.
+fn law(row: &Row) -> String {
+    match row.name.rule().calls {
+        Calls::Push => format!("e^-traffic = {}", small(exp(-row.report.traffic.mean))),
+        Calls::Pull => String::new(),
     }
-    table
 }
 
 /// Formats a small share with two digits. Uses an exponent only for very small shares.

@@ -7,10 +7,9 @@ use bruit::sim::experiment::partition::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::Paint;
-use serde::Serialize;
 
 use super::common::Common;
-use super::document::{DistributionFigures, Document, Moment};
+use super::document::{Json, Object, seconds};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
 use super::rows::Rows;
@@ -48,20 +47,6 @@ fn split(text: &str) -> Result<u32, String> {
     }
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    side_percent: u32,
-    held_s: f64,
-    apart_ms: DistributionFigures,
-    one_view_ms: DistributionFigures,
-    parting: [Vec<Moment>; 2],
-    joining: [Vec<Moment>; 2],
-    unfinished: u32,
-    false_deaths: u64,
-    bytes_per_node: DistributionFigures,
-}
-
 /// The setup of the experiment and its results.
 pub type Results = runner::Results<Setup, Report>;
 
@@ -75,19 +60,18 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let figures = Figures {
-        side_percent: setup.side_percent,
-        held_s: setup.held.as_millis() as f64 / 1e3,
-        apart_ms: report.apart_ms.into(),
-        one_view_ms: report.one_view_ms.into(),
-        parting: [0, 1].map(|side| Moment::curve(&report.parting[side])),
-        joining: [0, 1].map(|side| Moment::curve(&report.joining[side])),
-        unfinished: report.unfinished,
-        false_deaths: report.false_deaths,
-        bytes_per_node: report.bytes_per_node.into(),
-    };
-    Document::new("partition", &setup.base, setup.runs, figures, report.trace_hash)
+pub fn document(Results { setup, report }: &Results) -> Object {
+    Object::on_nodes("partition", &setup.base, setup.runs)
+        .with("side_percent", setup.side_percent)
+        .with("held_s", seconds(setup.held))
+        .with("apart_ms", report.apart_ms)
+        .with("one_view_ms", report.one_view_ms)
+        .list("parting", report.parting.iter().map(Json::list))
+        .list("joining", report.joining.iter().map(Json::list))
+        .with("unfinished", report.unfinished)
+        .with("false_deaths", report.false_deaths)
+        .with("bytes_per_node", report.bytes_per_node)
+        .trace_hash(report.trace_hash)
 }
 
 /// Returns the shares of the two sides in percent, formatted like the value of `--split`.

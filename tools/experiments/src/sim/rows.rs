@@ -2,7 +2,7 @@
 //! over all runs.
 
 use bruit::sim::experiment::{Distribution, Memory};
-use bruit_terminal::output::{Paint, Table, bytes, micros, nanos, three_digits};
+use bruit_terminal::output::{Cell, Paint, Table, bytes, micros, nanos, three_digits};
 
 /// Formats one statistic of a sample, such as its mean. Returns a dash if the sample is empty.
 pub fn figure(d: Distribution, of: fn(Distribution) -> f64, show: impl Fn(f64) -> String) -> String {
@@ -11,11 +11,38 @@ pub fn figure(d: Distribution, of: fn(Distribution) -> f64, show: impl Fn(f64) -
 
 /// Formats one statistic of a sample of times, such as their mean. The times are in milliseconds.
 pub fn time(d: Distribution, of: fn(Distribution) -> f64) -> String {
-    figure(d, of, |ms| micros((ms * 1e3).round() as u64))
+    figure(d, of, millis)
+}
+
+/// Formats a time that was measured in milliseconds.
+pub fn millis(ms: f64) -> String {
+    micros((ms * 1e3).round() as u64)
+}
+
+/// Formats a number of bytes that need not be whole, such as a mean.
+pub fn size(n: f64) -> String {
+    bytes(n.round() as u64)
+}
+
+/// Returns the line with the trace hash, for a table that has no row for it.
+pub fn hash_line(hash: u64) -> String {
+    format!("trace hash {hash:016x}\n")
+}
+
+/// A column of a table: its title, and the function that returns its cell in a row.
+pub type Column<R> = (&'static str, fn(&R) -> Cell);
+
+/// Returns a table with these columns and rows.
+pub fn table<R>(columns: &[Column<R>], rows: &[R]) -> Table {
+    let mut table = Table::new(&columns.iter().map(|(title, _)| *title).collect::<Vec<_>>());
+    for row in rows {
+        table.row(columns.iter().map(|(_, cell)| cell(row)));
+    }
+    table
 }
 
 /// A table of results for people.
-pub struct Rows(Table);
+pub struct Rows(pub Table);
 
 impl Rows {
     /// Creates a table without rows. `title` is the heading of the first column, and says what the figures refer to.
@@ -25,7 +52,7 @@ impl Rows {
 
     /// Adds a row for a figure that is a time in milliseconds.
     pub fn millis(&mut self, name: &str, d: Distribution) {
-        self.row(name, d, |ms| micros((ms * 1e3).round() as u64));
+        self.row(name, d, millis);
     }
 
     /// Adds a row for a figure that is a time in nanoseconds.
@@ -35,7 +62,7 @@ impl Rows {
 
     /// Adds a row for a figure that is a size in bytes.
     pub fn bytes(&mut self, name: &str, d: Distribution) {
-        self.row(name, d, |b| bytes(b.round() as u64));
+        self.row(name, d, size);
     }
 
     /// Adds a row for a figure without a unit.

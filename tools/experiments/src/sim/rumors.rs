@@ -7,21 +7,20 @@ use bruit::sim::experiment::stream;
 use bruit::{Class, Profile, Rule};
 use bruit_config::{RumorClass, Setting};
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{Cell, Paint, Table, bytes, micros, three_digits};
+use bruit_terminal::output::{Paint, Table, three_digits};
 use bruit_terminal::progress::Line;
-use serde::Serialize;
 
 use super::common::{Common, setup_failure};
-use super::document::{DistributionFigures, Document};
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::HelpDefaults;
 use super::mongering::small;
-use super::rows::time;
+use super::rows::{hash_line, millis, size, time};
 
 /// Published rumors: the time until all nodes have one, and the number of copies, by stop rule
 #[derive(Debug, clap::Args)]
 #[command(
-    common_defaults(&Setup::new(Class::Normal, Profile::Lan).base, Setup::new(Class::Normal, Profile::Lan).runs),
+    common_defaults(&defaults().base, defaults().runs),
     after_help = "Each rumor is published in two runs: one with repair, and one without, which shows the nodes that \
                   forwarding alone has missed. Urgent rumors are not sent in gossip rounds and have no stop rule."
 )]
@@ -35,7 +34,7 @@ pub struct Args {
     #[arg(long, value_name = "RULE,RULE..", value_delimiter = ',', value_parser = Rule::from_text)]
     rule: Vec<Rule>,
     /// The length of the payload in bytes, at most 1024
-    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(..=1_024))]
+    #[arg(long, value_name = "N", default_value_t = defaults().payload, value_parser = clap::value_parser!(u32).range(..=1_024))]
     size: u32,
     /// Measure only a steady stream of urgent rumors, with this many in a second [default: single rumors, and a slow stream]
     #[arg(long, value_name = "N", conflicts_with_all = ["svg", "rule"], value_parser = clap::value_parser!(u32).range(1..=20_000))]
@@ -43,6 +42,10 @@ pub struct Args {
     /// Draw the share of nodes left to repair against the copies of each rule into this SVG file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
+}
+
+fn defaults() -> Setup {
+    Setup::new(Class::Normal, Profile::Lan)
 }
 
 /// The setup of the experiment and its results.
@@ -82,81 +85,34 @@ pub fn simulate(args: &Args) -> Result<Results, Failure> {
     Ok(Results { setup, report, stream, rate: args.rate })
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    class: &'static str,
-    bytes: u32,
-    rows: Vec<Row>,
-    stream: Option<Stream>,
-    planned: Option<Planned>,
-}
-
-#[derive(Serialize)]
-struct Stream {
-    rate: Option<u32>,
-    copies_per_node: DistributionFigures,
-    bytes_per_node: DistributionFigures,
-    nearly_all_ms: DistributionFigures,
-    all_ms: DistributionFigures,
-    missed: u64,
-}
-
-#[derive(Serialize)]
-struct Row {
-    rule: Option<String>,
-    residue: DistributionFigures,
-    told_per_node: DistributionFigures,
-    copies_per_node: DistributionFigures,
-    bytes_per_node: DistributionFigures,
-    nearly_all_ms: DistributionFigures,
-    all_ms: DistributionFigures,
-    missed: u64,
-}
-
-#[derive(Serialize)]
-struct Planned {
-    nearly_all_ms: Quantiles,
-    all_ms: Quantiles,
-}
-
-#[derive(Serialize)]
-struct Quantiles {
-    p50: f64,
-    p99: f64,
-}
-
-impl From<[f64; 2]> for Quantiles {
-    fn from([p50, p99]: [f64; 2]) -> Self {
-        Self { p50, p99 }
-    }
-}
-
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report, stream, rate } = results;
-    let row = |row: &rumors::Row| Row {
-        rule: (setup.class != Class::Urgent).then(|| row.rule.show()),
-        residue: row.residue.into(),
-        told_per_node: row.told.into(),
-        copies_per_node: row.copies.into(),
-        bytes_per_node: row.bytes.into(),
-        nearly_all_ms: row.nearly_ms.into(),
-        all_ms: row.all_ms.into(),
-        missed: row.missed,
+pub fn document(Results { setup, report, stream, rate }: &Results) -> Object {
+    let row = |row: &rumors::Row| {
+        let rule = (setup.class != Class::Urgent).then(|| row.rule.show());
+        let forwarding = Object::new().with("rule", rule).with("residue", row.residue).with("told_per_node", row.told);
+        with_delivery(forwarding, row)
     };
-    let planned = report.planned.map(|p| Planned { nearly_all_ms: p.nearly_ms.into(), all_ms: p.all_ms.into() });
-    let rows = report.rows.iter().map(row).collect();
-    let stream = stream.as_ref().map(|row| Stream {
-        rate: *rate,
-        copies_per_node: row.copies.into(),
-        bytes_per_node: row.bytes.into(),
-        nearly_all_ms: row.nearly_ms.into(),
-        all_ms: row.all_ms.into(),
-        missed: row.missed,
-    });
-    let figures = Figures { class: setup.class.name(), bytes: setup.payload, rows, stream, planned };
-    Document::new("rumors", &setup.base, setup.runs, figures, report.trace_hash)
+    let quantiles = |[p50, p99]: [f64; 2]| Object::new().with("p50", p50).with("p99", p99);
+    let planned = |plan: rumors::Planned| {
+        Object::new().with("nearly_all_ms", quantiles(plan.nearly_ms)).with("all_ms", quantiles(plan.all_ms))
+    };
+    Object::on_nodes("rumors", &setup.base, setup.runs)
+        .with("class", setup.class.name())
+        .with("bytes", setup.payload)
+        .list("rows", report.rows.iter().map(row))
+        .with("stream", stream.as_ref().map(|row| with_delivery(Object::new().with("rate", *rate), row)))
+        .with("planned", report.planned.map(planned))
+        .trace_hash(report.trace_hash)
+}
+
+/// Adds the figures that single rumors and a stream both have.
+fn with_delivery(object: Object, row: &rumors::Row) -> Object {
+    object
+        .with("copies_per_node", row.copies)
+        .with("bytes_per_node", row.bytes)
+        .with("nearly_all_ms", row.nearly_ms)
+        .with("all_ms", row.all_ms)
+        .with("missed", row.missed)
 }
 
 /// Returns the stop rule of a row, or `at once` for urgent rumors, which have no stop rule.
@@ -164,46 +120,37 @@ pub fn rule_of(setup: &Setup, row: &rumors::Row) -> String {
     if setup.class == Class::Urgent { "at once".to_owned() } else { row.rule.show() }
 }
 
-fn title(setup: &Setup) -> String {
-    let what = format!("class {}, {} B of payload", setup.class.name(), setup.payload);
-    heading("rumors", [nodes(&setup.base), what, loss(&setup.base), runs(setup.runs)])
-}
-
 /// Returns the results as text for people.
-pub fn text(results: &Results, paint: Paint) -> String {
-    title(&results.setup) + &body(results, paint)
-}
-
-fn body(results: &Results, paint: Paint) -> String {
-    let Results { setup, report, stream, rate } = results;
+pub fn text(Results { setup, report, stream, rate }: &Results, paint: Paint) -> String {
+    let what = format!("class {}, {} B of payload", setup.class.name(), setup.payload);
+    let title = heading("rumors", [nodes(&setup.base), what, loss(&setup.base), runs(setup.runs)]);
     let titles =
         ["rule", ">left", ">sent", ">copies", ">bytes", ">99.9 % p50", ">p99", ">all p50", ">p99", ">most", ">missed"];
     let mut table = Table::new(&titles);
-    let planned_time = |ms: f64| Cell::from(micros((ms * 1e3).round() as u64));
     let rows = report.rows.iter().map(|row| (rule_of(setup, row), row));
     let of_stream = rate.map_or("in a steady stream".to_owned(), |rate| format!("in a stream of {rate}/s"));
     for (rule, row) in rows.chain(stream.iter().map(|row| (of_stream.clone(), row))) {
         let is_known = row.told.count > 0;
-        table.row([
-            rule.into(),
-            if is_known { small(row.residue.mean) } else { "-".to_owned() }.into(),
-            if is_known { three_digits(row.told.mean) } else { "-".to_owned() }.into(),
-            three_digits(row.copies.mean).into(),
-            bytes(row.bytes.mean.round() as u64).into(),
-            time(row.nearly_ms, |d| d.p50).into(),
-            time(row.nearly_ms, |d| d.p99).into(),
-            time(row.all_ms, |d| d.p50).into(),
-            time(row.all_ms, |d| d.p99).into(),
-            time(row.all_ms, |d| d.max).into(),
-            row.missed.to_string().into(),
+        table.text_row([
+            rule,
+            if is_known { small(row.residue.mean) } else { "-".to_owned() },
+            if is_known { three_digits(row.told.mean) } else { "-".to_owned() },
+            three_digits(row.copies.mean),
+            size(row.bytes.mean),
+            time(row.nearly_ms, |d| d.p50),
+            time(row.nearly_ms, |d| d.p99),
+            time(row.all_ms, |d| d.p50),
+            time(row.all_ms, |d| d.p99),
+            time(row.all_ms, |d| d.max),
+            row.missed.to_string(),
         ]);
     }
     if let Some(planned) = report.planned {
-        let [nearly, all] = [planned.nearly_ms, planned.all_ms].map(|times| times.map(planned_time));
-        let cells = ["planned, with endless rounds", "", "", "", ""].map(Cell::from);
-        table.row(cells.into_iter().chain(nearly).chain(all));
+        let [nearly, all] = [planned.nearly_ms, planned.all_ms].map(|times| times.map(millis));
+        let cells = ["planned, with endless rounds", "", "", "", ""].map(String::from);
+        table.text_row(cells.into_iter().chain(nearly).chain(all));
     }
-    let mut text = table.render(paint);
+    let mut text = title + &table.render(paint);
     text += "left: share of nodes not reached without repair; sent: copies per node without repair; copies, bytes: with repair, per node\n";
-    text + &format!("trace hash {:016x}\n", report.trace_hash)
+    text + &hash_line(report.trace_hash)
 }

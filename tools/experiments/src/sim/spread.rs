@@ -8,35 +8,34 @@ use bruit::sim::experiment::spread::{self, Report, Setup};
 use bruit::sim::experiment::{Distribution, Engine, Timing};
 use bruit_config::named;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, bytes, three_digits};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
-use serde::Serialize;
+use bruit_terminal::output::{Paint, Table, three_digits};
 
 use super::common::{Common, engine_description, permille, setup_failure};
-use super::document::{DistributionFigures, Document};
+use super::document::{Json, Object, share};
 use super::heading::{heading, loss, nodes, percent, runs};
 use super::help_defaults::HelpDefaults;
 use super::picture;
+use super::rows::size;
+use super::runner;
 
 /// One update spreads: the number of rounds until all nodes know it, and the cost
 #[derive(Debug, clap::Args)]
-#[command(common_defaults(&Setup::new(Profile::Lan).base, Setup::new(Profile::Lan).runs))]
+#[command(common_defaults(&defaults().base, defaults().runs))]
 pub struct Args {
     #[command(flatten)]
     common: Common,
     /// The mode of gossip: push, pull or push-pull. It sets the nodes' state_mode
-    #[arg(long, default_value = "push", value_parser = named(&Mode::ALL, Mode::name), hide_possible_values = true)]
+    #[arg(long, default_value = defaults().mode.name(), value_parser = named(&Mode::ALL, Mode::name), hide_possible_values = true)]
     mode: Mode,
     /// The number of distinct peers that a node contacts in each round
-    #[arg(long, value_name = "N", default_value_t = 3)]
+    #[arg(long, value_name = "N", default_value_t = defaults().base.config.fanout)]
     fanout: u32,
     /// The share of nodes that are dead but still in all member lists, in steps of 0.001
     #[arg(long, value_name = "SHARE", default_value = "0", value_parser = permille)]
     dead: u32,
     /// rounds: all nodes gossip at the same time, and the latency has no effect; event: each node gossips in its own
     /// phase
-    #[arg(long, default_value = "rounds", value_parser = named(&Timing::ALL, Timing::name), hide_possible_values = true)]
+    #[arg(long, default_value = defaults().timing.name(), value_parser = named(&Timing::ALL, Timing::name), hide_possible_values = true)]
     timing: Timing,
     /// Also forward the update at first receipt; only with event timing
     #[arg(long)]
@@ -49,36 +48,23 @@ pub struct Args {
     svg: Option<PathBuf>,
 }
 
-/// The results for one size of the cluster.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
+fn defaults() -> Setup {
+    Setup::new(Profile::Lan)
 }
+
+/// The setup and the results for one size of the cluster.
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment and shows the results.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args)?;
-    let shown = match &results[..] {
-        [one] if args.sizes.is_empty() && args.common.json => output::print_json(&document(one)),
-        [one] if args.sizes.is_empty() => {
-            let title = title(&one.setup, nodes(&one.setup.base));
-            output::print(&(title + &table(one).render(Paint::stdout()) + &notes(one).render(Paint::stdout())))
-        }
-        all if args.common.json => {
-            let sizes = all.iter().map(document).collect();
-            output::print_json(&Sizes { schema: 1, scenario: "spread", sizes })
-        }
-        all => {
-            let title = all.first().map(|one| title(&one.setup, "by size".to_owned())).unwrap_or_default();
-            output::print(&(title + &sizes_table(all).render(Paint::stdout())))
-        }
-    };
-    plot::save(args.svg.as_deref(), || match &results[..] {
-        [one] if args.sizes.is_empty() => picture::coverage(one),
-        all => picture::by_size(all),
-    })?;
-    shown
+    let (common, svg) = (&args.common, args.svg.as_deref());
+    if args.sizes.is_empty() {
+        let one = || simulate_one(setup(args, common.nodes));
+        return runner::run(common, svg, one, document, text, |one| picture::coverage(one).svg());
+    }
+    let documents = |all: &Vec<Results>| Object::scenario("spread").list("sizes", all.iter().map(document));
+    let text = |all: &Vec<Results>, paint| title(&all[0].setup, "by size".to_owned()) + &sizes_table(all).render(paint);
+    runner::run(common, svg, || simulate(args), documents, text, |all| picture::by_size(all).svg())
 }
 
 /// Runs the experiment once for each requested number of nodes.
@@ -88,7 +74,7 @@ pub fn simulate(args: &Args) -> Result<Vec<Results>, Failure> {
     let setups = if many.is_empty() { &one[..] } else { &many };
     // Check all setups first, so that a mistake in the last one is reported before the first one is run.
     setups.iter().try_for_each(|setup| setup.check().map(|_| ())).map_err(setup_failure)?;
-    setups.iter().map(simulate_one).collect()
+    setups.iter().cloned().map(simulate_one).collect()
 }
 
 fn setup(args: &Args, nodes: Option<u32>) -> Setup {
@@ -100,105 +86,39 @@ fn setup(args: &Args, nodes: Option<u32>) -> Setup {
     setup
 }
 
-fn simulate_one(setup: &Setup) -> Result<Results, Failure> {
-    let line = Line::new(&format!("spread, {} nodes", setup.base.nodes));
-    let report = spread::run(setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
-    Ok(Results { setup: setup.clone(), report })
+fn simulate_one(setup: Setup) -> Result<Results, Failure> {
+    runner::simulate(&format!("spread, {} nodes", setup.base.nodes), setup, spread::run)
 }
 
-#[derive(Serialize)]
-struct Sizes<'a> {
-    schema: u32,
-    scenario: &'a str,
-    sizes: Vec<Document<'a, Figures>>,
-}
-
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    fanout: u32,
-    mode: &'static str,
-    timing: &'static str,
-    eager: bool,
-    dead: f64,
-    living: u32,
-    rounds_to: ByGoal<DistributionFigures>,
-    coverage: Vec<Point>,
-    datagrams_per_node: f64,
-    bytes_per_node: f64,
-    questions_per_node: f64,
-    theory: Option<Theory>,
-}
-
-/// One value for each goal, which is a share of the living nodes that must know the update.
-#[derive(Serialize)]
-struct ByGoal<T> {
-    #[serde(rename = "0.99")]
-    most: T,
-    #[serde(rename = "0.999")]
-    nearly: T,
-    #[serde(rename = "1")]
-    all: T,
-}
-
-impl<T> From<[T; 3]> for ByGoal<T> {
-    fn from([most, nearly, all]: [T; 3]) -> Self {
-        Self { most, nearly, all }
-    }
-}
-
-#[derive(Serialize)]
-struct Point {
-    round: f64,
-    mean: f64,
-    p5: f64,
-    p95: f64,
-}
-
-#[derive(Serialize)]
-struct Theory {
-    name: &'static str,
-    rounds_to: ByGoal<Expected>,
-    closed: Option<Closed>,
-}
-
-#[derive(Serialize)]
-struct Expected {
-    mean: f64,
-    p99: f64,
-}
-
-#[derive(Serialize)]
-struct Closed {
-    name: &'static str,
-    mean: f64,
+/// Returns one value for each goal, which is a share of the living nodes that must know the update.
+fn by_goal([most, nearly, all]: [impl Into<Json>; 3]) -> Object {
+    Object::new().with("0.99", most).with("0.999", nearly).with("1", all)
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
-    let theory = report.theory.as_ref().map(|theory| Theory {
-        name: theory.name,
-        rounds_to: theory.rounds_to.map(|(mean, p99)| Expected { mean, p99 }).into(),
-        closed: theory.closed.map(|closed| Closed { name: closed.name, mean: closed.rounds }),
+pub fn document(Results { setup, report }: &Results) -> Object {
+    let theory = report.theory.as_ref().map(|theory| {
+        let rounds_to = theory.rounds_to.map(|(mean, p99)| Object::new().with("mean", mean).with("p99", p99));
+        let closed = theory.closed.map(|closed| Object::new().with("name", closed.name).with("mean", closed.rounds));
+        Object::new().with("name", theory.name).with("rounds_to", by_goal(rounds_to)).with("closed", closed)
     });
-    let figures = Figures {
-        fanout: setup.base.config.fanout,
-        mode: setup.mode.name(),
-        timing: setup.timing.name(),
-        eager: setup.eager,
-        dead: f64::from(setup.dead_permille) / 1_000.0,
-        living: report.living,
-        rounds_to: report.rounds_to.map(DistributionFigures::from).into(),
-        coverage: (report.coverage.iter())
-            .map(|c| Point { round: c.round, mean: c.mean, p5: c.p5, p95: c.p95 })
-            .collect(),
-        datagrams_per_node: report.sent_per_node.0.mean,
-        bytes_per_node: report.sent_per_node.1.mean,
-        questions_per_node: report.asked_per_node.mean,
-        theory,
+    let point = |at: &spread::Coverage| {
+        Object::new().with("round", at.round).with("mean", at.mean).with("p5", at.p5).with("p95", at.p95)
     };
-    Document::new("spread", &setup.base, setup.runs, figures, report.trace_hash)
+    Object::on_nodes("spread", &setup.base, setup.runs)
+        .with("fanout", setup.base.config.fanout)
+        .with("mode", setup.mode.name())
+        .with("timing", setup.timing.name())
+        .with("eager", setup.eager)
+        .with("dead", share(setup.dead_permille))
+        .with("living", report.living)
+        .with("rounds_to", by_goal(report.rounds_to))
+        .list("coverage", report.coverage.iter().map(point))
+        .with("datagrams_per_node", report.sent_per_node.0.mean)
+        .with("bytes_per_node", report.sent_per_node.1.mean)
+        .with("questions_per_node", report.asked_per_node.mean)
+        .with("theory", theory)
+        .trace_hash(report.trace_hash)
 }
 
 /// Returns the unit of the time that an update needs to spread: gossip rounds or gossip intervals.
@@ -216,8 +136,11 @@ fn title(setup: &Setup, nodes: String) -> String {
     heading("spread", [nodes, how, dead, loss(&setup.base), runs(setup.runs)])
 }
 
-fn table(results: &Results) -> Table {
-    let Results { setup, report } = results;
+fn text(results: &Results, paint: Paint) -> String {
+    title(&results.setup, nodes(&results.setup.base)) + &table(results).render(paint) + &notes(results).render(paint)
+}
+
+fn table(Results { setup, report }: &Results) -> Table {
     let first = match setup.timing {
         Timing::Rounds => "rounds until",
         Timing::Event => "intervals until",
@@ -229,7 +152,7 @@ fn table(results: &Results) -> Table {
         cells.extend([d.mean, d.p50, d.p99, d.max].map(three_digits));
         let theory = report.theory.as_ref().map(|theory| theory.rounds_to[goal]);
         cells.extend(theory.into_iter().flat_map(|(mean, p99)| [three_digits(mean), three_digits(p99)]));
-        table.row(cells.into_iter().map(Into::into));
+        table.text_row(cells);
     }
     table
 }
@@ -247,7 +170,7 @@ fn notes(results: &Results) -> Table {
     }
     let (datagrams, sent) = report.sent_per_node;
     row("datagrams of a node", three_digits(datagrams.mean));
-    row("payload of a node", bytes(sent.mean.round() as u64));
+    row("payload of a node", size(sent.mean));
     if results.setup.mode.pulls() {
         row("requests of a node", three_digits(report.asked_per_node.mean));
     }
@@ -268,7 +191,7 @@ fn sizes_table(results: &[Results]) -> Table {
         cells.extend([most.mean, all.mean, all.p99].map(three_digits));
         cells.extend(theory);
         cells.extend([unit(setup.timing).to_owned(), engine_description(Engine::Node).to_owned(), hash]);
-        table.row(cells.into_iter().map(Into::into));
+        table.text_row(cells);
     }
     table
 }

@@ -5,20 +5,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::sim::experiment::state::{in_step, newcomer, news, repair, unrest};
-use bruit::sim::experiment::{Distribution, trace_of};
+use bruit::sim::experiment::{Base, Distribution, Progress, Runs, trace_of};
 use bruit::{Class, Profile};
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, Paint, Table, bytes, three_digits};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_terminal::output::{Paint, Table, bytes, three_digits};
 use clap::ValueEnum as _;
-use serde::Serialize;
 
-use super::common::{Common, permille, setup_failure};
-use super::document::{DistributionFigures, Document};
+use super::common::{Common, permille};
+use super::document::{Object, share};
 use super::heading::{heading, nodes, percent, runs};
 use super::help_defaults::HelpDefaults;
 use super::picture;
+use super::rows::hash_line;
+use super::runner;
 use super::steady::thread_time;
 
 /// Replicated state: the cost of agreement, of repair, of a write, of constant writes and of a new member
@@ -38,7 +37,7 @@ pub struct Args {
     #[command(flatten)]
     common: Common,
     /// The number of owners of the keys
-    #[arg(long, default_value_t = 1_000)]
+    #[arg(long, default_value_t = repair::Setup::default().owners)]
     owners: u32,
     /// The numbers of keys in which two nodes differ, as in 1,10
     #[arg(long, value_name = "N,N..", value_delimiter = ',', default_value = "1,10,100,1000")]
@@ -47,7 +46,7 @@ pub struct Args {
     #[arg(long, value_name = "SHARE,SHARE..", value_delimiter = ',', value_parser = permille, default_value = "0,0.2")]
     losses: Vec<u32>,
     /// Writes per second in the whole cluster
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = unrest::Setup::new(Profile::Lan).writes_per_second)]
     writes: u32,
     /// Draw the bytes of a repair by the number of different keys into this SVG file; only for repair
     #[arg(long, value_name = "FILE")]
@@ -93,26 +92,20 @@ impl Row {
 pub struct Results {
     pub part: Part,
     pub owners: u32,
-    base: bruit::sim::experiment::Base,
-    runs: bruit::sim::experiment::Runs,
+    base: Base,
+    runs: Runs,
     pub rows: Vec<Row>,
 }
 
 /// Runs the experiment and shows the results.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    if args.svg.is_some() && args.part != Part::Repair {
-        let cause = "--svg is only available for the part repair";
-        return Err(Failure::new(Code::Usage, cause));
-    }
-    let results = simulate(args, &thread_time)?;
-    let shown = if args.common.json {
-        output::print_json(&document(&results))
-    } else {
-        output::print(&text(&results, Paint::stdout()))
+    let simulate = || {
+        if args.svg.is_some() && args.part != Part::Repair {
+            return Err(Failure::new(Code::Usage, "--svg is only available for the part repair"));
+        }
+        simulate(args, &thread_time)
     };
-    plot::save(args.svg.as_deref(), || picture::repair(&[&results]))?;
-    shown
+    runner::run(&args.common, args.svg.as_deref(), simulate, document, text, |all| picture::repair(&[all]).svg())
 }
 
 /// Runs the experiment. `clock` returns the processor time that the calling thread has used.
@@ -126,12 +119,12 @@ pub fn simulate(args: &Args, clock: &(dyn Fn() -> Duration + Sync)) -> Result<Re
             Part::InStep => rows.push(run_in_step(args, &news, loss_permille, clock)?),
             Part::Repair => {
                 for differ in args.differ.iter().copied() {
-                    rows.push(run_repair(args, &news, (loss_permille, differ))?);
+                    rows.push(run_repair(args, &news, loss_permille, differ)?);
                 }
             }
             Part::News => {
                 for class in [Class::Normal, Class::Urgent] {
-                    rows.push(run_news(&news::Setup { class, ..news.clone() })?);
+                    rows.push(run_news(news::Setup { class, ..news.clone() })?);
                 }
             }
             Part::Unrest => rows.push(run_unrest(args, &news)?),
@@ -150,8 +143,8 @@ fn run_in_step(
     let runs = runs_or_one(args, news);
     let setup = in_step::Setup { owners: args.owners, loss_permille, runs, ..in_step::Setup::default() };
     let case = format!("{} owners", args.owners);
-    let line = progress_line(&case, loss_permille);
-    let report = in_step::run(&setup, &|done, of| line.runs(done, of), clock).map_err(setup_failure)?;
+    let run = |setup: &_, progress: Progress<'_>| in_step::run(setup, progress, clock);
+    let report = runner::simulate(&task(&case, loss_permille), setup, run)?.report;
     let mut figures = vec![
         ("about_state", report.about_state),
         ("datagrams_per_node_s", report.datagrams),
@@ -162,21 +155,21 @@ fn run_in_step(
     Ok(Row { loss_permille, case, differ: 0, figures, trace_hash: report.trace_hash })
 }
 
-fn progress_line(case: &str, loss_permille: u32) -> Line {
-    Line::new(&format!("state, {case}, loss {}", percent(loss_permille)))
+/// Returns the name of a case in the progress line.
+fn task(case: &str, loss_permille: u32) -> String {
+    format!("state, {case}, loss {}", percent(loss_permille))
 }
 
 /// Returns the number of runs and the first seed for an experiment that takes long. There is only one run, unless the
 /// user asks for more.
-fn runs_or_one(args: &Args, news: &news::Setup) -> bruit::sim::experiment::Runs {
-    bruit::sim::experiment::Runs { count: args.common.runs.unwrap_or(1), ..news.runs }
+fn runs_or_one(args: &Args, news: &news::Setup) -> Runs {
+    Runs { count: args.common.runs.unwrap_or(1), ..news.runs }
 }
 
-fn run_repair(args: &Args, news: &news::Setup, (loss_permille, differ): (u32, u32)) -> Result<Row, Failure> {
+fn run_repair(args: &Args, news: &news::Setup, loss_permille: u32, differ: u32) -> Result<Row, Failure> {
     let setup = repair::Setup { owners: args.owners, differ, loss_permille, runs: news.runs };
     let case = format!("{differ} differ");
-    let line = progress_line(&case, loss_permille);
-    let report = repair::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
+    let report = runner::simulate(&task(&case, loss_permille), setup, repair::run)?.report;
     let figures = vec![
         ("bytes", report.bytes),
         ("datagrams", report.datagrams),
@@ -186,11 +179,10 @@ fn run_repair(args: &Args, news: &news::Setup, (loss_permille, differ): (u32, u3
     Ok(Row { loss_permille, case, differ, figures, trace_hash: report.trace_hash })
 }
 
-fn run_news(setup: &news::Setup) -> Result<Row, Failure> {
+fn run_news(setup: news::Setup) -> Result<Row, Failure> {
     let loss_permille = setup.base.link.loss_permille;
     let case = setup.class.name().to_owned();
-    let line = progress_line(&case, loss_permille);
-    let report = news::run(setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
+    let report = runner::simulate(&task(&case, loss_permille), setup, news::run)?.report;
     let mut figures = vec![("most_ms", report.most_ms), ("all_ms", report.all_ms), ("intervals", report.intervals)];
     figures.extend(report.planned.map(|(mean, p99)| ("planned_push_pull", [mean, p99].into_iter().collect())));
     Ok(Row { loss_permille, case, differ: 0, figures, trace_hash: report.trace_hash })
@@ -202,16 +194,14 @@ fn run_unrest(args: &Args, news: &news::Setup) -> Result<Row, Failure> {
     let setup = unrest::Setup { base: news.base.clone(), writes_per_second: args.writes, runs, ..plain };
     let loss_permille = setup.base.link.loss_permille;
     let case = format!("{} writes a second", args.writes);
-    let line = progress_line(&case, loss_permille);
-    let report = unrest::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
+    let report = runner::simulate(&task(&case, loss_permille), setup, unrest::run)?.report;
     let figures = vec![("agree_percent", report.agree_percent), ("repairs_per_node_min", report.repairs)];
     Ok(Row { loss_permille, case, differ: 0, figures, trace_hash: report.trace_hash })
 }
 
 fn run_newcomer(args: &Args, news: &news::Setup, loss_permille: u32) -> Result<Row, Failure> {
     let setup = newcomer::Setup { owners: args.owners, loss_permille, runs: news.runs, ..newcomer::Setup::default() };
-    let line = progress_line("newcomer", loss_permille);
-    let report = newcomer::run(&setup, &|done, of| line.runs(done, of)).map_err(setup_failure)?;
+    let report = runner::simulate(&task("newcomer", loss_permille), setup, newcomer::run)?.report;
     let figures = vec![
         ("joined_ms", report.joined_ms),
         ("all_ms", report.complete_ms),
@@ -222,30 +212,17 @@ fn run_newcomer(args: &Args, news: &news::Setup, loss_permille: u32) -> Result<R
     Ok(Row { loss_permille, case, differ: 0, figures, trace_hash: report.trace_hash })
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    owners: u32,
-    rows: Vec<RowFigures>,
-}
-
-#[derive(Serialize)]
-struct RowFigures {
-    loss: f64,
-    case: String,
-    figures: BTreeMap<&'static str, DistributionFigures>,
-}
-
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let figures = |row: &Row| RowFigures {
-        loss: f64::from(row.loss_permille) / 1_000.0,
-        case: row.case.clone(),
-        figures: row.figures.iter().map(|(name, figure)| (*name, (*figure).into())).collect(),
+pub fn document(results: &Results) -> Object {
+    let row = |row: &Row| {
+        let by_name: BTreeMap<_, _> = row.figures.iter().copied().collect();
+        let figures = by_name.into_iter().fold(Object::new(), |object, (name, figure)| object.with(name, figure));
+        Object::new().with("loss", share(row.loss_permille)).with("case", row.case.as_str()).with("figures", figures)
     };
-    let hash = hash(&results.rows);
-    let rows = results.rows.iter().map(figures).collect();
-    Document::new("state", &results.base, results.runs, Figures { owners: results.owners, rows }, hash)
+    Object::on_nodes("state", &results.base, results.runs)
+        .with("owners", results.owners)
+        .list("rows", results.rows.iter().map(row))
+        .trace_hash(hash(&results.rows))
 }
 
 fn hash(rows: &[Row]) -> u64 {
@@ -259,20 +236,17 @@ fn text(results: &Results, paint: Paint) -> String {
     };
     let part = results.part.to_possible_value().map(|part| part.get_name().to_owned()).unwrap_or_default();
     let title = heading("state", [part, of, runs(results.runs)]);
-    format!("{title}{}trace hash {:016x}\n", table(&results.rows).render(paint), hash(&results.rows))
+    title + &table(&results.rows).render(paint) + &hash_line(hash(&results.rows))
 }
 
 fn table(rows: &[Row]) -> Table {
     let mut table = Table::new(&[">loss", "", "", ">mean", ">p50", ">p99", ">most"]);
     for row in rows {
         for (nth, (name, figure)) in row.figures.iter().enumerate() {
-            let [loss, case] = if nth == 0 {
-                [format!("{} %", f64::from(row.loss_permille) / 10.0), row.case.clone()]
-            } else {
-                [String::new(), String::new()]
-            };
+            let [loss, case] =
+                if nth == 0 { [percent(row.loss_permille), row.case.clone()] } else { Default::default() };
             let numbers = [figure.mean, figure.p50, figure.p99, figure.max].map(three_digits);
-            table.row([loss, case, name.replace('_', " ")].into_iter().chain(numbers).map(Into::into));
+            table.text_row([loss, case, name.replace('_', " ")].into_iter().chain(numbers));
         }
     }
     table

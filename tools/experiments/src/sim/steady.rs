@@ -3,21 +3,21 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bruit::sim::experiment::Progress;
 use bruit::sim::experiment::steady::{self, Report, Setup};
 use bruit::{Profile, Span};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint, Table, bytes, nanos, three_digits};
+use bruit_terminal::output::{Paint, nanos, three_digits};
 use bruit_terminal::plot;
 use bruit_terminal::processor;
-use bruit_terminal::progress::Line;
-use serde::Serialize;
 
-use super::common::{Common, setup_failure};
-use super::document::{DistributionFigures, Document, MemoryFigures};
+use super::common::{Common, Time, setup_failure};
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
 use super::picture;
-use super::rows::Rows;
+use super::rows::{Column, Rows, size, table};
+use super::runner;
 
 /// A quiet cluster: datagrams, bytes and processor time per node and second
 #[derive(Debug, clap::Args)]
@@ -29,65 +29,31 @@ pub struct Args {
     #[arg(long, value_name = "N,N..", value_delimiter = ',', conflicts_with = "nodes")]
     sizes: Vec<u32>,
     /// How long to observe the cluster
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
-    watch: Duration,
+    #[arg(long, value_name = "TIME", default_value_t = Time(Setup::new(Profile::Lan).watch.into()))]
+    watch: Time,
     /// Draw bytes and processor time by the number of nodes into this SVG file
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    datagrams_per_node_s: DistributionFigures,
-    bytes_per_node_s: DistributionFigures,
-    /// The processor time of a node, in nanoseconds per second. Null if it was not measured.
-    cpu_ns_per_node_s: Option<DistributionFigures>,
-    suspicions: u64,
-    #[serde(flatten)]
-    memory: MemoryFigures,
-}
-
-#[derive(Serialize)]
-struct Sizes {
-    schema: u32,
-    scenario: &'static str,
-    sizes: Vec<Document<'static, Figures>>,
-}
-
-/// The results for one size of the cluster.
-pub struct Results {
-    pub setup: Setup,
-    pub report: Report,
-}
+/// The setup and the results for one size of the cluster.
+pub type Results = runner::Results<Setup, Report>;
 
 /// Runs the experiment and shows the results.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    plot::writable(args.svg.as_deref())?;
-    let results = simulate(args, &thread_time)?;
-    let shown = match &results[..] {
-        [one] if args.sizes.is_empty() => {
-            document(one).show(args.common.json, &title(&one.setup, nodes(&one.setup.base)), &rows(&one.report))
-        }
-        all if args.common.json => {
-            let sizes = all.iter().map(document).collect();
-            output::print_json(&Sizes { schema: 1, scenario: "steady", sizes })
-        }
-        all => {
-            let title = all.first().map(|one| title(&one.setup, "by size".to_owned())).unwrap_or_default();
-            output::print(&(title + &sizes_table(all).render(Paint::stdout())))
-        }
-    };
-    plot::save_svg(args.svg.as_deref(), || {
-        plot::stacked(&[picture::idle_bytes(&results), picture::idle_work(&results)])
-    })?;
-    shown
+    let (common, svg, all) = (&args.common, args.svg.as_deref(), || simulate(args, &thread_time));
+    let picture = |all: &Vec<Results>| plot::stacked(&[picture::idle_bytes(all), picture::idle_work(all)]);
+    if args.sizes.is_empty() {
+        return runner::run(common, svg, all, |all| document(&all[0]), |all, paint| text(&all[0], paint), picture);
+    }
+    let documents = |all: &Vec<Results>| Object::scenario("steady").list("sizes", all.iter().map(document));
+    runner::run(common, svg, all, documents, |all, paint| text_by_size(all, paint), picture)
 }
 
 /// Runs the experiment for each size of the cluster. `clock` returns the processor time that the calling thread has
 /// used.
 pub fn simulate(args: &Args, clock: &(dyn Fn() -> Duration + Sync)) -> Result<Vec<Results>, Failure> {
-    let mut setup = Setup { watch: Span::from(args.watch), ..Setup::new(args.common.profile) };
+    let mut setup = Setup { watch: Span::from(args.watch.0), ..Setup::new(args.common.profile) };
     args.common.apply(&mut setup.base, &mut setup.runs);
     let sizes = if args.sizes.is_empty() { std::slice::from_ref(&setup.base.nodes) } else { &args.sizes };
     let of = |nodes: &u32| {
@@ -97,13 +63,8 @@ pub fn simulate(args: &Args, clock: &(dyn Fn() -> Duration + Sync)) -> Result<Ve
     };
     // Check all setups first, so that a mistake in the last one is reported before the first one is run.
     sizes.iter().try_for_each(|nodes| of(nodes).check()).map_err(setup_failure)?;
-    let one = |nodes: &u32| {
-        let setup = of(nodes);
-        let line = Line::new(&format!("steady, {nodes} nodes"));
-        let report = steady::run(&setup, &|done, of| line.runs(done, of), clock).map_err(setup_failure)?;
-        line.end(args.common.json);
-        Ok(Results { setup, report })
-    };
+    let run = |setup: &Setup, progress: Progress<'_>| steady::run(setup, progress, clock);
+    let one = |nodes: &u32| runner::simulate_timed(&format!("steady, {nodes} nodes"), &args.common, of(nodes), run);
     sizes.iter().map(one).collect()
 }
 
@@ -113,16 +74,15 @@ pub fn thread_time() -> Duration {
 }
 
 /// Returns the results as a JSON document.
-pub fn document(results: &Results) -> Document<'static, Figures> {
-    let Results { setup, report } = results;
-    let figures = Figures {
-        datagrams_per_node_s: report.datagrams_per_node_s.into(),
-        bytes_per_node_s: report.bytes_per_node_s.into(),
-        cpu_ns_per_node_s: (report.cpu_ns_per_node_s.max > 0.0).then(|| report.cpu_ns_per_node_s.into()),
-        suspicions: report.suspicions,
-        memory: report.memory.into(),
-    };
-    Document::new("steady", &setup.base, setup.runs, figures, report.trace_hash)
+pub fn document(Results { setup, report }: &Results) -> Object {
+    Object::on_nodes("steady", &setup.base, setup.runs)
+        .with("datagrams_per_node_s", report.datagrams_per_node_s)
+        .with("bytes_per_node_s", report.bytes_per_node_s)
+        // The processor time of a node, in nanoseconds per second. Null if it was not measured.
+        .with("cpu_ns_per_node_s", (report.cpu_ns_per_node_s.max > 0.0).then_some(report.cpu_ns_per_node_s))
+        .with("suspicions", report.suspicions)
+        .memory(report.memory)
+        .trace_hash(report.trace_hash)
 }
 
 fn title(setup: &Setup, nodes: String) -> String {
@@ -130,7 +90,7 @@ fn title(setup: &Setup, nodes: String) -> String {
     heading("steady", [nodes, loss(&setup.base), watch, runs(setup.runs)])
 }
 
-fn rows(report: &Report) -> Rows {
+fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let mut rows = Rows::new("per node and second");
     rows.number("datagrams sent", report.datagrams_per_node_s);
     rows.bytes("payload sent", report.bytes_per_node_s);
@@ -138,28 +98,18 @@ fn rows(report: &Report) -> Rows {
     rows.count("suspicions in all", report.suspicions);
     rows.memory(report.memory);
     rows.hash(report.trace_hash);
-    rows
+    title(setup, nodes(&setup.base)) + &rows.render(paint)
 }
 
-fn sizes_table(results: &[Results]) -> Table {
-    let mut table = Table::new(&[
-        ">nodes",
-        ">datagrams/node/s",
-        ">payload/node/s",
-        ">processor time/node/s",
-        ">suspicions",
-        "trace hash",
-    ]);
-    for Results { setup, report } in results {
-        let cells = [
-            setup.base.nodes.to_string(),
-            three_digits(report.datagrams_per_node_s.mean),
-            bytes(report.bytes_per_node_s.mean.round() as u64),
-            nanos(report.cpu_ns_per_node_s.mean),
-            report.suspicions.to_string(),
-            format!("{:016x}", report.trace_hash),
-        ];
-        table.row(cells.map(Into::into));
-    }
-    table
+const COLUMNS: [Column<Results>; 6] = [
+    (">nodes", |row| row.setup.base.nodes.to_string().into()),
+    (">datagrams/node/s", |row| three_digits(row.report.datagrams_per_node_s.mean).into()),
+    (">payload/node/s", |row| size(row.report.bytes_per_node_s.mean).into()),
+    (">processor time/node/s", |row| nanos(row.report.cpu_ns_per_node_s.mean).into()),
+    (">suspicions", |row| row.report.suspicions.to_string().into()),
+    ("trace hash", |row| format!("{:016x}", row.report.trace_hash).into()),
+];
+
+fn text_by_size(all: &[Results], paint: Paint) -> String {
+    title(&all[0].setup, "by size".to_owned()) + &table(&COLUMNS, all).render(paint)
 }

@@ -3,27 +3,27 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bruit::sim::experiment::storm::{self, Far, Report, Setup};
+use bruit::sim::experiment::storm::{self, Far, Report, Row, Setup};
 use bruit::{Profile, Span};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{BAD, Cell, GOOD, Paint, Table, bytes, micros};
+use bruit_terminal::output::{BAD, Cell, GOOD, Paint, bytes, micros};
 use bruit_terminal::progress::Line;
-use serde::Serialize;
 
 use super::common::{Common, setup_failure};
-use super::document::{DistributionFigures, Document, MemoryFigures, Moment};
+use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
+use super::rows::{Column, hash_line, size, table, time};
 use super::runner;
 
 /// All nodes publish at once while other nodes join and leave: losses, suspicions and budgets
 #[derive(Debug, clap::Args)]
 #[command(
-    common_defaults(&Setup::new(Profile::Lan).base, Setup::new(Profile::Lan).runs),
-    flag_default("rate", Setup::new(Profile::Lan).rate),
-    flag_default("watch", as_typed(Setup::new(Profile::Lan).watch)),
-    flag_default("retained", Setup::new(Profile::Lan).retained),
+    common_defaults(&defaults().base, defaults().runs),
+    flag_default("rate", defaults().rate),
+    flag_default("watch", as_typed(defaults().watch)),
+    flag_default("retained", defaults().retained),
     after_help = "One seed gives three clusters: with the storm of rumors, with nodes that join and leave, and with \
                   both. 1,000 nodes with 100 rumors each take some minutes."
 )]
@@ -31,10 +31,10 @@ pub struct Args {
     #[command(flatten)]
     pub common: Common,
     /// The number of rumors that each node publishes
-    #[arg(long, value_name = "N", default_value_t = 100)]
+    #[arg(long, value_name = "N", default_value_t = defaults().rumors)]
     rumors: u32,
     /// The length of each payload in bytes, at most 1024
-    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(..=1_024))]
+    #[arg(long, value_name = "N", default_value_t = defaults().payload, value_parser = clap::value_parser!(u32).range(..=1_024))]
     size: u32,
     /// The class of the rumors
     #[arg(long, value_enum, default_value_t = RumorClass::Urgent)]
@@ -51,6 +51,10 @@ pub struct Args {
     /// Draw the delivered share by time into this SVG file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
+}
+
+fn defaults() -> Setup {
+    Setup::new(Profile::Lan)
 }
 
 /// The setup of the experiment and its results.
@@ -85,108 +89,57 @@ fn progress(far: &Far) -> String {
     )
 }
 
-/// The results of the experiment, as its JSON document shows them.
-#[derive(Serialize)]
-pub struct Figures {
-    class: &'static str,
-    rumors: u32,
-    bytes: u32,
-    retained: u32,
-    rate: f64,
-    rows: Vec<Row>,
-    #[serde(flatten)]
-    memory: MemoryFigures,
-}
-
-#[derive(Serialize)]
-struct Row {
-    part: &'static str,
-    delivered: u64,
-    lost: u64,
-    missing: u64,
-    refused: u64,
-    over_ms: DistributionFigures,
-    bytes_per_node: DistributionFigures,
-    ahead_ms: DistributionFigures,
-    suspicions: u64,
-    join_known_ms: DistributionFigures,
-    leave_known_ms: DistributionFigures,
-    unknown: u64,
-    course: Vec<Moment>,
-}
-
 /// Returns the results as a JSON document.
-pub fn document(Results { setup, report }: &Results) -> Document<'static, Figures> {
-    let row = |row: &storm::Row| Row {
-        part: row.part.name(),
-        delivered: row.delivered,
-        lost: row.lost,
-        missing: row.missing,
-        refused: row.refused,
-        over_ms: row.over_ms.into(),
-        bytes_per_node: row.bytes_per_node.into(),
-        ahead_ms: row.ahead_ms.into(),
-        suspicions: row.suspicions,
-        join_known_ms: row.known_ms[0].into(),
-        leave_known_ms: row.known_ms[1].into(),
-        unknown: row.unknown,
-        course: Moment::curve(&row.course),
+pub fn document(Results { setup, report }: &Results) -> Object {
+    let row = |row: &Row| {
+        Object::new()
+            .with("part", row.part.name())
+            .with("delivered", row.delivered)
+            .with("lost", row.lost)
+            .with("missing", row.missing)
+            .with("refused", row.refused)
+            .with("over_ms", row.over_ms)
+            .with("bytes_per_node", row.bytes_per_node)
+            .with("ahead_ms", row.ahead_ms)
+            .with("suspicions", row.suspicions)
+            .with("join_known_ms", row.known_ms[0])
+            .with("leave_known_ms", row.known_ms[1])
+            .with("unknown", row.unknown)
+            .list("course", &row.course)
     };
-    let figures = Figures {
-        class: setup.class.name(),
-        rumors: setup.rumors,
-        bytes: setup.payload,
-        retained: setup.retained,
-        rate: setup.rate,
-        rows: report.rows.iter().map(row).collect(),
-        memory: report.memory.into(),
-    };
-    Document::new("storm", &setup.base, setup.runs, figures, report.trace_hash)
+    Object::on_nodes("storm", &setup.base, setup.runs)
+        .with("class", setup.class.name())
+        .with("rumors", setup.rumors)
+        .with("bytes", setup.payload)
+        .with("retained", setup.retained)
+        .with("rate", setup.rate)
+        .list("rows", report.rows.iter().map(row))
+        .memory(report.memory)
+        .trace_hash(report.trace_hash)
 }
+
+const COLUMNS: [Column<Row>; 13] = [
+    ("", |row| row.part.name().into()),
+    (">delivered", |row| row.delivered.to_string().into()),
+    (">lost", |row| row.lost.to_string().into()),
+    (">missing", |row| Cell::new(if row.missing > 0 { BAD } else { GOOD }, row.missing.to_string())),
+    (">over after", |row| time(row.over_ms, |d| d.mean).into()),
+    (">sent/node", |row| size(row.bytes_per_node.mean).into()),
+    (">ahead of cap", |row| time(row.ahead_ms, |d| d.max).into()),
+    (">suspicions", |row| Cell::new(if row.suspicions > 0 { BAD } else { GOOD }, row.suspicions.to_string())),
+    (">known p50", |row| time(row.known_ms[0], |d| d.p50).into()),
+    (">known p99", |row| time(row.known_ms[0], |d| d.p99).into()),
+    (">gone p50", |row| time(row.known_ms[1], |d| d.p50).into()),
+    (">gone p99", |row| time(row.known_ms[1], |d| d.p99).into()),
+    (">unknown", |row| row.unknown.to_string().into()),
+];
 
 /// Returns the results as text for people.
 pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
     let what = format!("{} {} rumors of {} B each", setup.rumors, setup.class.name(), setup.payload);
     let others = format!("{} more nodes a second join and leave for {}", setup.rate, as_typed(setup.watch));
     let title = heading("storm", [nodes(&setup.base), what, others, loss(&setup.base), runs(setup.runs)]);
-    let titles = [
-        "",
-        ">delivered",
-        ">lost",
-        ">missing",
-        ">over after",
-        ">sent/node",
-        ">ahead of cap",
-        ">suspicions",
-        ">known p50",
-        ">known p99",
-        ">gone p50",
-        ">gone p99",
-        ">unknown",
-    ];
-    let mut table = Table::new(&titles);
-    let time = |d: bruit::sim::experiment::Distribution, ms: f64| {
-        Cell::from(if d.count > 0 { micros((ms * 1e3).round() as u64) } else { "-".to_owned() })
-    };
-    for row in &report.rows {
-        let [joined, left] = row.known_ms;
-        table.row([
-            row.part.name().into(),
-            row.delivered.to_string().into(),
-            row.lost.to_string().into(),
-            Cell::new(if row.missing > 0 { BAD } else { GOOD }, row.missing.to_string()),
-            time(row.over_ms, row.over_ms.mean),
-            bytes(row.bytes_per_node.mean.round() as u64).into(),
-            time(row.ahead_ms, row.ahead_ms.max),
-            Cell::new(if row.suspicions > 0 { BAD } else { GOOD }, row.suspicions.to_string()),
-            time(joined, joined.p50),
-            time(joined, joined.p99),
-            time(left, left.p50),
-            time(left, left.p99),
-            row.unknown.to_string().into(),
-        ]);
-    }
-    let mut text = title + &table.render(paint);
+    let mut text = title + &table(&COLUMNS, &report.rows).render(paint);
     text += "known, gone: until 99 % of the nodes see one of these nodes as up, or as gone after its departure; ahead of \
              cap: how far a node was ahead of its limit of bytes per second, up to 200 ms are allowed\n";
     text += &format!(
@@ -194,5 +147,5 @@ pub fn text(Results { setup, report }: &Results, paint: Paint) -> String {
         bytes(report.memory.node_bytes),
         bytes(report.memory.all_bytes)
     );
-    text + &format!("trace hash {:016x}\n", report.trace_hash)
+    text + &hash_line(report.trace_hash)
 }

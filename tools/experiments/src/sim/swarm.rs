@@ -6,12 +6,13 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 use bruit::Span;
-use bruit::sim::check::{Excuse, Promise, Violation};
+use bruit::sim::check::{Excuse, Promise};
 use bruit::sim::swarm::{self, Failure as Broken, Report, Setup, Size};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, Paint, Table};
 use bruit_terminal::progress::Line;
-use serde::Serialize;
+
+use super::document::Object;
 
 /// Run clusters with random features, networks and faults, then heal them, and check all rules
 #[derive(Debug, clap::Args)]
@@ -91,64 +92,31 @@ fn replay(args: &Args, seed: u64) -> String {
     format!("bruit sim swarm --seeds {seed}..{} --nodes {} --acts {}", seed.saturating_add(1), args.nodes, args.acts)
 }
 
-#[derive(Serialize)]
-struct Document {
-    schema: u32,
-    scenario: &'static str,
-    seeds: [u64; 2],
-    nodes_max: u32,
-    acts_max: u32,
-    played: u64,
-    failed: Vec<Failed>,
-    slowest: Option<Slowest>,
-    coverage: serde_json::Map<String, serde_json::Value>,
-    excuses: Vec<Excused>,
-    trace_hash: String,
-}
-
-#[derive(Serialize)]
-struct Excused {
-    name: &'static str,
-    rule: &'static str,
-    excused: u64,
-    judged: u64,
-    page: &'static str,
-    passage: &'static str,
-}
-
-#[derive(Serialize)]
-struct Failed {
-    seed: u64,
-    check: &'static str,
-    promise: Option<&'static str>,
-    what: String,
-    replay: String,
-    script: Option<String>,
-}
-
-#[derive(Serialize)]
-struct Slowest {
-    seed: u64,
-    quiet_after_ms: u64,
-    quiet_within_ms: u64,
-}
-
-fn document(args: &Args, report: &Report) -> Document {
+fn document(args: &Args, report: &Report) -> Object {
     let failed = |broken: &Broken| {
-        let Violation { check, .. } = broken.violation;
-        Failed {
-            seed: broken.seed,
-            check: check.name(),
-            promise: broken.violation.promise().map(Promise::name),
-            what: broken.violation.to_string(),
-            replay: replay(args, broken.seed),
-            script: broken.shorter.as_ref().map(|shorter| shorter.script.clone()),
-        }
+        Object::new()
+            .with("seed", broken.seed)
+            .with("check", broken.violation.check.name())
+            .with("promise", broken.violation.promise().map(Promise::name))
+            .with("what", broken.violation.to_string())
+            .with("replay", replay(args, broken.seed))
+            .with("script", broken.shorter.as_ref().map(|shorter| shorter.script.as_str()))
     };
-    let slowest = |(seed, took, within): (u64, Span, Span)| Slowest {
-        seed,
-        quiet_after_ms: took.as_millis(),
-        quiet_within_ms: within.as_millis(),
+    let slowest = |(seed, took, within): (u64, Span, Span)| {
+        Object::new()
+            .with("seed", seed)
+            .with("quiet_after_ms", took.as_millis())
+            .with("quiet_within_ms", within.as_millis())
+    };
+    let excuse = |excuse: &Excuse| {
+        let (excused, judged) = excuse.counts(&report.coverage);
+        Object::new()
+            .with("name", excuse.name)
+            .with("rule", excuse.rule)
+            .with("excused", excused)
+            .with("judged", judged)
+            .with("page", excuse.page)
+            .with("passage", excuse.passage)
     };
     let mut coverage = serde_json::Map::new();
     for (group, name, n) in report.coverage.rows() {
@@ -157,32 +125,23 @@ fn document(args: &Args, report: &Report) -> Document {
             group.insert(name.to_owned(), n.into());
         }
     }
-    Document {
-        schema: 1,
-        scenario: "swarm",
-        seeds: [args.seeds.start, args.seeds.end],
-        nodes_max: args.nodes,
-        acts_max: args.acts,
-        played: report.played,
-        failed: report.failures.iter().map(failed).collect(),
-        slowest: report.slowest.map(slowest),
-        coverage,
-        excuses: excuses(report).collect(),
-        trace_hash: format!("{:016x}", report.trace_hash),
-    }
-}
-
-fn excuses(report: &Report) -> impl Iterator<Item = Excused> {
-    Excuse::ALL.iter().map(|excuse| {
-        let (Excuse { name, rule, page, passage, .. }, (excused, judged)) = (*excuse, excuse.counts(&report.coverage));
-        Excused { name, rule, excused, judged, page, passage }
-    })
+    Object::scenario("swarm")
+        .list("seeds", [args.seeds.start, args.seeds.end])
+        .with("nodes_max", args.nodes)
+        .with("acts_max", args.acts)
+        .with("played", report.played)
+        .list("failed", report.failures.iter().map(failed))
+        .with("slowest", report.slowest.map(slowest))
+        .with("coverage", coverage)
+        .list("excuses", Excuse::ALL.iter().map(excuse))
+        .trace_hash(report.trace_hash)
 }
 
 fn excuse_table(report: &Report) -> Table {
     let mut table = Table::new(&["rule", "excuse", ">excused", ">judged", "stated in"]);
-    for Excused { name, rule, excused, judged, page, .. } in excuses(report) {
-        table.row([rule.into(), name.into(), excused.to_string().into(), judged.to_string().into(), page.into()]);
+    for excuse in Excuse::ALL.iter() {
+        let (excused, judged) = excuse.counts(&report.coverage);
+        table.text_row([excuse.rule, excuse.name, &excused.to_string(), &judged.to_string(), excuse.page]);
     }
     table
 }
@@ -209,7 +168,7 @@ fn table(report: &Report) -> Table {
 #[cfg(test)]
 mod tests {
     use bruit::Instant;
-    use bruit::sim::check::Check;
+    use bruit::sim::check::{Check, Violation};
     use bruit::sim::swarm::Shorter;
 
     use super::*;

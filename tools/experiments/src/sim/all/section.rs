@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bruit_terminal::failure::{Code, Failure};
 use clap::{Args, Command};
-use serde::Serialize;
 use serde_json::Value;
+
+use crate::sim::document::Object;
 
 /// One section of `docs/experiments.md` while its experiments run. It collects the texts, plots and checks that the
 /// template of the section needs.
@@ -43,11 +44,11 @@ impl Section {
     }
 
     /// Runs the experiment of a `bruit sim` command, and keeps its JSON document.
-    pub fn run<A: Args, R, D: Serialize>(
+    pub fn run<A: Args, R>(
         &mut self,
         line: &str,
         simulate: fn(&A) -> Result<R, Failure>,
-        document: fn(&R) -> D,
+        document: fn(&R) -> Object,
     ) -> Result<R, Failure> {
         let results = simulate(&self.command(line)?)?;
         self.keep(&document(&results));
@@ -55,7 +56,7 @@ impl Section {
     }
 
     /// Adds the JSON document of an experiment to the results of this section.
-    pub fn keep(&mut self, document: &impl Serialize) {
+    pub fn keep(&mut self, document: &Object) {
         self.documents.push(serde_json::to_value(document).unwrap_or_default());
     }
 

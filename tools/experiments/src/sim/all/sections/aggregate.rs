@@ -6,6 +6,7 @@ use bruit_terminal::output::three_digits;
 use crate::sim::aggregate::{MethodName, Results, Row, document, error_at_end, right_after, simulate};
 use crate::sim::all::section::Section;
 use crate::sim::common::engine_description;
+use crate::sim::heading::percent;
 use crate::sim::picture;
 
 /// Runs the experiments on averaging by gossip, and adds their results to the section.
@@ -33,12 +34,12 @@ pub fn fill(section: &mut Section) -> Result<(), Failure> {
 }
 
 fn line(results: &Results, row: &Row) -> Vec<String> {
-    let [mean, most] = right_after(&row.report);
+    let (mean, most) = (right_after(&row.report, |d| d.mean), right_after(&row.report, |d| d.max));
     vec![
         row.name.label().to_owned(),
         engine_description(row.report.engine).to_owned(),
         results.setup.base.nodes.to_string(),
-        format!("{} %", f64::from(row.loss_permille) / 10.0),
+        percent(row.loss_permille),
         format!("{mean}, {most}"),
         error_at_end(&row.report),
         three_digits(row.report.datagrams.mean),

@@ -1,10 +1,11 @@
 //! Fills the sections of `docs/experiments.md` about crashes, and about living members that are declared dead.
 
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 
-use super::{grouped, millis};
+use super::{grouped, millis, size};
 use crate::sim::all::section::Section;
+use crate::sim::heading::percent;
 use crate::sim::{detect, false_death, loss, picture};
 
 /// The commands that measure how soon a crash is noticed, one for each cluster size. Only the last one gets a plot.
@@ -70,10 +71,10 @@ pub fn false_death(section: &mut Section) -> Result<(), Failure> {
     let large = section.run("false-death --nodes 1000", false_death::simulate, false_death::document)?;
     let of = |row: &bruit::sim::experiment::false_death::Row| {
         let count = |n: f64| grouped(n.round() as u64);
-        [count(row.verdicts.mean), count(row.accusations.mean), bytes(row.bytes_per_node_s.mean.round() as u64)]
+        [count(row.verdicts.mean), count(row.accusations.mean), size(row.bytes_per_node_s.mean)]
     };
     let rows = small.report.rows.iter().zip(&large.report.rows).map(|(small, large)| {
-        let loss = format!("{} %", f64::from(small.loss_permille) / 10.0);
+        let loss = percent(small.loss_permille);
         [loss].into_iter().chain(of(small)).chain(of(large)).collect()
     });
     section.rows("rows", rows);

@@ -3,17 +3,13 @@
 use bruit::sim::experiment::Distribution;
 use bruit::sim::experiment::churn::Row;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 use bruit_terminal::plot;
 
-use super::{mean_and_most, millis};
+use super::{mean_and_most, millis, size};
 use crate::sim::all::section::Section;
 use crate::sim::rows::time;
 use crate::sim::{churn, join_storm, mass_restart, partition, picture};
-
-fn size(bytes_per_node: f64) -> String {
-    bytes(bytes_per_node.round() as u64)
-}
 
 /// Runs the experiment in which all nodes join at once.
 pub fn join_storm(section: &mut Section) -> Result<(), Failure> {

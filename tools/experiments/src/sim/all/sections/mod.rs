@@ -15,10 +15,9 @@ mod zones;
 
 use bruit::sim::experiment::Distribution;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::micros;
 
 use super::section::Section;
-use crate::sim::rows::time;
+use crate::sim::rows::{millis, size, time};
 
 /// A function that runs the experiments of one section of `docs/experiments.md`.
 pub type FillSection = fn(&mut Section) -> Result<(), Failure>;
@@ -43,11 +42,6 @@ pub const SECTIONS: [(&str, FillSection); 17] = [
     ("zones", zones::fill),
     ("steady", steady::fill),
 ];
-
-/// Formats a time that was measured in milliseconds.
-fn millis(ms: f64) -> String {
-    micros((ms * 1e3).round() as u64)
-}
 
 /// Formats a whole number with separated thousands.
 fn grouped(n: u64) -> String {

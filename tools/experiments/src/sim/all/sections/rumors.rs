@@ -5,12 +5,13 @@ use bruit::Class;
 use bruit::sim::experiment::rumors::Row;
 use bruit_config::Setting;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 use bruit_terminal::plot;
 
-use super::{grouped, millis};
+use super::{grouped, millis, size};
 use crate::sim::all::section::Section;
 use crate::sim::mongering::small;
+use crate::sim::rows::time;
 use crate::sim::rumors::{Results, document, rule_of, simulate};
 use crate::sim::{picture, storm};
 
@@ -123,7 +124,7 @@ fn cells(of: &Results, row: &Row) -> Vec<String> {
         rule_of(&of.setup, row),
         small(row.residue.mean),
         three_digits(row.copies.mean),
-        bytes(row.bytes.mean.round() as u64),
+        size(row.bytes.mean),
         millis(row.all_ms.p50),
         millis(row.all_ms.p99),
     ];
@@ -143,17 +144,16 @@ fn at_once(of: &Results, row: &Row) -> Vec<String> {
 pub fn storm(section: &mut Section) -> Result<(), Failure> {
     let all = section.run("storm -n 200 --rate 10 --watch 5s", storm::simulate, storm::document)?;
     section.picture("storm.svg", picture::storm(&all).svg());
-    let dash = |d: bruit::sim::experiment::Distribution, ms: f64| if d.count > 0 { millis(ms) } else { "-".to_owned() };
     let row = |row: &bruit::sim::experiment::storm::Row| {
         let [joined, left] = row.known_ms;
         vec![
             row.part.name().to_owned(),
             grouped(row.delivered),
             grouped(row.lost),
-            dash(row.over_ms, row.over_ms.mean),
-            bytes(row.bytes_per_node.mean.round() as u64),
-            dash(joined, joined.p99),
-            dash(left, left.p99),
+            time(row.over_ms, |d| d.mean),
+            size(row.bytes_per_node.mean),
+            time(joined, |d| d.p99),
+            time(left, |d| d.p99),
         ]
     };
     section.rows("rows", all.report.rows.iter().map(row));

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 
-use super::{grouped, millis};
+use super::{grouped, millis, size};
 use crate::sim::all::section::Section;
+use crate::sim::heading::percent;
 use crate::sim::picture;
 use crate::sim::state::{Args, Results, Row, document, simulate};
 
@@ -84,7 +85,6 @@ fn repair(section: &mut Section, both: [&Results; 2]) {
 /// Returns the table row that compares the bytes for repairing one difference between two nodes with those that other
 /// systems send.
 fn comparison_row(results: &Results) -> Vec<String> {
-    let size = |n: f64| bytes(n.round() as u64);
     let owners = f64::from(results.owners);
     let one = results.rows.iter().find(|row| row.differ == 1 && row.loss_permille == 0);
     let ours = one.map_or(f64::NAN, |row| row.of("bytes").mean);
@@ -107,22 +107,17 @@ fn in_step_row(results: &Results, row: &Row) -> Vec<String> {
 
 fn unrest_row(row: &Row) -> Vec<String> {
     vec![
-        loss(row),
+        percent(row.loss_permille),
         format!("{} %", three_digits(row.of("agree_percent").mean)),
         three_digits(row.of("repairs_per_node_min").mean),
     ]
 }
 
-fn loss(row: &Row) -> String {
-    format!("{} %", f64::from(row.loss_permille) / 10.0)
-}
-
 fn repair_row(results: &Results, row: &Row) -> Vec<String> {
-    let size = |n: f64| bytes(n.round() as u64);
     let (sent, trips) = (row.of("bytes"), row.of("round_trips"));
     vec![
         grouped(results.owners.into()),
-        loss(row),
+        percent(row.loss_permille),
         grouped(row.differ.into()),
         size(ENTRY * f64::from(row.differ)),
         format!("{}, {}", size(sent.mean), size(sent.max)),
@@ -137,7 +132,7 @@ fn news_row(row: &Row) -> Vec<String> {
     let planned = if plan.count == 0 { "-".to_owned() } else { pair(plan.min, plan.max) };
     vec![
         row.case.clone(),
-        loss(row),
+        percent(row.loss_permille),
         millis(row.of("most_ms").mean),
         format!("{}, {}", millis(all.mean), millis(all.max)),
         pair(intervals.mean, intervals.p99),
@@ -148,5 +143,5 @@ fn news_row(row: &Row) -> Vec<String> {
 fn newcomer_row(row: &Row) -> Vec<String> {
     let (joined, all, sent) = (row.of("joined_ms"), row.of("all_ms"), row.of("bytes"));
     let pair = |d: bruit::sim::experiment::Distribution| format!("{}, {}", millis(d.mean), millis(d.max));
-    vec![loss(row), pair(joined), pair(all), bytes(sent.mean.round() as u64), three_digits(row.of("times_state").mean)]
+    vec![percent(row.loss_permille), pair(joined), pair(all), size(sent.mean), three_digits(row.of("times_state").mean)]
 }

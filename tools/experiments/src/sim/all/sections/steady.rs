@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 
-use super::grouped;
+use super::{grouped, size};
 use crate::sim::all::section::Section;
 use crate::sim::picture;
 use crate::sim::steady::{Args, Results, document, simulate};
@@ -20,7 +20,7 @@ pub fn fill(section: &mut Section) -> Result<(), Failure> {
         vec![
             grouped(setup.base.nodes.into()),
             three_digits(report.datagrams_per_node_s.mean),
-            bytes(report.bytes_per_node_s.mean.round() as u64),
+            size(report.bytes_per_node_s.mean),
         ]
     };
     section.rows("rows", all.iter().map(row));

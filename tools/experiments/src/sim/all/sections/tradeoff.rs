@@ -3,9 +3,9 @@
 
 use bruit::sim::experiment::{detect as crash, false_death as lossy};
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 
-use super::millis;
+use super::{millis, size};
 use crate::sim::all::section::Section;
 use crate::sim::picture;
 use crate::sim::{detect, false_death};
@@ -100,6 +100,6 @@ fn row(choice: &Choice) -> Vec<String> {
         choice.pause.to_owned(),
         millis(choice.known_ms),
         three_digits(choice.false_deaths),
-        bytes(choice.bytes_per_node_s.round() as u64),
+        size(choice.bytes_per_node_s),
     ]
 }

@@ -2,8 +2,9 @@
 
 use bruit::sim::experiment::Distribution;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
+use bruit_terminal::output::three_digits;
 
+use super::size;
 use crate::sim::all::section::Section;
 use crate::sim::rows::time;
 use crate::sim::zones::{document, simulate};
@@ -22,8 +23,8 @@ pub fn fill(section: &mut Section) -> Result<(), Failure> {
     }
     section.rows("rows", rows);
     let quiet = &reports[0];
-    section.set("between", bytes(quiet.quiet_bytes_between_s.round() as u64));
-    section.set("inside", bytes(quiet.quiet_bytes_inside_per_node_s.round() as u64));
+    section.set("between", size(quiet.quiet_bytes_between_s));
+    section.set("inside", size(quiet.quiet_bytes_inside_per_node_s));
     section.claim("two", quiet.copies.min == 2.0 && quiet.copies.max == 2.0);
     section.claim("second", reports.iter().all(|report| report.across_ms.p99 < 1_000.0 && report.late == 0));
     Ok(())
