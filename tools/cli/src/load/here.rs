@@ -1,10 +1,10 @@
 //! Measures how many rumors nodes in this process can handle. Each node reads what the others publish.
 
 use std::cell::OnceCell;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bruit_agent::allocations;
+use bruit_agent::protocol::measuring::counters;
 use bruit_nodes::Nodes;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::processor;
@@ -13,7 +13,7 @@ use bruit_terminal::progress::Line;
 use super::publisher::Published;
 use super::reader::{Arrivals, Heard};
 use super::report::{Measured, Outcome};
-use super::{LOOK_EVERY, Load, Progress, flat_out, nodes, publisher, reader};
+use super::{Load, Progress, flat_out, nodes, publisher, reader};
 
 /// The time limit for the nodes to join and to receive a first rumor from each other.
 const READY_WITHIN: Duration = Duration::from_secs(30);
@@ -32,13 +32,13 @@ pub fn play(load: &Load, line: &str) -> Result<Outcome, Failure> {
 }
 
 fn measure(load: &Load, nodes: &Nodes, name: &str) -> Measured {
-    let progress = Progress::default();
+    let (progress, refused_before) = (Progress::default(), nodes::refused(nodes));
     // This is the processor time of the whole process: loops, publishers and readers.
     let (before, cpu_before, start) = (nodes::counted(nodes), processor::process_time(), Instant::now());
     // The reason why a node refuses rumors, once it is known. To learn the reason, one more rumor is published. Its
     // refusal is subtracted below, because this rumor does not belong to the load test.
     let because = OnceCell::new();
-    let refused = || nodes::counted(nodes).since(&before).io("rumors_refused") - u64::from(because.get().is_some());
+    let refused = || nodes::refused(nodes) - refused_before - u64::from(because.get().is_some());
     let (published, heard) = std::thread::scope(|scope| {
         let progress = &progress;
         let readers: Vec<_> =
@@ -46,27 +46,18 @@ fn measure(load: &Load, nodes: &Nodes, name: &str) -> Measured {
         let publish = if load.flat_out { flat_out::publish } else { publisher::publish };
         let publisher = scope.spawn(move || publish(load, nodes, start, progress));
         let line = Line::new(name);
-        while !publisher.is_finished() {
-            std::thread::sleep(LOOK_EVERY);
-            progress.tell(&line, load, start.elapsed());
+        let published = progress.follow(publisher, &line, load, start, || {
             if !load.flat_out && because.get().is_none() && refused() > 0 {
                 nodes::refusal(nodes, load.class.into()).into_iter().for_each(|why| drop(because.set(why)));
             }
-        }
-        let published = publisher.join().expect("a publisher does not panic");
-        let all_have_all = || published.is_settled(load, refused(), progress.settled.load(Ordering::Relaxed));
-        let end = Instant::now() + load.patience;
-        while Instant::now() < end && !all_have_all() {
-            std::thread::sleep(LOOK_EVERY);
-        }
-        progress.end();
+        });
+        progress.finish(load, || published.offered.saturating_sub(refused()));
         let heard: Vec<Heard> = readers.into_iter().map(|r| r.join().expect("a reader does not panic")).collect();
         (published, heard)
     });
     let elapsed = start.elapsed();
     let cpu = processor::process_time().zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
-    let counted = nodes::counted(nodes).since(&before);
-    let refused = counted.io("rumors_refused") - u64::from(because.get().is_some());
+    let (counted, refused) = (counters::since(nodes::counted(nodes), before), refused());
     let refused_because = published.refused_because.clone().or(because.into_inner());
     Measured {
         agents: None,

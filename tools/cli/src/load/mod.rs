@@ -10,7 +10,6 @@
 pub mod agents;
 mod ages;
 pub mod cluster;
-mod counted;
 pub mod find_max;
 mod flat_out;
 mod here;
@@ -23,10 +22,13 @@ mod report;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::thread::ScopedJoinHandle;
+use std::time::{Duration, Instant};
 
 use bruit::Topic;
 use bruit::net::Loops;
+use bruit_agent::protocol::load::TOPIC;
+use bruit_agent::protocol::measuring::Schedule;
 use bruit_config::RumorClass;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, Paint};
@@ -42,8 +44,6 @@ pub const STAMP: usize = size_of::<u64>();
 pub const PATIENCE: Duration = Duration::from_secs(10);
 /// How often to update the progress line, and to check whether everything has arrived.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The topic of all published rumors.
-const TOPIC: &str = "load";
 
 /// The parameters of a load test.
 #[derive(Clone, Copy, Debug)]
@@ -73,14 +73,9 @@ pub struct Load {
 }
 
 impl Load {
-    /// Returns how many rumors are scheduled in total.
-    fn rumors(&self) -> u64 {
-        (self.duration.as_secs_f64() * f64::from(self.rate)).round() as u64
-    }
-
-    /// Returns the scheduled time of the `n`th rumor, counted from 0.
-    fn due(&self, n: u64) -> Duration {
-        Duration::from_secs_f64(n as f64 / f64::from(self.rate))
+    /// Returns how many rumors are scheduled, and when.
+    fn schedule(&self) -> Schedule {
+        Schedule { rumors: (self.duration.as_secs_f64() * f64::from(self.rate)).round() as u64, rate: self.rate }
     }
 
     /// Returns how many nodes can read each rumor: all but its origin.
@@ -152,14 +147,38 @@ impl Progress {
         self.published.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
-    /// Shows how many rumors have been published. Without a schedule, shows how many milliseconds have passed.
-    fn tell(&self, line: &Line, load: &Load, elapsed: Duration) {
+    /// Waits for the publisher and returns its result. Meanwhile calls `look` now and then, and shows how many rumors
+    /// have been published. Without a schedule, shows how many milliseconds have passed.
+    fn follow<T>(
+        &self,
+        publisher: ScopedJoinHandle<'_, T>,
+        line: &Line,
+        load: &Load,
+        start: Instant,
+        look: impl Fn(),
+    ) -> T {
         let number = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
         let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
-        match load.scheduled() {
-            Some(_) => line.tell(number(self.published.load(Ordering::Relaxed)), number(load.rumors())),
-            None => line.tell(millis(elapsed), millis(load.duration)),
+        while !publisher.is_finished() {
+            std::thread::sleep(LOOK_EVERY);
+            match load.scheduled() {
+                Some(_) => line.tell(number(self.published.load(Ordering::Relaxed)), number(load.schedule().rumors)),
+                None => line.tell(millis(start.elapsed()), millis(load.duration)),
+            }
+            look();
         }
+        publisher.join().expect("a publisher does not panic")
+    }
+
+    /// Waits until all deliveries of the `taken` rumors are settled, or the time limit for the last rumors has passed.
+    /// Then ends the load test. The number is read again and again, since nodes may still refuse rumors.
+    fn finish(&self, load: &Load, taken: impl Fn() -> u64) {
+        let end = Instant::now() + load.patience;
+        let is_settled = || taken() * load.readers() <= self.settled.load(Ordering::Relaxed);
+        while Instant::now() < end && !self.is_over() && !is_settled() {
+            std::thread::sleep(LOOK_EVERY);
+        }
+        self.end();
     }
 }
 

@@ -7,10 +7,11 @@ use bruit::net::{CommandError, Delivery, Handle, Loop, Options};
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{Class, Config, Limits, Name, Order, Params, Profile};
 use bruit_agent::allocations;
+use bruit_agent::protocol::load::Figures;
+use bruit_agent::protocol::measuring::counters;
 use bruit_nodes::{LOOPBACK, Nodes, Setup};
 use bruit_terminal::failure::{Code, Failure};
 
-use super::counted::Counted;
 use super::reader::GREETING;
 use super::{Load, topic};
 
@@ -82,10 +83,13 @@ pub fn refusal(nodes: &Nodes, class: Class) -> Option<String> {
 }
 
 /// Returns the summed counters of all nodes so far.
-pub fn counted(nodes: &Nodes) -> Counted {
-    let mut all = Counted::default();
-    nodes.iter().for_each(|node| all.add(&node.stats()));
-    all
+pub fn counted(nodes: &Nodes) -> Figures {
+    nodes.iter().map(|node| counters::of_node(&node.stats())).fold(Figures::default(), counters::sum)
+}
+
+/// Returns how many rumors all nodes have refused so far.
+pub fn refused(nodes: &Nodes) -> u64 {
+    nodes.iter().map(|node| counters::named(&node.stats().io, "rumors_refused")).sum()
 }
 
 fn setup(load: &Load) -> Result<Setup, Failure> {

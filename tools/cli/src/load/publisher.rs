@@ -42,20 +42,15 @@ impl Published {
     pub const fn taken(&self) -> u64 {
         self.offered.saturating_sub(self.refused)
     }
-
-    /// Whether all possible deliveries are settled, which means that they have arrived or are known to be lost.
-    /// `settled` is the number of settled deliveries, and `refused` the number of rumors that nodes have refused.
-    pub const fn is_settled(&self, load: &Load, refused: u64, settled: u64) -> bool {
-        settled >= self.offered.saturating_sub(refused) * load.readers()
-    }
 }
 
 /// Publishes rumors on schedule. A rumor that is late is published at once.
 pub fn publish(load: &Load, nodes: &Nodes, start: Instant, progress: &Progress) -> Published {
     let mut published = Published::default();
     let mut payload = vec![0x2a; load.size];
-    for n in 0..load.rumors() {
-        let due = load.due(n);
+    let schedule = load.schedule();
+    for n in 0..schedule.rumors {
+        let due = schedule.due(n);
         let early = due.saturating_sub(start.elapsed());
         if !early.is_zero() {
             std::thread::sleep(early);
@@ -64,7 +59,7 @@ pub fn publish(load: &Load, nodes: &Nodes, start: Instant, progress: &Progress) 
         let node = &nodes[n as usize % load.publishers];
         while node.try_publish(topic(), load.class.into(), &payload) == Err(CommandError::QueueFull) {
             if start.elapsed() > load.given_up_after() {
-                published.given_up = load.rumors() - n;
+                published.given_up = schedule.rumors - n;
                 return published;
             }
             std::thread::sleep(RETRY);

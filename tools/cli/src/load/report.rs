@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bruit_agent::protocol::load::Figures;
 use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
@@ -9,7 +10,6 @@ use serde::Serialize;
 use super::Load;
 use super::ages::Ages;
 use super::cluster::Hosts;
-use super::counted::Counted;
 use super::publisher::Published;
 use super::reader::Arrivals;
 use crate::commands::stat;
@@ -25,7 +25,7 @@ pub struct Measured {
     /// The processor time used during the load test, by this process if the nodes are in it, or else by all agents.
     pub cpu: Option<Duration>,
     /// The summed counters of all nodes, for the time of the load test.
-    pub counted: Counted,
+    pub counted: Figures,
     /// How many rumors were published, refused or given up.
     pub published: Published,
     /// The rumors that the readers of the nodes received, or `None` if there was no reader.
@@ -141,11 +141,9 @@ impl Outcome {
         let Arrivals { by_node, ages, agent_ages, last, lost, unread } = heard.unwrap_or_default();
         let delivered = ages.count();
         let possible = published.taken() * load.readers();
-        let duplicates = counted.counter("rumors_known");
-        let arrived = counted.counter("rumors_new") + duplicates;
+        let arrived = counted.new + counted.known;
         let per_node_s = |n: u64| n as f64 / elapsed.as_secs_f64() / load.nodes as f64;
         let to_the_last = last.max(load.duration).as_secs_f64();
-        let with_rumors = counted.datagrams_with_rumors();
         let report = Report {
             schema: 1,
             nodes: load.nodes,
@@ -168,18 +166,18 @@ impl Outcome {
             delivered_by_node: is_heard.then_some(by_node),
             lost: is_heard.then_some(lost),
             unread: is_heard.then_some(unread),
-            duplicates,
+            duplicates: counted.known,
             copies_per_node: is_heard.then(|| ratio(arrived, possible)),
             age_us: is_heard.then(|| ages.distribution()),
             agent_age_us: (is_heard && agents.is_some() && hosts.is_none()).then(|| agent_ages.distribution()),
-            datagrams_per_node_s: per_node_s(counted.counter("datagrams_sent")),
-            bytes_per_node_s: per_node_s(counted.counter("bytes_sent")),
-            rumors_per_datagram: (with_rumors > 0).then(|| ratio(arrived, with_rumors)),
+            datagrams_per_node_s: per_node_s(counted.datagrams),
+            bytes_per_node_s: per_node_s(counted.sent),
+            rumors_per_datagram: (counted.with_rumors > 0).then(|| ratio(arrived, counted.with_rumors)),
             cores_busy: cpu.map(|cpu| cpu.as_secs_f64() / elapsed.as_secs_f64()),
             cpu_us_per_delivery: cpu.map(|cpu| cpu.as_secs_f64() * 1e6 / delivered.max(1) as f64),
-            kernel_drops: counted.io("kernel_drops"),
-            timer_lateness_p99_us: counted.lateness_us.0,
-            timer_lateness_max_us: counted.lateness_us.1,
+            kernel_drops: counted.kernel_drops,
+            timer_lateness_p99_us: counted.late_p99_us,
+            timer_lateness_max_us: counted.late_max_us,
             allocations_after_start: allocations,
             agents,
             hosts,

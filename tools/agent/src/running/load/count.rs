@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use bruit::NodeId;
 use bruit::net::{Delivery, Handle};
-use bruit::wire::Kind;
 use bruit_terminal::processor;
 
 use crate::protocol::load::{Ages, Figures, Run, Stamp};
+use crate::protocol::measuring::counters::{of_node, since};
 
 /// If the agent reads too slowly, deliveries are lost, and it cannot tell which rumors they were. Once no rumor of the
 /// load test has arrived for this long, the agent assumes that the missing ones are among them.
@@ -18,9 +18,10 @@ const QUIET_FOR: Duration = Duration::from_secs(1);
 pub struct Count {
     publisher: NodeId,
     run: u32,
-    /// The sequence number of the publisher's last rumor before the load test, and that of the last rumor of the test.
-    /// The second is `u64::MAX` until it is known.
-    sequences: (u64, u64),
+    /// The sequence number of the publisher's last rumor before the load test.
+    after: u64,
+    /// The sequence number of the last rumor of the load test, or `u64::MAX` until it is known.
+    last: u64,
     /// The number of published rumors, once it is known.
     published: Option<u64>,
     heard: Figures,
@@ -38,7 +39,8 @@ impl Count {
         Self {
             publisher,
             run: run.run,
-            sequences: (run.after, u64::MAX),
+            after: run.after,
+            last: u64::MAX,
             published: None,
             heard: Figures::default(),
             ages: Ages::default(),
@@ -61,7 +63,7 @@ impl Count {
     /// Counts a rumor of the load test that the node delivers, or a loss that it reports.
     pub fn take(&mut self, delivery: &Delivery) {
         match delivery {
-            Delivery::Rumor(rumor) if rumor.id.origin == self.publisher && rumor.id.sequence > self.sequences.0 => {
+            Delivery::Rumor(rumor) if rumor.id.origin == self.publisher && rumor.id.sequence > self.after => {
                 let Some(stamp) = Stamp::decode(&rumor.payload).filter(|stamp| stamp.run == self.run) else { return };
                 let now = Instant::now();
                 self.heard.delivered += 1;
@@ -69,8 +71,7 @@ impl Count {
                 self.ages.record(u64::from(stamp.delay_us) + micros(rumor.age));
             }
             Delivery::Lost { origin, from, to, .. } if *origin == self.publisher => {
-                let (after, last) = self.sequences;
-                self.heard.lost += (to.min(&last) + 1).saturating_sub(*from.max(&(after + 1)));
+                self.heard.lost += (to.min(&self.last) + 1).saturating_sub(*from.max(&(self.after + 1)));
             }
             Delivery::Resync { lost } => self.heard.unread += lost,
             Delivery::Rumor(_) | Delivery::Lost { .. } | Delivery::Reread { .. } => {}
@@ -80,7 +81,7 @@ impl Count {
     /// Stores how many rumors were published, and the sequence number of the last one, as far as `run` says so.
     pub fn learn(&mut self, run: &Run) {
         self.published = run.published;
-        self.sequences.1 = run.last.unwrap_or(u64::MAX);
+        self.last = run.last.unwrap_or(u64::MAX);
     }
 
     /// Whether every published rumor has arrived or is known to be lost. `since` is the time at which this agent
@@ -99,24 +100,15 @@ impl Count {
 
     /// Returns the figures that this agent has counted in the load test so far.
     pub fn figures(&self, handle: &Handle) -> Figures {
-        let (now, before) = (counters(handle), &self.before);
         let span = self.arrived.map_or(Duration::ZERO, |(first, last)| last.duration_since(first));
         Figures {
+            delivered: self.heard.delivered,
+            lost: self.heard.lost,
             // Some deliveries were lost because the agent read too slowly. Count at most as many of them as rumors of
             // the load test are missing, because the rest were other rumors.
             unread: self.missing().map_or(self.heard.unread, |missing| missing.min(self.heard.unread)),
             span_us: micros(span),
-            new: now.new - before.new,
-            known: now.known - before.known,
-            with_rumors: now.with_rumors - before.with_rumors,
-            datagrams: now.datagrams - before.datagrams,
-            sent: now.sent - before.sent,
-            received: now.received - before.received,
-            kernel_drops: now.kernel_drops - before.kernel_drops,
-            cpu_us: now.cpu_us - before.cpu_us,
-            late_p99_us: now.late_p99_us,
-            late_max_us: now.late_max_us,
-            ..self.heard
+            ..since(counters(handle), self.before)
         }
     }
 
@@ -138,23 +130,8 @@ fn micros(time: Duration) -> u64 {
 
 /// Returns the agent's counters of rumors, traffic and processor time, counted from its start.
 pub fn counters(handle: &Handle) -> Figures {
-    let stats = handle.stats();
-    let of = |list: &[(&str, u64)], name| list.iter().find(|(known, _)| *known == name).map_or(0, |(_, n)| *n);
-    let counter = |name| of(&stats.counters, name);
-    let late = stats.histograms.iter().find(|figure| figure.name == "timer_lateness").map(|figure| figure.summary);
-    Figures {
-        new: counter("rumors_new"),
-        known: counter("rumors_known"),
-        with_rumors: stats.received.iter().find(|(kind, _)| *kind == Kind::Rumors).map_or(0, |(_, n)| *n),
-        datagrams: counter("datagrams_sent"),
-        sent: counter("bytes_sent"),
-        received: counter("bytes_received"),
-        kernel_drops: of(&stats.io, "kernel_drops"),
-        cpu_us: cpu_us(),
-        late_p99_us: late.map_or(0, |late| late.p99),
-        late_max_us: late.map_or(0, |late| late.max),
-        ..Figures::default()
-    }
+    let of_node = of_node(&handle.stats());
+    Figures { cpu_us: cpu_us(), ..of_node }
 }
 
 #[cfg(test)]

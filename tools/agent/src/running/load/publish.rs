@@ -11,6 +11,7 @@ use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::Refused;
 use crate::protocol::load::{Published, Publishing, STAMP, Stamp, TOPIC};
+use crate::protocol::measuring::{PAUSE_MAX, Schedule};
 use crate::protocol::sockets::Stream;
 use crate::running::clients::stream::send_document;
 use crate::running::convert;
@@ -21,9 +22,6 @@ const BATCH_MAX: usize = 256;
 const SIZE_MAX: usize = 1 << 16;
 /// How often to tell the client how many rumors are published.
 const TELL_EVERY: Duration = Duration::from_millis(100);
-/// The longest pause that the publisher can make up for, however short the load test is. A busy machine may not run the
-/// publisher for a moment.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Publishes the rumors of a load test. Sends lines about the progress to the client. The last line has `over` set.
 ///
@@ -67,29 +65,23 @@ impl Work<'_> {
         self.offered() + self.done.given_up >= self.asked.rumors
     }
 
-    /// Returns the scheduled time of the `n`th rumor, counted from 0.
-    fn due(&self, n: u64) -> Duration {
-        Duration::from_secs_f64(n as f64 / f64::from(self.asked.rate))
-    }
-
     /// Publishes all rumors that are due. If there are none, waits for the next one, or until `end` if that is earlier.
     fn publish_next(&mut self, handle: &Handle, payloads: &mut [Vec<u8>], end: Instant) -> Result<(), Failure> {
-        let next = self.offered();
-        let early = self.due(next).saturating_sub(self.start.elapsed());
+        let (next, schedule) = (self.offered(), Schedule { rumors: self.asked.rumors, rate: self.asked.rate });
+        let early = schedule.due(next).saturating_sub(self.start.elapsed());
         if !early.is_zero() {
             std::thread::sleep(early.min(end.saturating_duration_since(Instant::now())));
             return Ok(());
         }
         let elapsed = self.start.elapsed();
-        if elapsed > self.due(self.asked.rumors) * 2 + PAUSE_MAX {
+        if elapsed > schedule.due(schedule.rumors) * 2 + PAUSE_MAX {
             self.done.given_up = self.asked.rumors - next;
             return Ok(());
         }
-        let due_by_now = (elapsed.as_secs_f64() * f64::from(self.asked.rate)) as u64 + 1;
-        let batch = due_by_now.min(self.asked.rumors).saturating_sub(next).clamp(1, payloads.len() as u64);
+        let batch = schedule.batch(next, elapsed, payloads.len() as u64);
         let payloads = &mut payloads[..batch as usize];
         for (n, payload) in (next..).zip(&mut *payloads) {
-            let delay = elapsed.saturating_sub(self.due(n)).as_micros();
+            let delay = elapsed.saturating_sub(schedule.due(n)).as_micros();
             let stamp = Stamp { run: self.asked.run, delay_us: u32::try_from(delay).unwrap_or(u32::MAX) };
             payload[..STAMP].copy_from_slice(&stamp.encode());
         }
@@ -97,7 +89,7 @@ impl Work<'_> {
         let publications: Vec<Publication<'_>> =
             payloads.iter().map(|payload| Publication { topic, class, payload }).collect();
         let results = handle.publish_all(&publications);
-        let late = self.start.elapsed().saturating_sub(self.due(next));
+        let late = self.start.elapsed().saturating_sub(schedule.due(next));
         self.done.latest_us = self.done.latest_us.max(u64::try_from(late.as_micros()).unwrap_or(u64::MAX));
         results.into_iter().try_for_each(|result| self.take(result))
     }

@@ -11,19 +11,19 @@ mod listener;
 mod publisher;
 
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use bruit_agent::protocol::load::Figures;
+use bruit_agent::protocol::measuring::counters;
 use bruit_agent::protocol::view::{Info, Members, Stat};
 use bruit_agent::protocol::{Client, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 
-use super::counted::Counted;
 use super::publisher::Published;
 use super::reader::{Arrivals, Heard};
 use super::report::{Measured, Outcome};
-use super::{LOOK_EVERY, Load, Progress, Show};
+use super::{Load, Progress, Show};
 use listener::Listener;
 use publisher::Publisher;
 
@@ -35,7 +35,7 @@ struct Agent {
 
 /// The counters of all agents at one moment.
 struct Look {
-    counted: Counted,
+    counted: Figures,
     /// How many allocations the event loops of the agents have made, or `None` if one of the agents does not count
     /// them.
     allocations: Option<u64>,
@@ -56,7 +56,7 @@ pub fn play(load: &Load, paths: &[PathBuf], show: &Show) -> Result<(), Failure> 
         agents: Some(agents.iter().map(|agent| agent.info.name.clone()).collect()),
         elapsed,
         cpu: None,
-        counted: after.counted.since(&before.counted),
+        counted: counters::since(after.counted, before.counted),
         published,
         heard: (agents.len() > 1).then(|| Arrivals::new(heard)),
         hosts: None,
@@ -102,11 +102,11 @@ fn connect(paths: &[PathBuf]) -> Result<Vec<Agent>, Failure> {
 /// Reads the counters of all agents. Opens new connections each time, because an agent closes a connection that is idle
 /// for too long, and a load test may take longer than that.
 fn look(agents: &[Agent]) -> Result<Look, Failure> {
-    let mut look = Look { counted: Counted::default(), allocations: Some(0) };
+    let mut look = Look { counted: Figures::default(), allocations: Some(0) };
     for agent in agents {
         let mut client = Client::open(agent.path.clone())?;
         let stat: Stat = client.ask(&Request::Stat {})?;
-        look.counted.add_document(&stat);
+        look.counted = counters::sum(look.counted, counters::of_agent(&stat));
         let info: Info = client.ask(&Request::Info {})?;
         look.allocations = look.allocations.zip(info.allocations_after_start).map(|(sum, one)| sum + one);
     }
@@ -128,20 +128,8 @@ fn measure(
             .collect();
         let publisher = scope.spawn(move || ends_all(progress, publisher.publish(load, start, progress)));
         let line = Line::new("load");
-        while !publisher.is_finished() {
-            std::thread::sleep(LOOK_EVERY);
-            progress.tell(&line, load, start.elapsed());
-        }
-        let published = publisher.join().expect("a publisher does not panic");
-        let end = Instant::now() + load.patience;
-        let all_have_all = || {
-            let settled = progress.settled.load(Ordering::Relaxed);
-            published.as_ref().is_ok_and(|(published, _)| published.is_settled(load, published.refused, settled))
-        };
-        while Instant::now() < end && !progress.is_over() && !all_have_all() {
-            std::thread::sleep(LOOK_EVERY);
-        }
-        progress.end();
+        let published = progress.follow(publisher, &line, load, start, || ());
+        progress.finish(load, || published.as_ref().map_or(0, |(published, _)| published.taken()));
         let arrived: Result<Vec<_>, Failure> =
             listeners.into_iter().map(|one| one.join().expect("a listener does not panic")).collect();
         let (published, meant) = published?;

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use bruit_agent::protocol::measuring::PAUSE_MAX;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Next, Publish, Refused, Request, Sender, line, parse};
 use bruit_terminal::failure::Failure;
 use serde::Deserialize;
@@ -15,9 +16,6 @@ use crate::load::{Load, Progress, TOPIC};
 
 /// If the publisher is late and several requests are due, it sends at most this many of them together.
 const TOGETHER_MAX: u64 = 32;
-/// The longest pause that the publisher can make up for, however short the load test is. A busy machine may not run the
-/// publisher for a moment.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The sequence numbers of the published rumors with their scheduled times, sorted by sequence number.
 #[derive(Debug, Default)]
@@ -75,7 +73,7 @@ impl Publisher {
         let sent = &Sent::default();
         std::thread::scope(|scope| {
             let writer = scope.spawn(move || {
-                let published = send(load, &mut sender, &request, start, (progress, sent));
+                let published = send(load, &mut sender, &request, start, progress, sent);
                 sent.all.store(true, Ordering::Release);
                 published
             });
@@ -97,24 +95,24 @@ fn send(
     sender: &mut Sender,
     request: &[u8],
     start: Instant,
-    (progress, sent): (&Progress, &Sent),
+    progress: &Progress,
+    sent: &Sent,
 ) -> Result<Published, Failure> {
     let mut published = Published::default();
     let requests = request.repeat(TOGETHER_MAX as usize);
-    let mut next = 0;
-    while next < load.rumors() && !progress.is_over() {
-        let early = load.due(next).saturating_sub(start.elapsed());
+    let (schedule, mut next) = (load.schedule(), 0);
+    while next < schedule.rumors && !progress.is_over() {
+        let early = schedule.due(next).saturating_sub(start.elapsed());
         if !early.is_zero() {
             std::thread::sleep(early);
         }
         if start.elapsed() > load.given_up_after() + PAUSE_MAX {
-            published.given_up = load.rumors() - next;
+            published.given_up = schedule.rumors - next;
             break;
         }
-        let due_by_now = (start.elapsed().as_secs_f64() * f64::from(load.rate)) as u64 + 1;
-        let together = due_by_now.min(load.rumors()).saturating_sub(next).clamp(1, TOGETHER_MAX);
+        let together = schedule.batch(next, start.elapsed(), TOGETHER_MAX);
         sender.send(&requests[..request.len() * together as usize])?;
-        published.latest = published.latest.max(start.elapsed().saturating_sub(load.due(next)));
+        published.latest = published.latest.max(start.elapsed().saturating_sub(schedule.due(next)));
         next += together;
         published.offered = next;
         sent.requests.store(next, Ordering::Release);
@@ -131,7 +129,7 @@ struct Answers {
 }
 
 fn read_answers(load: &Load, client: &mut Client, sent: &Sent, progress: &Progress) -> Result<Answers, Failure> {
-    let mut answers = Answers::default();
+    let (schedule, mut answers) = (load.schedule(), Answers::default());
     let (mut answered, mut answered_at) = (0, Instant::now());
     loop {
         // Read `all` before `requests`. If `all` says that every request has been sent, `requests` has its final value.
@@ -142,7 +140,7 @@ fn read_answers(load: &Load, client: &mut Client, sent: &Sent, progress: &Progre
         }
         match client.answer_within(PATIENCE)? {
             Next::Line(line) => {
-                answers.take(load.due(answered), &line)?;
+                answers.take(schedule.due(answered), &line)?;
                 (answered, answered_at) = (answered + 1, Instant::now());
             }
             Next::Closed => return Err(client.closed()),

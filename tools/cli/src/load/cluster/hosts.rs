@@ -3,12 +3,11 @@
 
 use bruit::Sketch;
 use bruit_agent::protocol::load::{Figures, Published};
-use bruit_agent::protocol::view::{Distribution, Stat};
+use bruit_agent::protocol::view::Distribution;
 use bruit_terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 
 use super::member::{Answer, Silent};
-use super::own_figures;
 use crate::load::ages::Ages;
 
 /// The most hosts in the table of the worst hosts.
@@ -105,10 +104,10 @@ impl Host {
 }
 
 impl Hosts {
-    /// Puts the figures of all hosts together. `own` has the counters of the publisher from before and after the load.
+    /// Puts the figures of all hosts together. `own` has the counters of the publisher during the load.
     pub fn new(
         publisher: &str,
-        own: (&Stat, &Stat),
+        own: &Figures,
         published: &Published,
         answers: &[Answer],
         silent: Vec<Silent>,
@@ -116,7 +115,7 @@ impl Hosts {
     ) -> Self {
         let mut others: Vec<Host> = answers.iter().map(|answer| Host::of_answer(answer, published.published)).collect();
         others.sort_by(|a, b| a.name.cmp(&b.name));
-        let hosts = [Host::new(publisher, &own_figures(own))].into_iter().chain(others).collect();
+        let hosts = [Host::new(publisher, own)].into_iter().chain(others).collect();
         Self { hosts, silent, overhead }
     }
 

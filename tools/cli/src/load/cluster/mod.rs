@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use bruit::Sketch;
 use bruit_agent::protocol::load::{Figures, Published as Told, Publishing};
+use bruit_agent::protocol::measuring::counters;
 use bruit_agent::protocol::view::Stat;
 use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 
 use super::ages::Ages;
-use super::counted::Counted;
 use super::publisher::Published;
 use super::reader::Arrivals;
 use super::report::{Measured, Outcome};
@@ -37,7 +37,7 @@ pub use hosts::{Hosts, Overhead};
 pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, Failure> {
     let publishing = Publishing {
         run: number(),
-        rumors: load.rumors(),
+        rumors: load.schedule().rumors,
         rate: load.rate,
         size: u32::try_from(load.size).unwrap_or(u32::MAX),
         class: load.class,
@@ -65,22 +65,22 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, 
         return Err(nobody(&silent));
     }
     let overhead = Overhead {
-        bytes: traffic(&before).saturating_sub(traffic(&idle)) + traffic(&after).saturating_sub(traffic(&settled)),
+        bytes: traffic(between(&idle, &before)) + traffic(between(&settled, &after)),
         took_ms: ((start - began) + (end - reports)).as_secs_f64() * 1e3,
     };
-    let own = (&before, &settled);
+    let own = between(&before, &settled);
     let names = [inquiry.info.name.clone()].into_iter().chain(answers.iter().map(|(host, ..)| host.name.clone()));
     let names: Vec<String> = names.collect();
-    let mut measured = merge(&answers, own);
-    measured.agents = Some(names.clone());
-    measured.elapsed = reports - start;
-    measured.hosts = Some(Hosts::new(&inquiry.info.name, own, &told, &answers, silent, overhead));
-    measured.published = Published {
-        offered: told.published + told.refused,
-        refused: told.refused,
-        refused_because: told.refused_because,
-        given_up: told.given_up,
-        latest: Duration::from_micros(told.latest_us),
+    let counted = answers.iter().filter_map(|(_, reply, _)| reply.figures).fold(own, counters::sum);
+    let measured = Measured {
+        agents: Some(names.clone()),
+        elapsed: reports - start,
+        cpu: Some(Duration::from_micros(counted.cpu_us)),
+        counted,
+        heard: Some(arrivals(&answers)),
+        allocations: None,
+        hosts: Some(Hosts::new(&inquiry.info.name, &own, &told, &answers, silent, overhead)),
+        published: told.into(),
     };
     drop(inquiry);
     show.show(&Outcome::new(&Load { nodes: answers.len() + 1, ..*load }, measured))?;
@@ -111,56 +111,39 @@ fn publish(inquiry: &mut Inquiry<'_>, control: &Control, publishing: Publishing)
     })
 }
 
-/// Returns the bytes that an agent has sent and received.
-fn traffic(stat: &Stat) -> u64 {
-    ["bytes_sent", "bytes_received"].iter().filter_map(|name| stat.counters.get(name)).sum()
-}
-
-/// Returns the figures of the agent that publishes, which does not receive its own rumors.
-fn own_figures((before, after): (&Stat, &Stat)) -> Figures {
-    let counter = |name: &str| {
-        let of = |stat: &Stat| stat.counters.get(name).copied().unwrap_or_default();
-        of(after).saturating_sub(of(before))
-    };
-    Figures {
-        datagrams: counter("datagrams_sent"),
-        sent: counter("bytes_sent"),
-        received: counter("bytes_received"),
-        cpu_us: after.cpu_us.zip(before.cpu_us).map_or(0, |(after, before)| after.saturating_sub(before)),
-        ..Figures::default()
+impl From<Told> for Published {
+    fn from(told: Told) -> Self {
+        Self {
+            offered: told.published + told.refused,
+            refused: told.refused,
+            refused_because: told.refused_because,
+            given_up: told.given_up,
+            latest: Duration::from_micros(told.latest_us),
+        }
     }
 }
 
-/// Merges the reports of all agents with the figures of the publisher.
-fn merge(answers: &[Answer], own: (&Stat, &Stat)) -> Measured {
-    let mut counted = Counted::default();
-    counted.add_document(own.1);
-    let mut earlier = Counted::default();
-    earlier.add_document(own.0);
-    let mut counted = counted.since(&earlier);
-    let (mut arrivals, mut sketch) = (Arrivals::default(), Sketch::new());
-    let mut cpu_us = own_figures(own).cpu_us;
+/// Returns how much the counters of an agent have grown between two of its documents.
+fn between(earlier: &Stat, later: &Stat) -> Figures {
+    counters::since(counters::of_agent(later), counters::of_agent(earlier))
+}
+
+/// Returns the bytes that an agent has sent and received.
+const fn traffic(figures: Figures) -> u64 {
+    figures.sent + figures.received
+}
+
+/// Merges the reports of all agents about the rumors that have arrived.
+fn arrivals(answers: &[Answer]) -> Arrivals {
+    // The publisher comes first, and does not receive its own rumors.
+    let (mut arrivals, mut sketch) = (Arrivals { by_node: vec![0], ..Arrivals::default() }, Sketch::new());
     for (_, reply, ages) in answers {
         let figures = reply.figures.unwrap_or_default();
-        counted.add_figures(&figures);
-        cpu_us += figures.cpu_us;
         arrivals.by_node.push(figures.delivered);
         arrivals.lost += figures.lost;
         arrivals.unread += figures.unread;
         arrivals.last = arrivals.last.max(Duration::from_micros(figures.span_us));
         sketch.merge_encoded(ages);
     }
-    // The publisher does not receive its own rumors.
-    arrivals.by_node.insert(0, 0);
-    arrivals.ages = Ages::Sketched(Box::new(sketch));
-    Measured {
-        agents: None,
-        elapsed: Duration::ZERO,
-        cpu: Some(Duration::from_micros(cpu_us)),
-        counted,
-        published: Published::default(),
-        heard: Some(arrivals),
-        allocations: None,
-        hosts: None,
-    }
+    Arrivals { ages: Ages::Sketched(Box::new(sketch)), ..arrivals }
 }
