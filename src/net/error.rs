@@ -88,6 +88,12 @@ pub enum CommandError {
     Refused(Refusal),
     /// The queue to the event loop is full, and the loop has run no round for a second. Only
     /// [`Handle::try_publish`](crate::net::Handle::try_publish) does not wait for room.
+    ///
+    /// Two other things can be full or busy, while the loop runs well:
+    ///
+    /// - [`Handle::reread`](crate::net::Handle::reread) is already delivering the rumors of 64 origins again.
+    /// - An agent that is attached to a program makes a call about surveys, and the program has used the node's only
+    ///   survey in the last two seconds. The program itself never gets the error for this reason.
     QueueFull,
     /// The event loop has not answered in time: it hangs, or has too little processor time. The command may still be
     /// carried out.

@@ -2,8 +2,8 @@
 //!
 //! | direction | queues | shared memory |
 //! |---|---|---|
-//! | handle to event loop | `commands`, `publications`, `state`, `questions` | `departure` |
-//! | event loop to handle | `deliveries`, `state`, `questions` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
+//! | handle to event loop | `calls` with `copies`, `publications`, `questions` | `departure` |
+//! | event loop to handle | `deliveries`, `changes`, `questions` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
 //! | event loop to the thread that builds views | `view_feed`, `view_batch` | |
 //! | event loop to a second reader, which allocates the queues | `tap` | |
 //! | between the event loops of a node | `loop_group` | `counter_lead` |
@@ -12,7 +12,9 @@
 //! stopping.
 
 pub(crate) mod advertised;
-pub(crate) mod commands;
+pub(crate) mod calls;
+pub(crate) mod changes;
+pub(crate) mod copies;
 pub(crate) mod counter_lead;
 pub(crate) mod deliveries;
 pub(crate) mod departure;
@@ -23,7 +25,6 @@ pub(crate) mod publications;
 pub(crate) mod questions;
 pub(crate) mod reports;
 pub(crate) mod shared;
-pub(crate) mod state;
 pub(crate) mod storage;
 pub(crate) mod tap;
 pub(crate) mod view_batch;

@@ -2,6 +2,9 @@
 //!
 //! That thread owns all memory for payloads. A [`Call`] returns to it with its result, and it lends the event loop empty
 //! [`Batch`]es to fill. So the event loop neither allocates nor frees, and the queues never overflow.
+//!
+//! These calls do not go through `calls`, because no thread waits for one: it is repeated when the node has room, and
+//! its result must keep its place among the batches.
 
 use core::ops::Range;
 use core::time::Duration;

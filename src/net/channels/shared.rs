@@ -10,7 +10,6 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use crossbeam_channel::{Receiver, RecvTimeoutError, SendTimeoutError, Sender};
 
 use super::advertised::Advertised;
-use super::commands::ANSWER_WITHIN;
 use super::departure::Departure;
 use super::member_snapshot::Snapshot;
 use super::reports::Reports;
@@ -27,6 +26,8 @@ use crate::net::wakeups::reader_backoff::poll_until;
 use crate::net::wakeups::readiness::Signal;
 use crate::types::{BootId, Instant, Name, NodeId, Span};
 
+/// The time that a call waits for its answer.
+pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// The time between two checks whether the node has ended, while a call waits for its answer.
 const END_CHECKED_EVERY: Duration = Duration::from_millis(5);
 

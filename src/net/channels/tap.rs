@@ -8,18 +8,16 @@ use core::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::events::{Event, Notice};
-use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
+use crate::node::Node;
 use crate::state::TappedKeys;
-use crate::types::Refusal;
-use crate::wire::KEY_MAX;
 
 /// The capacities of the queues.
 const EVENTS_MAX: usize = 1_024;
 const NOTICES_MAX: usize = 256;
 const CHANGES_MAX: usize = 512;
 /// The most prefixes that the reader can watch.
-const WATCHES_MAX: u32 = 64;
+pub(crate) const WATCHES_MAX: u32 = 64;
 
 /// A bounded queue. `None` in it only wakes the reader.
 #[derive(Debug)]
@@ -72,14 +70,6 @@ pub(crate) struct TapQueues {
     keys: TapQueue<Box<TappedKeys>>,
 }
 
-/// A change of the second reader's watches.
-#[derive(Clone, Debug)]
-pub(crate) enum TapRequest {
-    Watch(arrayvec::ArrayVec<u8, KEY_MAX>),
-    Unwatch(arrayvec::ArrayVec<u8, KEY_MAX>),
-    UnwatchAll,
-}
-
 impl TapQueues {
     pub(crate) fn new() -> Self {
         let keys = TapQueue::new(1);
@@ -107,23 +97,13 @@ impl TapQueues {
         self.changes.clear();
     }
 
-    /// Carries out a request in the event loop. `keys` are the node's.
-    pub(crate) fn carry_out(
-        &self,
-        request: &TapRequest,
-        keys: &mut Option<Box<TappedKeys>>,
-    ) -> Result<(), CommandError> {
+    /// Returns the reader's watches in the node, and gives the node their memory the first time.
+    pub(crate) fn keys_in<'n>(&self, node: &'n mut Node) -> Option<&'n mut TappedKeys> {
+        let keys = node.tapped_keys();
         if keys.is_none() {
             *keys = self.keys.1.try_recv().ok().flatten();
         }
-        let watches = &mut keys.as_mut().ok_or(CommandError::Stopped)?.watches;
-        match request {
-            TapRequest::Watch(prefix) if watches.add(prefix) => {}
-            TapRequest::Watch(_) => return Err(CommandError::Refused(Refusal::TooManyWatches { max: WATCHES_MAX })),
-            TapRequest::Unwatch(prefix) => watches.remove(prefix),
-            TapRequest::UnwatchAll => watches.clear(),
-        }
-        Ok(())
+        keys.as_deref_mut()
     }
 
     pub(crate) fn is_open(&self) -> bool {

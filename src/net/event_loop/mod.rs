@@ -7,6 +7,8 @@
 
 mod endpoint;
 mod loops;
+#[cfg(test)]
+mod tests;
 #[cfg_attr(not(feature = "tracing"), path = "no_traces.rs")]
 mod traces;
 

@@ -6,14 +6,13 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Instant;
 
 use super::Handle;
-use super::keys::decode_all;
 use super::survey_turns::{Kind, Step, SurveyTurns, Waiter};
-use crate::net::channels::state::calls::{Query, Update};
-use crate::net::channels::state::encode::Decoder;
+use crate::net::channels::calls::{Turn, Work};
 use crate::net::error::CommandError;
 use crate::net::values::keys::Surveyed;
-use crate::state::Inability;
-use crate::types::NodeId;
+use crate::node::Input;
+use crate::state::{Inability, Stamp};
+use crate::types::{NodeId, Refusal};
 
 /// The longest pause between two looks at the answers.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
@@ -53,7 +52,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
     pub fn survey(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
-        self.replace_survey(Update::Survey(of))
+        self.replace_survey(begin_survey(Kind::Held, of))
     }
 
     /// Like [`Handle::survey`], but a member counts only when it has the write in its
@@ -62,7 +61,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
     pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
-        self.replace_survey(Update::SurveyStored(of))
+        self.replace_survey(begin_survey(Kind::Stored, of))
     }
 
     /// Returns the members that cannot store on disk the write that the last [`Handle::survey_stored`] asked about.
@@ -70,7 +69,8 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
-        Ok(decode_all(&self.query(Query::UnableToStore, &[])?, Decoder::unable))
+        let ((), unable) = self.0.state.copy(|turn, unable| unable.extend(turn.node.unable_to_store()))?;
+        Ok(unable.into_vec())
     }
 
     /// Ends the survey that [`Handle::survey`] began: this node no longer asks the members which writes they hold. The
@@ -79,7 +79,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn end_survey(&self) -> Result<(), CommandError> {
-        self.replace_survey(Update::EndSurvey)
+        self.replace_survey(end_survey)
     }
 
     /// Returns the answers that the last [`Handle::survey`] has brought so far, or `None` when there was no survey.
@@ -87,7 +87,10 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
-        Ok(Decoder(&self.with_survey(|| self.query(Query::Surveyed, &[]))?).surveyed())
+        let (coverage, members) = self.with_survey(|| {
+            self.0.state.copy(|turn, members| turn.node.coverage().inspect(|_| members.extend(turn.node.surveyed())))
+        })?;
+        Ok(coverage.map(|coverage| Surveyed { coverage, members: members.into_vec() }))
     }
 
     fn survey_turns(&self) -> MutexGuard<'_, SurveyTurns> {
@@ -95,11 +98,11 @@ impl Handle {
     }
 
     /// Begins or ends a survey for the caller. Threads that wait then begin their own again.
-    fn replace_survey(&self, update: Update) -> Result<(), CommandError> {
+    fn replace_survey(&self, work: impl Work<Result<(), Refusal>>) -> Result<(), CommandError> {
         let mut turns = self.survey_turns();
         self.with_survey(|| {
             turns.note_ended();
-            self.update(update, &[])
+            self.0.state.request(work)
         })
     }
 
@@ -109,7 +112,7 @@ impl Handle {
         let mut turns = self.survey_turns();
         if turns.leave(&waiter) {
             // An error must not hide the result. The survey then ends by itself.
-            let _ = self.with_survey(|| self.update(Update::EndSurvey, &[]));
+            let _ = self.with_survey(|| self.0.state.request(end_survey));
         }
         result
     }
@@ -150,9 +153,8 @@ impl Handle {
             Step::Wait => return Ok(None),
             Step::Read => {}
             Step::Begin => {
-                let update = if kind == Kind::Stored { Update::SurveyStored(None) } else { Update::Survey(None) };
                 turns.note_ended();
-                self.with_survey(|| self.update(update, &[]))?;
+                self.with_survey(|| self.0.state.request(begin_survey(kind, None)))?;
                 turns.note_begun(Instant::now(), waiter);
             }
         }
@@ -182,4 +184,19 @@ impl Handle {
         (surveyed.coverage.held, surveyed.coverage.of) = (held as u32, declared.count().max(answers.count() as u32));
         surveyed
     }
+}
+
+/// Returns the call that begins a survey. `of` is as for [`Handle::survey`].
+fn begin_survey(kind: Kind, of: Option<(NodeId, u32, u64)>) -> impl Work<Result<(), Refusal>> {
+    move |turn: &mut Turn<'_>| {
+        let (owner, life, version) = of.unwrap_or_else(|| turn.node.last_write());
+        match kind {
+            Kind::Held => turn.input(Input::Survey { owner, life, version }),
+            Kind::Stored => turn.node.survey_stored(turn.now, Stamp { owner, life, version }),
+        }
+    }
+}
+
+fn end_survey(turn: &mut Turn<'_>) -> Result<(), Refusal> {
+    turn.input(Input::EndSurvey)
 }

@@ -168,7 +168,7 @@ impl Handle {
         match kind {
             0 => !inner.events.is_empty(),
             1 => !inner.notices.is_empty(),
-            2 => !inner.state.changes.is_empty(),
+            2 => !inner.changes.is_empty(),
             _ => true,
         }
     }
@@ -180,7 +180,7 @@ impl Handle {
         let incoming = match kind {
             0 => inner.events.try_recv().map(Incoming::Event),
             1 => inner.notices.try_recv().map(Incoming::Notice),
-            2 => inner.state.changes.try_recv().map(Incoming::Change),
+            2 => inner.changes.try_recv().map(Incoming::Change),
             _ => self.let_reread(inner.rumors().try_read(spare)).map(Incoming::Delivery),
         }?;
         inner.turn.store((kind + 1) % KINDS, Relaxed);
@@ -197,7 +197,7 @@ impl Handle {
             let taken = select! {
                 recv(inner.events) -> event => event.map(Incoming::Event).map_err(TryRecvError::from),
                 recv(inner.notices) -> notice => notice.map(Incoming::Notice).map_err(TryRecvError::from),
-                recv(inner.state.changes) -> change => change.map(Incoming::Change).map_err(TryRecvError::from),
+                recv(inner.changes) -> change => change.map(Incoming::Change).map_err(TryRecvError::from),
                 recv(inner.rumors().doorbell()) -> _ => {
                     self.let_reread(inner.rumors().answer_doorbell(&mut Vec::new())).map(Incoming::Delivery)
                 }

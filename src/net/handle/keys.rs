@@ -2,15 +2,14 @@
 
 use core::time::Duration;
 
-use super::Handle;
+use super::{Handle, reads};
 use crate::averaging::{Aggregate, Estimate};
 use crate::events::StateRef;
-use crate::net::channels::state::calls::{ANSWER_LEN, OpKind, Query, StateRequest, Update};
-use crate::net::channels::state::encode::Decoder;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Change, SharedKey, Value};
 use crate::net::values::stats::{Suspicion, Zone};
 use crate::net::wakeups::reader_backoff::take_within;
+use crate::node::Input;
 use crate::state::{SharedOp, SharedWrite, Write};
 use crate::types::{NodeId, Span};
 
@@ -23,8 +22,12 @@ impl Handle {
     /// event loop does not accept or answer the request.
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
-        let update = Update::Write { key_len: key.len(), removed: value.is_none(), class, durable, ttl };
-        self.update(update, &[key, value.unwrap_or(&[])]).inspect(|()| self.0.viewer.note_written(key))
+        let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
+        self.0.state.request(move |turn| {
+            turn.input(Input::Write(Write { key: &key, value: value.as_deref(), class, durable, ttl }))
+        })?;
+        self.0.viewer.note_written(write.key);
+        Ok(())
     }
 
     /// Writes a shared key, which every member may write. Returns when this node has stored the write.
@@ -60,7 +63,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn folding(&self) -> Result<crate::Folding, CommandError> {
-        Ok(Decoder(&self.query(Query::Folding, &[])?).folding().unwrap_or_default())
+        self.0.state.call(|turn| turn.node.folding())
     }
 
     /// Returns the value of an owner's key, or `None` when this node has no value for the key.
@@ -68,7 +71,8 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn value(&self, owner: NodeId, key: &[u8]) -> Result<Option<Value>, CommandError> {
-        Ok(Decoder(&self.query(Query::ValueOf(owner), &[key])?).value())
+        let key = key.to_vec();
+        reads::value(&self.0.state, move |node, now| node.state(now, owner, &key))
     }
 
     /// Returns the value that a change reported, or `None` when the key has changed again since.
@@ -76,7 +80,8 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn value_at(&self, changed: &StateRef) -> Result<Option<Value>, CommandError> {
-        Ok(Decoder(&self.query(Query::ValueAt(*changed), &[])?).value())
+        let changed = *changed;
+        reads::value(&self.0.state, move |node, now| node.state_at(now, &changed))
     }
 
     /// Returns all keys that begin with `prefix`, of all owners, sorted by key. Also returns what each member has
@@ -86,13 +91,7 @@ impl Handle {
     /// # Errors
     /// When the loop does not accept or answer the request.
     pub fn values(&self, prefix: &[u8]) -> Result<Vec<Value>, CommandError> {
-        let (mut values, mut next) = (Vec::new(), Some(0));
-        while let Some(slot) = next {
-            let request = StateRequest::Query(Query::ValuesFrom(slot));
-            let (after, answer) = self.0.state.call(&self.0.shared, request, &[prefix], ANSWER_LEN)?;
-            values.extend(decode_all(&answer, Decoder::value));
-            next = after;
-        }
+        let mut values = reads::values(&self.0.state, prefix)?;
         values.sort_unstable_by(|a, b| (&a.key, a.owner, a.life).cmp(&(&b.key, b.owner, b.life)));
         Ok(values)
     }
@@ -103,7 +102,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn shared(&self, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
-        Ok(Decoder(&self.query(Query::Shared, &[key])?).shared())
+        reads::shared(&self.0.state, key)
     }
 
     /// Makes every member drop its copies of the keys of other owners, and every owner send its own keys again. Durable
@@ -112,7 +111,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn reset_state(&self) -> Result<(), CommandError> {
-        self.update(Update::Reset, &[])
+        self.0.state.request(|turn| turn.input(Input::ResetState))
     }
 
     /// Aggregates the values that members hold under a key, over all members that are up or over those of one zone; see
@@ -121,9 +120,8 @@ impl Handle {
     /// # Errors
     /// When the loop does not accept or answer the request.
     pub fn aggregate(&self, key: &[u8], zone: Option<&str>) -> Result<Aggregate, CommandError> {
-        let query = Query::Aggregate { key_len: key.len(), zone: zone.is_some() };
-        let answer = self.query(query, &[key, zone.unwrap_or_default().as_bytes()])?;
-        Ok(Decoder(&answer).aggregate().unwrap_or_default())
+        let (key, zone) = (key.to_vec(), zone.map(str::to_owned));
+        self.0.state.call(move |turn| turn.node.aggregate(turn.now, &key, zone.as_deref()))
     }
 
     /// Returns the zones of the cluster: their members by state, whether they can be reached, and this node's traffic
@@ -132,16 +130,16 @@ impl Handle {
     /// # Errors
     /// When the loop does not accept or answer the request.
     pub fn zones(&self) -> Result<Vec<Zone>, CommandError> {
-        Ok(decode_all(&self.query(Query::Zones, &[])?, Decoder::zone))
+        reads::zones(&self.0.state)
     }
 
-    /// Returns the suspected members, each with the members that accuse it. If there are several hundred suspects, only
+    /// Returns the suspected members, each with the members that accuse it. If there are more than 1,024 suspects, only
     /// the first ones are returned.
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn suspicions(&self) -> Result<Vec<Suspicion>, CommandError> {
-        Ok(decode_all(&self.query(Query::Suspicions, &[])?, Decoder::suspicion))
+        reads::suspicions(&self.0.state)
     }
 
     /// Returns for each member the highest packet counter in its authentic datagrams, or 0 if none has arrived. Unlike
@@ -151,8 +149,11 @@ impl Handle {
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
     pub fn packet_counters(&self, members: &[NodeId]) -> Result<Vec<u64>, CommandError> {
-        let ids: Vec<u8> = members.iter().flat_map(|id| id.as_u64().to_le_bytes()).collect();
-        Ok(decode_all(&self.query(Query::PacketCounters, &[&ids])?, Decoder::word))
+        let (members, mut counters) = (members.to_vec(), Vec::with_capacity(members.len()));
+        self.0.state.call(move |turn| {
+            counters.extend(members.iter().map(|id| turn.node.packet_counter_of(*id)));
+            core::mem::take(&mut counters)
+        })
     }
 
     /// Sets the value that this node contributes to a number that gossip averages over all members. `None` withdraws
@@ -161,7 +162,8 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn contribute(&self, name: &[u8], value: Option<f64>) -> Result<(), CommandError> {
-        self.update(Update::Contribute(value), &[name])
+        let name = name.to_vec();
+        self.0.state.request(move |turn| turn.input(Input::Contribute { name: &name, value }))
     }
 
     /// Returns this node's estimate of a number that gossip averages over all members, or `None` when no member is
@@ -170,7 +172,8 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn estimate(&self, name: &[u8]) -> Result<Option<Estimate>, CommandError> {
-        Ok(Decoder(&self.query(Query::Estimate, &[name])?).estimate())
+        let name = name.to_vec();
+        self.0.state.call(move |turn| turn.node.estimate(&name))
     }
 
     /// Watches one key, of any owner. [`Handle::next`] returns its changes.
@@ -178,7 +181,8 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn watch_key(&self, key: &[u8]) -> Result<(), CommandError> {
-        self.update(Update::WatchKey, &[key])
+        let key = key.to_vec();
+        self.0.state.request(move |turn| turn.node.watch_key(turn.now, &key))
     }
 
     /// Watches the keys that begin with `prefix`, or all keys when it is empty. [`Handle::next`] returns their changes.
@@ -186,7 +190,8 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn watch_prefix(&self, prefix: &[u8]) -> Result<(), CommandError> {
-        self.update(Update::Watch, &[prefix])
+        let prefix = prefix.to_vec();
+        self.0.state.request(move |turn| turn.input(Input::Watch(&prefix)))
     }
 
     /// Stops watching one key. If the key begins with a watched prefix, its changes are still reported.
@@ -194,7 +199,8 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn unwatch_key(&self, key: &[u8]) -> Result<(), CommandError> {
-        self.update(Update::UnwatchKey, &[key])
+        let key = key.to_vec();
+        self.0.state.call(move |turn| turn.node.unwatch_key(turn.now, &key))
     }
 
     /// Stops watching the keys that begin with `prefix`.
@@ -202,7 +208,8 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn unwatch_prefix(&self, prefix: &[u8]) -> Result<(), CommandError> {
-        self.update(Update::Unwatch, &[prefix])
+        let prefix = prefix.to_vec();
+        self.0.state.request(move |turn| turn.input(Input::Unwatch(&prefix)))
     }
 
     /// Watches the keys that begin with `prefix`.
@@ -227,7 +234,7 @@ impl Handle {
     /// change goes to only one of them.
     #[must_use]
     pub fn next_change(&self, timeout: Duration) -> Option<Change> {
-        take_within(&self.0.state.changes, timeout).ok()
+        take_within(&self.0.changes, timeout).ok()
     }
 
     fn update_shared(&self, write: &SharedWrite<'_>, ttl: Option<Span>, is_beside: bool) -> Result<(), CommandError> {
@@ -242,38 +249,32 @@ impl Handle {
         is_beside: bool,
     ) -> Result<(), CommandError> {
         let SharedWrite { key, op, rule, class, wall_ms } = *write;
-        let (op, value): (_, &[u8]) = match op {
-            SharedOp::Set(value) => (OpKind::Set, value),
-            SharedOp::Unset => (OpKind::Unset, &[]),
-            SharedOp::Add(delta) => (OpKind::Add(delta), &[]),
-            SharedOp::Insert(element) => (OpKind::Insert, element),
-            SharedOp::Remove(element) => (OpKind::Remove, element),
-        };
+        let (key, mut bytes) = (key.to_vec(), Vec::new());
+        let op = replace_bytes(op, |borrowed| {
+            bytes = borrowed.to_vec();
+            &[]
+        });
         let host_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
         let wall_ms = if wall_ms == 0 { host_ms } else { wall_ms };
-        let update = Update::WriteShared { key_len: key.len(), op, rule, class, wall_ms, host_ms, is_beside, ttl };
-        self.update(update, &[key, value])
-    }
-
-    pub(super) fn update(&self, update: Update, payload: &[&[u8]]) -> Result<(), CommandError> {
-        self.0.state.call(&self.0.shared, StateRequest::Update(update), payload, 0).map(drop)
-    }
-
-    /// Returns the encoded answer to a query. If it does not fit, repeats the query with a larger buffer, so that the
-    /// whole answer is from one moment.
-    pub(super) fn query(&self, query: Query, payload: &[&[u8]]) -> Result<Vec<u8>, CommandError> {
-        let mut capacity = ANSWER_LEN;
-        loop {
-            match self.0.state.call(&self.0.shared, StateRequest::Query(query), payload, capacity)? {
-                (None, answer) => return Ok(answer),
-                (Some(_), _) => capacity *= 4,
+        self.0.state.request(move |turn| {
+            let write = SharedWrite { key: &key, op: replace_bytes(op, |_| &bytes), rule, class, wall_ms };
+            turn.node.set_wall_clock(host_ms);
+            match ttl {
+                _ if is_beside => turn.node.write_shared_beside(turn.now, &write, ttl),
+                Some(ttl) => turn.node.write_shared_with_ttl(turn.now, &write, ttl),
+                None => turn.input(Input::WriteShared(write)),
             }
-        }
+        })
     }
 }
 
-/// Decodes an answer that is a list of records.
-pub(super) fn decode_all<'a, T>(answer: &'a [u8], decode: impl Fn(&mut Decoder<'a>) -> Option<T>) -> Vec<T> {
-    let mut decoder = Decoder(answer);
-    core::iter::from_fn(|| decode(&mut decoder)).collect()
+/// Returns the same operation with another value or element, if it has one.
+fn replace_bytes<'a>(op: SharedOp<'_>, replace: impl FnOnce(&[u8]) -> &'a [u8]) -> SharedOp<'a> {
+    match op {
+        SharedOp::Set(value) => SharedOp::Set(replace(value)),
+        SharedOp::Unset => SharedOp::Unset,
+        SharedOp::Add(delta) => SharedOp::Add(delta),
+        SharedOp::Insert(element) => SharedOp::Insert(replace(element)),
+        SharedOp::Remove(element) => SharedOp::Remove(replace(element)),
+    }
 }

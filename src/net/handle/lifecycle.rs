@@ -9,11 +9,11 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use super::Handle;
-use crate::net::channels::commands::Request;
 use crate::net::channels::ending;
 use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::wakeups::reader_backoff::poll_until;
+use crate::node::Input;
 use crate::types::Phase;
 
 /// The longest time for which the drop of the last handle waits until the leave message is sent. An event loop that is
@@ -117,7 +117,7 @@ impl Handle {
     /// When the node refuses the request, or the loop does not accept or answer it.
     pub fn leave(&self) -> Result<(), CommandError> {
         hand_over_briefly(&self.0.shared);
-        self.command(Request::Leave)
+        self.0.commands.request(|turn| turn.input(Input::Leave))
     }
 
     /// Ends the node at once, without telling the other members. To them, the node seems to have crashed. The event

@@ -3,17 +3,16 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use arrayvec::ArrayVec;
-
 use super::Handle;
 use crate::members::MemberView;
-use crate::net::channels::commands::{Request, SEEDS_PER_COMMAND};
 use crate::net::channels::member_snapshot;
-use crate::net::channels::state::calls::Query;
 use crate::net::error::CommandError;
 use crate::net::values::stats::Member;
-use crate::types::{Name, NodeId};
+use crate::node::Input;
+use crate::types::{Name, NodeId, Refusal};
 
+/// The highest number of seeds that one command carries. A longer list takes several commands.
+const SEEDS_PER_COMMAND: usize = 16;
 /// The time for which [`Handle::may_hold_fence`] waits for the voters.
 const VOTES_WITHIN: Duration = Duration::from_secs(1);
 
@@ -86,13 +85,12 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn join(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
+        let join = |seeds: Vec<_>| self.0.commands.request(move |turn| turn.input(Input::Join(&seeds)));
         if seeds.is_empty() {
-            return self.command(Request::Join(ArrayVec::new()));
+            return join(Vec::new());
         }
-        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| {
-            let others = some.iter().copied().filter(|seed| self.0.shared.fixed.needs_seed(*seed));
-            self.command(Request::Join(others.collect()))
-        })
+        let needs_seed = |seed: &SocketAddr| self.0.shared.fixed.needs_seed(*seed);
+        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| join(some.iter().copied().filter(needs_seed).collect()))
     }
 
     /// Forgets the seeds that have not answered; see [`Node::forget_silent_seeds`](crate::Node::forget_silent_seeds).
@@ -100,7 +98,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn forget_silent_seeds(&self) -> Result<(), CommandError> {
-        self.command(Request::ForgetSilentSeeds)
+        self.0.commands.call(|turn| turn.node.forget_silent_seeds(turn.now))
     }
 
     /// Stops treating these addresses as seeds; see [`Node::forget_seeds`](crate::Node::forget_seeds).
@@ -108,8 +106,9 @@ impl Handle {
     /// # Errors
     /// When the node is not a member, or the event loop does not accept or answer the request.
     pub fn forget_seeds(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
-        let mut parts = seeds.chunks(SEEDS_PER_COMMAND);
-        parts.try_for_each(|some| self.command(Request::ForgetSeeds(some.iter().copied().collect())))
+        seeds.chunks(SEEDS_PER_COMMAND).map(<[_]>::to_vec).try_for_each(|some| {
+            self.0.commands.request(move |turn| turn.node.forget_seeds(&some).then_some(()).ok_or(Refusal::NotJoined))
+        })
     }
 
     /// Removes a member that is dead or in an unreachable zone: this node spreads the claim that the member has left.
@@ -117,7 +116,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn remove(&self, id: NodeId) -> Result<(), CommandError> {
-        self.command(Request::Remove(id))
+        self.0.commands.request(move |turn| turn.input(Input::Remove(id)))
     }
 
     /// Removes all members of a zone that is lost for good, as [`Handle::remove`] removes one.
@@ -126,8 +125,8 @@ impl Handle {
     /// As for [`Node::remove_zone`](crate::Node::remove_zone), and when the event loop does not accept or answer the
     /// request.
     pub fn remove_zone(&self, zone: &str) -> Result<(), CommandError> {
-        let zone = zone.try_into().map_err(|_| CommandError::Refused(crate::Refusal::UnknownMember))?;
-        self.command(Request::RemoveZone(zone))
+        let zone = zone.to_owned();
+        self.0.commands.request(move |turn| turn.node.remove_zone(turn.now, &zone).map(drop))
     }
 
     /// Returns `Some` if the node sees half of its cluster or less; see [`Node::stranded`](crate::Node::stranded).
@@ -149,7 +148,7 @@ impl Handle {
     pub fn may_hold_fence(&self, name: &str) -> Result<bool, CommandError> {
         let (id, began) = (NodeId::from_name(name), std::time::Instant::now());
         let mut pause = Duration::from_micros(250);
-        while !self.query(Query::MayHoldFence(id), &[])?.is_empty() {
+        while self.0.state.call(move |turn| turn.node.may_hold_fence(turn.now, id))? {
             let mut is_up = false;
             self.visit_members(|member| is_up |= member.id == id && member.state.is_up());
             if is_up || !self.fence().is_valid() || began.elapsed() >= VOTES_WITHIN {
@@ -167,6 +166,10 @@ impl Handle {
     /// As for [`Node::remove_missing`](crate::Node::remove_missing), and when the event loop does not accept or answer the
     /// request.
     pub fn remove_missing(&self) -> Result<(), CommandError> {
-        self.command(Request::RemoveMissing)
+        self.0.commands.request(|turn| {
+            let removed = turn.node.remove_missing(turn.now);
+            turn.shared.vitals.store_stranded(turn.node);
+            removed
+        })
     }
 }

@@ -11,6 +11,7 @@ mod keys;
 mod lifecycle;
 mod members;
 mod questions;
+mod reads;
 mod rumor_reader;
 mod rumors;
 mod settings;
@@ -24,20 +25,20 @@ use core::net::SocketAddr;
 use core::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Receiver;
 
 use crate::events::{Event, Notice};
-use crate::net::channels::commands::{Command, Request};
+use crate::net::channels::calls::{Caller, Work};
 use crate::net::channels::deliveries::Reader;
 use crate::net::channels::ending;
 use crate::net::channels::publications::Publisher;
 use crate::net::channels::questions::HandleEnds;
 use crate::net::channels::shared::Shared;
-use crate::net::channels::state::calls::Client;
 use crate::net::error::CommandError;
 use crate::net::values::fence::Fence;
+use crate::net::values::keys::Change;
 use crate::net::view::viewer::Viewer;
-use crate::types::{BootId, Name, NodeId};
+use crate::types::{BootId, Name, NodeId, Refusal};
 
 pub use self::incoming::Incoming;
 use self::keyring::OwnKeys;
@@ -103,13 +104,16 @@ struct Owner(Arc<Inner>);
 
 pub(crate) struct Inner {
     pub shared: Arc<Shared>,
-    commands: Sender<Command>,
+    /// Makes the calls that control the node.
+    pub commands: Caller,
+    /// Makes the calls that read the node or write keys. They have their own queue, so that many of them delay no command.
+    pub state: Caller,
+    pub changes: Receiver<Change>,
     pub events: Receiver<Event>,
     pub notices: Receiver<Notice>,
     publisher: Publisher,
     /// Reads the rumors that this event loop delivers.
     pub own_rumors: Reader,
-    pub state: Client,
     desk: Arc<Desk>,
     pub viewer: Viewer,
     survey_turns: Mutex<SurveyTurns>,
@@ -176,21 +180,22 @@ impl fmt::Debug for Handle {
 impl Handle {
     pub(crate) fn new(
         shared: Arc<Shared>,
-        commands: Sender<Command>,
-        (events, notices): (Receiver<Event>, Receiver<Notice>),
+        (commands, state): (Caller, Caller),
+        (events, notices, changes): (Receiver<Event>, Receiver<Notice>, Receiver<Change>),
         (publisher, own_rumors): (Publisher, Reader),
-        (state, viewer): (Client, Viewer),
+        viewer: Viewer,
         questions: HandleEnds,
     ) -> Self {
         let inner = Arc::new(Inner {
             desk: Arc::new(Desk::new(Arc::clone(&shared), questions)),
             shared,
             commands,
+            state,
+            changes,
             events,
             notices,
             publisher,
             own_rumors,
-            state,
             viewer,
             survey_turns: Mutex::default(),
             keys: OnceLock::new(),
@@ -252,15 +257,8 @@ impl Handle {
         self.0.shared.fence()
     }
 
-    /// Hands a request to the event loop and waits for its answer.
-    pub(crate) fn command(&self, request: Request) -> Result<(), CommandError> {
-        let (reply, answer) = crossbeam_channel::bounded(1);
-        self.0.shared.send(&self.0.commands, Command { request, reply })?;
-        self.0.shared.receive(&answer)?
-    }
-
-    /// Hands a request that concerns rumors to all event loops of the node.
-    fn command_all(&self, request: &Request) -> Result<(), CommandError> {
-        self.0.rumor_loops().iter().chain([self]).try_for_each(|event_loop| event_loop.command(request.clone()))
+    /// Runs a command that concerns rumors in all event loops of the node.
+    fn command_all(&self, work: impl Work<Result<(), Refusal>> + Clone) -> Result<(), CommandError> {
+        self.0.rumor_loops().iter().chain([self]).try_for_each(|event_loop| event_loop.0.commands.request(work.clone()))
     }
 }

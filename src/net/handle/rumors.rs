@@ -4,11 +4,11 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
 use super::Handle;
-use crate::net::channels::commands::Request;
 use crate::net::channels::publications::{PUBLICATIONS_PER_ROUND, Reply};
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
 use crate::net::wakeups::reader_backoff::poll_until;
+use crate::node::Input;
 use crate::rumors::{Order, Publication};
 use crate::types::{Class, NodeId, Part, Refusal, RumorId, Topic};
 
@@ -125,7 +125,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn subscribe(&self, topic: Option<Topic>, order: Order) -> Result<(), CommandError> {
-        self.command_all(&Request::Subscribe(topic, order))
+        self.command_all(move |turn| turn.input(Input::Subscribe { topic, order }))
     }
 
     /// Ends the subscription to a topic, or the one to all topics with `None`.
@@ -133,7 +133,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn unsubscribe(&self, topic: Option<Topic>) -> Result<(), CommandError> {
-        self.command_all(&Request::Unsubscribe(topic))
+        self.command_all(move |turn| turn.input(Input::Unsubscribe { topic }))
     }
 
     /// Returns the next delivery, a rumor or a report about rumors; waits up to `timeout` for it. Returns `None` if
@@ -183,7 +183,9 @@ impl Handle {
     /// loop does not accept or answer the request.
     pub fn reread(&self, origin: NodeId, boot: u32, from: u64) -> Result<(), CommandError> {
         // Sequences begin at 1.
-        self.loop_of(origin).command(Request::Reread(RumorId { origin, boot, sequence: from.max(1) }))
+        let first = RumorId { origin, boot, sequence: from.max(1) };
+        let has_begun = self.loop_of(origin).0.commands.call(move |turn| turn.rereading.begin(first))?;
+        has_begun.then_some(()).ok_or(CommandError::QueueFull)
     }
 
     /// Returns the event loop that handles the rumors of an origin.

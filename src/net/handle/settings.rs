@@ -1,12 +1,11 @@
 //! The calls that change the settings of a running node: tags, label, address, keys and voters.
 
 use core::net::SocketAddr;
-use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 
 use super::Handle;
 use crate::config::{SeenVoters, Voters};
 use crate::net::channels::advertised;
-use crate::net::channels::commands::{NewTags, NewVoters, Request};
 use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
 use crate::net::values::setup::Setup;
 use crate::seal::{KeyId, Sealing};
@@ -46,10 +45,12 @@ impl Handle {
         tags: impl IntoIterator<Item = (&'a str, &'a str)>,
         are_configured: bool,
     ) -> Result<(), SetTagsError> {
-        let tags = tags.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let new = Arc::new(NewTags { tags, are_configured, refused: OnceLock::new() });
-        self.command(Request::SetTags(Arc::clone(&new))).map_err(SetTagsError::Command)?;
-        new.refused.get().map_or(Ok(()), |error| Err(SetTagsError::Tags(*error)))
+        let tags: Vec<_> = tags.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let set = self.0.commands.call(move |turn| {
+            let tags = tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+            if are_configured { turn.node.set_configured_tags(tags) } else { turn.node.set_tags(turn.now, tags) }
+        });
+        set.map_err(SetTagsError::Command)?.map_err(SetTagsError::Tags)
     }
 
     /// Makes the node send with the cluster label `label`, and also accept datagrams with the label `also_accepted`.
@@ -60,10 +61,11 @@ impl Handle {
     pub fn set_cluster(&self, label: &str, also_accepted: Option<&str>) -> Result<(), CommandError> {
         // The lock also keeps two calls from reaching the event loops in different orders.
         let mut shown = self.0.shared.fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner);
-        self.command_all(&Request::SetCluster(
-            ClusterKey::from_label(label),
-            also_accepted.map(ClusterKey::from_label),
-        ))?;
+        let (cluster, also_accepted) = (ClusterKey::from_label(label), also_accepted.map(ClusterKey::from_label));
+        self.command_all(move |turn| {
+            turn.node.set_cluster(turn.now, cluster, also_accepted);
+            Ok(())
+        })?;
         label.clone_into(&mut shown);
         Ok(())
     }
@@ -76,7 +78,12 @@ impl Handle {
     /// When the address cannot be used, or the event loop does not accept or answer the request.
     pub fn set_addr(&self, addr: SocketAddr) -> Result<(), SetAddrError> {
         advertised::check(addr, self.local_addr())?;
-        self.command(Request::SetAddr(addr)).map_err(SetAddrError::Command)?;
+        let set = self.0.commands.call(move |turn| {
+            let set = turn.node.set_addr(turn.now, addr);
+            debug_assert!(set.is_ok(), "the address has been checked");
+            turn.shared.advertised.set(turn.node.me().addr);
+        });
+        set.map_err(SetAddrError::Command)?;
         self.0.viewer.catch_up_if_read();
         Ok(())
     }
@@ -121,12 +128,14 @@ impl Handle {
     /// # Errors
     /// When the node refuses the voters, or the event loop does not accept or answer the request.
     pub fn set_voters(&self, voters: Voters) -> Result<(), SetVotersError> {
-        let new = Arc::new(NewVoters { voters, refused: OnceLock::new() });
-        self.command(Request::SetVoters(Arc::clone(&new))).map_err(SetVotersError::Command)?;
-        if let Some(error) = new.refused.get() {
-            return Err(SetVotersError::Voters(*error));
-        }
-        self.locked_setup().voters = Some(new.voters.clone());
+        let new = voters.clone();
+        let set = self.0.commands.call(move |turn| {
+            let set = turn.node.set_voters(turn.now, &new);
+            turn.shared.vitals.voters.store(turn.node);
+            set
+        });
+        set.map_err(SetVotersError::Command)?.map_err(SetVotersError::Voters)?;
+        self.locked_setup().voters = Some(voters);
         Ok(())
     }
 

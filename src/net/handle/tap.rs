@@ -7,10 +7,10 @@ use std::sync::{Arc, PoisonError};
 
 use super::Handle;
 use crate::events::{Event, Notice};
-use crate::net::channels::commands::Request;
-use crate::net::channels::tap::{TapQueue, TapQueues, TapRequest};
+use crate::net::channels::tap::{TapQueue, TapQueues, WATCHES_MAX};
 use crate::net::error::CommandError;
 use crate::net::values::keys::Change;
+use crate::state::TappedKeys;
 use crate::types::{Refusal, Span};
 use crate::wire::KEY_MAX;
 
@@ -74,13 +74,24 @@ impl Tap {
         if self.has_ended() {
             return Err(CommandError::Stopped);
         }
-        let too_long = CommandError::Refused(Refusal::KeyLength { got: prefix.len(), max: KEY_MAX });
-        let prefix = prefix.try_into().map_err(|_| too_long)?;
-        self.handle.command(Request::Tap(if is_watched {
-            TapRequest::Watch(prefix)
-        } else {
-            TapRequest::Unwatch(prefix)
-        }))
+        if prefix.len() > KEY_MAX {
+            return Err(CommandError::Refused(Refusal::KeyLength { got: prefix.len(), max: KEY_MAX }));
+        }
+        let prefix = prefix.to_vec();
+        if !is_watched {
+            return self.change_watches(move |keys| keys.watches.remove(&prefix));
+        }
+        let has_room = self.change_watches(move |keys| keys.watches.add(&prefix))?;
+        has_room.then_some(()).ok_or(CommandError::Refused(Refusal::TooManyWatches { max: WATCHES_MAX }))
+    }
+
+    fn change_watches<R: Send + 'static>(
+        &self,
+        change: impl Fn(&mut TappedKeys) -> R + Send + 'static,
+    ) -> Result<R, CommandError> {
+        let changed =
+            self.handle.0.commands.call(move |turn| turn.shared.tap.get()?.keys_in(turn.node).map(&change))?;
+        changed.ok_or(CommandError::Stopped)
     }
 
     /// Whether the node has ended, or [`Tap::interrupt`] was called. No call waits from then on.
@@ -101,7 +112,7 @@ impl Tap {
         self.interrupt();
         if !self.is_closed.swap(true, SeqCst) {
             // Ignore an error: the node has ended, or its loop hangs and gets the request later.
-            let _ = self.handle.command(Request::Tap(TapRequest::UnwatchAll));
+            let _ = self.change_watches(|keys| keys.watches.clear());
             self.queues().is_open.store(false, SeqCst);
         }
     }

@@ -36,7 +36,7 @@ impl Handle {
         Waiter {
             events: inner.events.clone(),
             notices: inner.notices.clone(),
-            changes: inner.state.changes.clone(),
+            changes: inner.changes.clone(),
             deliveries: inner.rumors().clone(),
             closed: crossbeam_channel::bounded(1),
         }

@@ -9,7 +9,6 @@ use super::keeper::{Host, Seeds};
 use super::name::Seed;
 use super::resolver::{FIRST_IS_ENOUGH, Found, Resolver};
 use crate::events::Notice;
-use crate::net::channels::commands::Request;
 use crate::net::error::{CommandError, StartError};
 use crate::net::handle::{Handle, Inner};
 use crate::net::system::address::{is_own, reaches, source_towards};
@@ -130,7 +129,7 @@ impl Host for Program {
         let why = why.trim_start_matches("failed to lookup address information: ");
         let notice = Notice::SeedUnresolved { host: beginning(&seed.host), port: seed.port, reason: beginning(why) };
         // This fails only if the event loop hangs or has ended.
-        let _ = handle.command(Request::Notify(notice));
+        let _ = handle.0.commands.call(move |turn| turn.node.notify(notice));
     }
 
     fn cannot_join(&self, _: &[SocketAddr], _: CommandError) {

@@ -8,11 +8,12 @@ use crossbeam_channel::RecvTimeoutError;
 use super::early::Early;
 use super::mirror::Mirror;
 use super::published::Published;
+use crate::net::channels::calls::Caller;
 use crate::net::channels::shared::Shared;
-use crate::net::channels::state::calls::Client;
 use crate::net::channels::view_batch::Batch;
 use crate::net::channels::view_feed::FeedReader;
 use crate::net::error::CommandError;
+use crate::state::AttributeChange;
 use crate::types::{Instant, Phase, Span};
 
 /// The number of records for which the first batch has room.
@@ -27,7 +28,7 @@ const RETRY: Span = Span::secs(1);
 #[derive(Debug)]
 pub(super) struct Common {
     pub shared: Arc<Shared>,
-    pub state: Client,
+    pub state: Caller,
     pub feed: FeedReader,
     pub published: Arc<Published>,
     pub early: Mutex<Early>,
@@ -38,11 +39,23 @@ impl Common {
         self.early.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Writes ephemeral attributes: all of them, or none.
+    pub(super) fn write_all<'a>(
+        &self,
+        changes: impl Iterator<Item = AttributeChange<'a>>,
+        is_group: bool,
+    ) -> Result<(), CommandError> {
+        let changes: Vec<_> = changes.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec))).collect();
+        self.state.request(move |turn| {
+            turn.node.write_all(turn.now, changes.iter().map(|(key, value)| (&key[..], value.as_deref())), is_group)
+        })
+    }
+
     /// Writes the attributes that have waited for the join.
     pub(super) fn write_early(&self, early: &mut Early) -> Result<(), CommandError> {
         if !early.is_empty() {
             let changes = early.in_order().map(|(key, value)| (key, Some(value)));
-            self.state.write_all(&self.shared, changes, early.is_group)?;
+            self.write_all(changes, early.is_group)?;
             early.clear();
         }
         Ok(())

@@ -14,8 +14,8 @@ use super::readers::Views;
 use super::snapshot::View;
 use super::thread::{Common, ViewThread};
 use crate::config::Limits;
+use crate::net::channels::calls::Caller;
 use crate::net::channels::shared::Shared;
-use crate::net::channels::state::calls::Client;
 use crate::net::channels::view_feed::FeedReader;
 use crate::net::error::CommandError;
 use crate::state::{AttributeChange, check_attribute};
@@ -40,7 +40,7 @@ pub(crate) struct Viewer {
 }
 
 impl Viewer {
-    pub(crate) fn new(shared: &Arc<Shared>, state: Client, feed: FeedReader, limits: &Limits) -> Self {
+    pub(crate) fn new(shared: &Arc<Shared>, state: Caller, feed: FeedReader, limits: &Limits) -> Self {
         let common =
             Common { shared: Arc::clone(shared), state, feed, published: Arc::default(), early: Mutex::default() };
         Self {
@@ -153,8 +153,8 @@ impl Viewer {
     /// Writes attributes, whose keys must differ from each other, or keeps them until the node has joined.
     pub(crate) fn write_attributes(&self, changes: &[AttributeChange<'_>]) -> Result<(), CommandError> {
         changes.iter().try_for_each(|change| check_attribute(&self.limits, *change)).map_err(CommandError::Refused)?;
-        let Common { shared, state, .. } = &*self.common;
-        let write = || state.write_all(shared, changes.iter().copied(), changes.len() > 1);
+        let shared = &self.common.shared;
+        let write = || self.common.write_all(changes.iter().copied(), changes.len() > 1);
         let mut early = self.common.early();
         let written = if early.is_empty() {
             drop(early);

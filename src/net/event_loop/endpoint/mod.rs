@@ -13,7 +13,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Sender;
 use mio::{Interest, Registry, Token};
 
 use self::rumor_loops::GroupedLoop;
@@ -21,7 +21,8 @@ use super::traces::Traces;
 use crate::config::{Identity, Limits, Params};
 use crate::events::{Event, Notice};
 use crate::folder::FolderError;
-use crate::net::channels::commands::Command;
+use crate::net::channels::calls::{self, Call, CallQueue};
+use crate::net::channels::changes::{self, ChangeWriter};
 use crate::net::channels::deliveries::{self, Deliveries, Reread};
 use crate::net::channels::loop_group::LoopGroup;
 use crate::net::channels::member_snapshot::{self, Snapshot};
@@ -29,7 +30,6 @@ use crate::net::channels::publications::{self, Publications};
 use crate::net::channels::questions::{self, LoopEnds};
 use crate::net::channels::reports::{LoopHistograms, Reports};
 use crate::net::channels::shared::{Fixed, Shared};
-use crate::net::channels::state::calls::{self, LoopSide};
 use crate::net::channels::tap::TapWriter;
 use crate::net::channels::view_feed::{self, FeedWriter};
 use crate::net::data_dir::{self, SnapshotSender};
@@ -44,12 +44,16 @@ use crate::net::system::address::reaches;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{self, Calls};
+use crate::net::values::keys::Change;
 use crate::net::values::setup::Setup;
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::node::Node;
 use crate::snapshot::RestoreError;
 use crate::types::{Instant, Phase, Span};
+
+/// The highest number of calls that wait to read the node or to write keys.
+const STATE_CALLS: usize = 16;
 
 /// One node of an event loop, with its socket, its counters, and the queues to and from its handles.
 pub(crate) struct Endpoint {
@@ -59,14 +63,15 @@ pub(crate) struct Endpoint {
     pub io: IoCounters,
     pub histograms: LoopHistograms,
     pub members: member_snapshot::Writer,
-    pub commands: Receiver<Command>,
+    pub commands: CallQueue,
     pub events: Sender<Event>,
     pub notices: Sender<Notice>,
     /// The number of lost events that the program has not been told of yet.
     pub events_lost: u64,
     pub publications: Publications,
     pub deliveries: Deliveries,
-    pub state: LoopSide,
+    pub state: CallQueue,
+    pub changes: ChangeWriter,
     pub questions: LoopEnds,
     pub views: FeedWriter,
     pub tap: TapWriter,
@@ -185,19 +190,21 @@ fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> C
 
 /// The event loop's ends of the queues between a node and its handles.
 struct Queues {
-    commands: Receiver<Command>,
+    commands: CallQueue,
     events: Sender<Event>,
     notices: Sender<Notice>,
     publications: Publications,
     deliveries: Deliveries,
-    state: LoopSide,
+    state: CallQueue,
+    changes: ChangeWriter,
     questions: LoopEnds,
     views: FeedWriter,
 }
 
 /// Allocates the queues of a node. Returns the event loop's ends, and a handle with the other ends.
 fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
-    let (command_sender, commands) = crossbeam_channel::bounded(options.commands);
+    let (command_caller, commands) = calls::queue(shared, options.commands);
+    let (state_caller, state) = calls::queue(shared, STATE_CALLS);
     let (events, event_receiver) = crossbeam_channel::bounded(options.events);
     let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
     let payload_max = limits.rumor_payload as usize;
@@ -205,20 +212,14 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
     deliveries.set_signal(&shared.signal);
     reader.loop_spins = options.spin > Duration::ZERO;
-    let (state_client, state) = calls::channel(options.changes);
+    let (changes, change_receiver) = changes::queue(options.changes);
     let (feed, views) = view_feed::feed(limits);
-    let viewer = Viewer::new(shared, state_client.clone(), feed, limits);
+    let viewer = Viewer::new(shared, state_caller.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
-    let receivers = (event_receiver, notice_receiver);
-    let handle = Handle::new(
-        Arc::clone(shared),
-        command_sender,
-        receivers,
-        (publisher, reader),
-        (state_client, viewer),
-        handle_ends,
-    );
-    (Queues { commands, events, notices, publications, deliveries, state, questions, views }, handle)
+    let callers = (command_caller, state_caller);
+    let receivers = (event_receiver, notice_receiver, change_receiver);
+    let handle = Handle::new(Arc::clone(shared), callers, receivers, (publisher, reader), viewer, handle_ends);
+    (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
 }
 
 impl Endpoint {
@@ -268,6 +269,7 @@ impl Endpoint {
             publications: queues.publications,
             deliveries: queues.deliveries,
             state: queues.state,
+            changes: queues.changes,
             questions: queues.questions,
             views: queues.views,
             tap: TapWriter::default(),
@@ -351,12 +353,12 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + Backlog::memory_bytes(options.batch, max_datagram)
         + LoopHistograms::memory_bytes()
         // Each slot of a queue takes one word more than its value.
-        + options.commands * (size_of::<Command>() + size_of::<usize>())
+        + (options.commands + STATE_CALLS) * (size_of::<Arc<Call>>() + size_of::<usize>())
+        + options.changes * (size_of::<Change>() + size_of::<usize>())
         + options.events * (size_of::<Event>() + size_of::<usize>())
         + notices_max * (size_of::<Notice>() + size_of::<usize>())
         + Publications::memory_bytes(options.publications, payload_max)
         + deliveries::memory_bytes(options.rumors, payload_max)
-        + LoopSide::memory_bytes(options.changes)
         + LoopEnds::memory_bytes()
         + FeedWriter::memory_bytes(limits)
 }

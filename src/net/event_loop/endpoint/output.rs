@@ -102,7 +102,7 @@ impl Endpoint {
     /// notices or changes wait.
     pub(super) fn wake_readers(&mut self) {
         self.deliveries.wake_readers();
-        if !self.events.is_empty() || !self.notices.is_empty() || self.state.has_changes() {
+        if !self.events.is_empty() || !self.notices.is_empty() || self.changes.has_changes() {
             // The file descriptor belongs to the first event loop.
             self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
         }
@@ -128,20 +128,20 @@ impl Endpoint {
                 self.deliveries.marker(Marker::Lost { origin, boot, from, to })
             }
             Event::Changed(changed) => {
-                self.io.changes_unread += self.state.queue_change(Change::Changed(changed));
+                self.io.changes_unread += self.changes.queue_change(Change::Changed(changed));
                 return;
             }
             Event::Conflict(conflict) => {
                 if let Some(tap) = self.shared.open_tap() {
                     self.tap.copy_change(tap, Change::Conflict(conflict));
                 }
-                self.io.changes_unread += self.state.queue_change(Change::Conflict(conflict));
+                self.io.changes_unread += self.changes.queue_change(Change::Conflict(conflict));
                 return;
             }
             Event::Resync { lost } => {
                 // The lost events may have been of any kind, so each queue reports the loss.
                 self.deliver(event);
-                self.io.changes_unread += self.state.queue_change(Change::Resync { lost });
+                self.io.changes_unread += self.changes.queue_change(Change::Resync { lost });
                 self.deliveries.marker(Marker::Resync { lost })
             }
             Event::LeaveDone { .. } => {

@@ -5,11 +5,10 @@ use std::sync::OnceLock;
 use arrayvec::ArrayVec;
 
 use super::Endpoint;
-use crate::net::channels::commands::{Command, Request};
+use crate::net::channels::calls::{Call, Turn};
 use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
-use crate::net::error::CommandError;
 use crate::net::socket::buffers::Buffers;
-use crate::node::{Input, Node};
+use crate::node::Input;
 use crate::types::{Instant, Phase, Refusal};
 
 /// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
@@ -19,98 +18,32 @@ impl Endpoint {
     /// Carries out the commands of the handles.
     pub(super) fn take_commands(&mut self, now: Instant, buffers: &mut Buffers) {
         // Take at most as many commands as fit into the queue. A command that comes later wakes the event loop again.
-        for _ in 0..self.commands.capacity().unwrap_or(1) {
-            let Ok(Command { request, reply }) = self.commands.try_recv() else { return };
-            self.io.commands += 1;
-            let done = self.carry_out(now, &request);
-            self.take_output(now, buffers);
-            // Drop the request before the answer leaves, so that the caller frees its memory, and not this thread.
-            drop(request);
-            // The channel has room for the only answer that it ever gets. So this fails only if the caller has stopped
-            // waiting.
-            let _ = reply.try_send(done);
+        for _ in 0..self.commands.waiting.capacity().unwrap_or(1) {
+            let Ok(call) = self.commands.waiting.try_recv() else { return };
+            self.carry_out(now, &call, buffers);
         }
-    }
-
-    fn carry_out(&mut self, now: Instant, request: &Request) -> Result<(), CommandError> {
-        let input = match request {
-            Request::Join(seeds) => Input::Join(seeds),
-            Request::Leave => Input::Leave,
-            Request::Remove(id) => Input::Remove(*id),
-            Request::RemoveZone(zone) => {
-                let removed = self.node.remove_zone(now, zone);
-                self.publish_members();
-                return removed.map(drop).map_err(CommandError::Refused);
-            }
-            Request::RemoveMissing => {
-                let removed = self.node.remove_missing(now);
-                self.publish_members();
-                self.shared.vitals.store_stranded(&self.node);
-                return removed.map_err(CommandError::Refused);
-            }
-            Request::Subscribe(topic, order) => Input::Subscribe { topic: *topic, order: *order },
-            Request::Unsubscribe(topic) => Input::Unsubscribe { topic: *topic },
-            Request::SetAddr(addr) => {
-                let set = self.node.set_addr(now, *addr);
-                debug_assert!(set.is_ok(), "the handle has checked it");
-                self.shared.advertised.set(self.node.me().addr);
-                return Ok(());
-            }
-            Request::SetTags(new) => {
-                new.hand_to(&mut self.node, now);
-                self.publish_members();
-                return Ok(());
-            }
-            Request::SetVoters(new) => {
-                new.hand_to(&mut self.node, now);
-                self.shared.vitals.voters.store(&self.node);
-                return Ok(());
-            }
-            Request::ForgetSilentSeeds => {
-                self.node.forget_silent_seeds(now);
-                return Ok(());
-            }
-            Request::Tap(request) => {
-                let tap = self.shared.tap.get().ok_or(CommandError::Stopped)?;
-                return tap.carry_out(request, self.node.tapped_keys());
-            }
-            Request::Notify(notice) => {
-                self.node.notify(*notice);
-                return Ok(());
-            }
-            Request::ForgetSeeds(seeds) => {
-                return self.node.forget_seeds(seeds).then_some(()).ok_or(CommandError::Refused(Refusal::NotJoined));
-            }
-            Request::SetCluster(cluster, also_accepted) => {
-                self.node.set_cluster(now, *cluster, *also_accepted);
-                return Ok(());
-            }
-            Request::SetSealing(sealing) => {
-                let set = self.node.set_sealing(now, sealing.clone());
-                debug_assert!(set, "the handle has checked it");
-                self.shared.vitals.store_keys(&self.node);
-                return Ok(());
-            }
-            Request::Reread(from) => {
-                return if self.rereading.begin(*from) { Ok(()) } else { Err(CommandError::QueueFull) };
-            }
-        };
-        self.node.handle_input(now, input).map_err(CommandError::Refused)
     }
 
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
     pub(super) fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
         for _ in 0..STATE_CALLS_PER_ROUND {
-            // Update the status of the data folder before answering. Otherwise a handle could read that everything is
-            // stored right after its own write.
-            let publish = |node: &Node| self.snapshots.iter().for_each(|snapshots| snapshots.publish(node));
-            if !self.state.answer_one(now, &mut self.node, publish) {
-                return;
-            }
-            self.io.commands += 1;
-            self.take_output(now, buffers);
+            let Ok(call) = self.state.waiting.try_recv() else { return };
+            self.carry_out(now, &call, buffers);
         }
-        self.pending.work |= self.state.has_calls();
+        self.pending.work |= !self.state.waiting.is_empty();
+    }
+
+    /// Runs a call, publishes its effects, and only then answers it.
+    fn carry_out(&mut self, now: Instant, call: &Call, buffers: &mut Buffers) {
+        self.io.commands += 1;
+        call.run(&mut Turn { now, node: &mut self.node, shared: &self.shared, rereading: &mut self.rereading });
+        if let Some(snapshots) = &self.snapshots {
+            // Otherwise a handle could read that everything is stored right after its own write.
+            snapshots.publish(&self.node);
+        }
+        self.publish_members();
+        self.take_output(now, buffers);
+        call.answer();
     }
 
     /// Carries out the calls of handles about questions.

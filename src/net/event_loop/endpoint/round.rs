@@ -156,7 +156,7 @@ impl Endpoint {
         );
         self.report_lost_items();
         self.deliveries.report_lost_items();
-        self.state.report_lost_items();
+        self.changes.report_lost_items();
         if let Some(tap) = self.shared.open_tap() {
             self.tap.report_lost_items(tap);
         }

@@ -11,7 +11,6 @@ use super::arrangement::{Arrangement, with_keys};
 use super::error::ClusterKeysError;
 use super::held::MemberKeys;
 use super::orders::Orders;
-use crate::net::channels::commands::Request;
 use crate::net::error::CommandError;
 use crate::net::handle::Handle;
 use crate::seal::{Key, KeyId, Keyring, Sealing};
@@ -78,7 +77,13 @@ impl State {
     }
 
     fn pass(&mut self, handle: &Handle, sealing: Sealing) -> Result<(), CommandError> {
-        handle.command_all(&Request::SetSealing(sealing.clone()))?;
+        let new = sealing.clone();
+        handle.command_all(move |turn| {
+            let is_set = turn.node.set_sealing(turn.now, new.clone());
+            debug_assert!(is_set, "a node that was started with keys has memory for others");
+            turn.shared.vitals.store_keys(turn.node);
+            Ok(())
+        })?;
         self.sealing = Some(sealing);
         Ok(())
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::desk::{Arrival, Caller, Desk, queue_for};
 use super::inbox::{Content, Inbox};
-use crate::net::channels::commands::ANSWER_WITHIN;
 use crate::net::channels::questions::Call;
+use crate::net::channels::shared::ANSWER_WITHIN;
 use crate::questions::{QuestionError, check_payload, is_reserved};
 use crate::types::Name;
 
