@@ -41,11 +41,10 @@ use delivery::subscriptions::Subscriptions;
 use origins::{ForgottenOrigins, FreshOrigins, Origins};
 use publish::own_history::OwnHistory;
 use publish::unsent::Confirmed;
-use repair::deferred_losses::DeferredLosses;
-use repair::ends::EndRounds;
+use repair::before_join::BeforeJoin;
+use repair::end_rounds::EndRounds;
 use repair::holes::Holes;
-use repair::presumed_old::PresumedOld;
-use repair::walk::{RumorWalk, WalkPace};
+use repair::walk::Walks;
 use spread::peer_loops::PeerLoops;
 use spread::push_queue::PushQueue;
 use spread::tails::Tails;
@@ -74,11 +73,8 @@ pub(crate) struct Rumors {
     /// The part of the fingerprint that the other event loops of this node contribute.
     root_of_others: u64,
     root_changed_at: Instant,
-    walk_pace: WalkPace,
     /// Whether this node still has to learn how many rumors each origin had published before this node joined.
     pub starting: bool,
-    /// Whether a peer's header has shown that rumors exist, while this node was learning which ones predate its join.
-    others_have_rumors: bool,
     /// The rumors that wait for eager push.
     push_queue: PushQueue,
     /// Whether a rumor in `push_queue` must not wait for the next gossip round.
@@ -87,8 +83,7 @@ pub(crate) struct Rumors {
     holes: Holes,
     /// The number of event loops of each peer that has several.
     pub peer_loops: PeerLoops,
-    /// The anti-entropy session in progress, if any.
-    walk: Option<RumorWalk>,
+    walks: Walks,
     pub subscriptions: Subscriptions,
     pub origins: Origins,
     forgotten: ForgottenOrigins,
@@ -96,10 +91,7 @@ pub(crate) struct Rumors {
     /// The last time at which a rumor of any origin was passed over without being stored. That rumor was published
     /// before this time, but possibly after the `last_published` of its origin.
     skipped_at: Instant,
-    deferred: DeferredLosses,
-    presumed_old: PresumedOld,
-    /// When this node next asks whether the lost rumors in `deferred` predate its join. `None` if there are none.
-    next_inquiries: Option<Instant>,
+    before_join: BeforeJoin,
     pub store: RumorStore,
     /// The time of each origin's next check for missing rumors, by origin slot.
     next_checks: Deadlines<OriginSlot>,
@@ -108,9 +100,6 @@ pub(crate) struct Rumors {
     /// How many rumors this node had published at earlier times.
     history: OwnHistory,
     confirmed: Confirmed,
-    /// The time at which this node first became a member. By default, it does not deliver rumors that were published
-    /// earlier.
-    joined_at: Option<Instant>,
     /// Until this time, an answer may still count a lost rumor as published before the join.
     pub join_is_blurred_until: Instant,
     /// The slots of the origins whose digests are sent in gossip rounds.
@@ -121,7 +110,6 @@ pub(crate) struct Rumors {
     /// wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
     settling: Ring<(Instant, OriginSlot)>,
     pub budgets: RumorBudgets,
-    walk_lottery: RepairLottery,
     request_lottery: RepairLottery,
     /// The slot of a member that has sent rumors, although this node does not know the round-trip time to it yet. This
     /// node soon probes it to measure that time.
@@ -148,9 +136,7 @@ impl Rumors {
             forgotten: ForgottenOrigins::new(origins),
             end_rounds: EndRounds::default(),
             skipped_at: Instant::EARLIEST,
-            deferred: DeferredLosses::new(origins),
-            presumed_old: PresumedOld::default(),
-            next_inquiries: None,
+            before_join: BeforeJoin::new(origins),
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),
             digest_queue: TransmitQueue::new(origins, DIGESTS_IN_A_BURST),
@@ -169,16 +155,12 @@ impl Rumors {
             root_of_others: 0,
             root_changed_at: now,
             starting: true,
-            others_have_rumors: false,
-            joined_at: None,
             join_is_blurred_until: now,
-            walk: None,
-            walk_pace: WalkPace::new(now),
+            walks: Walks::new(now),
             budgets: RumorBudgets {
                 datagrams: tenth_at_once(params.datagrams_per_second / 4 * 3),
                 bytes: TokenBucket::new(params.bytes_per_second / 4 * 3, params.bytes_per_second / 10),
             },
-            walk_lottery: RepairLottery::new(),
             request_lottery: RepairLottery::new(),
             unmeasured: None,
         }
@@ -189,7 +171,7 @@ impl Rumors {
         Subscriptions::memory_bytes(limits.topics as usize)
             + Origins::memory_bytes(origins, limits.rumor_window as usize)
             + ForgottenOrigins::memory_bytes(origins)
-            + DeferredLosses::memory_bytes(origins)
+            + BeforeJoin::memory_bytes(origins)
             + RumorStore::memory_bytes(rumors, limits.rumor_bytes as usize)
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(rumors, RUMORS_IN_A_BURST)
             + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)

@@ -32,7 +32,8 @@ impl Rumors {
     ) {
         let (origin, sequence) = (entry.origin, entry.sequence);
         let complete = self.origins.get(origin).window.complete();
-        let is_too_early = cx.params.rumor_start == RumorStart::Now && self.is_before_join(cx, entry.published_at);
+        let is_too_early =
+            cx.params.rumor_start == RumorStart::Now && self.before_join.is_before_join(cx, entry.published_at);
         match self.subscriptions.order(entry.topic).filter(|_| !is_too_early) {
             Some(Order::Origin) if sequence > complete => {
                 self.store.get_mut(index).held = true;

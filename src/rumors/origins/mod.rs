@@ -3,6 +3,7 @@
 
 mod forgotten;
 mod fresh;
+mod liveness;
 mod loss_reports;
 mod requests;
 mod settling;
@@ -11,6 +12,7 @@ mod window;
 
 pub(crate) use forgotten::ForgottenOrigins;
 pub(crate) use fresh::FreshOrigins;
+pub(crate) use liveness::is_instance_up;
 pub(crate) use loss_reports::LossReports;
 pub(crate) use requests::{Cause, RumorRequests, Waits};
 pub(crate) use settling::settled_sum;
@@ -136,6 +138,13 @@ impl Origin {
     /// Notes that the rumors up to a sequence number may be from before the join, and are not to be reported as lost.
     pub fn note_before_join(&mut self, sequence: u64) {
         self.maybe_before_join = self.maybe_before_join.max(sequence);
+    }
+
+    /// Stops waiting to learn which rumors predate the join, because the missing rumors are given up now.
+    pub fn end_wait_for_start(&mut self) {
+        if self.start == Start::Awaited {
+            self.start = Start::Overdue;
+        }
     }
 
     /// Notes that a rumor of this origin is no longer retained.

@@ -71,7 +71,7 @@ impl Rumors {
         }
         if self.sends_digests_of(cx, members, origin) {
             let (sum, expires_at) = (settled_sum(record), record.last_published + cx.params.rumor_retention);
-            let is_up = self.is_up(cx, members, record);
+            let is_up = record.is_up(cx, members);
             self.set_in_fingerprint(now, origin, sum);
             return (!is_up).then_some(expires_at);
         }
@@ -82,7 +82,7 @@ impl Rumors {
             return Some(forgotten_at);
         }
         self.evict_expired(cx, members);
-        if self.origins.get(origin).retained > 0 || self.deferred.has(origin) {
+        if self.origins.get(origin).retained > 0 || self.before_join.defers(origin) {
             return Some(now + cx.params.rumor_retention);
         }
         self.digest_queue.remove(origin);

@@ -7,7 +7,8 @@ use arrayvec::ArrayVec;
 use super::Rumors;
 use super::origins::{Marked, Origin, Start};
 use super::publish::payload_max;
-use super::repair::losses::report_lost;
+use super::repair::before_join::losses::report_lost;
+use super::repair::holes::Streams;
 use super::repair::missing::START_LOOKS_BACK;
 use super::spread::routes::{has_fixed_links, stream_pause_max};
 use super::store::NewRumor;
@@ -171,7 +172,8 @@ impl Rumors {
                 }
             }
             Some(Marked::New) => {
-                self.note_overtaken(cx, members, origin, sender.slot, sequence);
+                let streams = Streams { members, origins: &self.origins, store: &self.store };
+                self.holes.note_overtaken(cx, streams, origin, sender.slot, sequence);
                 self.retain_rumor(cx, members, sender, origin, &rumor, (age, was_missing));
             }
             None => {}
@@ -196,13 +198,14 @@ impl Rumors {
         let may_leave_gap = id.sequence - 1 > record.window.complete();
         if may_leave_gap
             && record.start != Start::Known
-            && !self.admits_before_start_is_known(cx, members, origin, (id.sequence, cx.now() - age))
+            && !self.before_join.admits(cx, members, &mut self.origins, origin, id.sequence, cx.now() - age)
         {
+            self.note_origin_change(cx, members, origin);
             return None;
         }
         if len > payload_max(&cx.params.limits) {
             cx.counters.rumors_too_long += 1;
-            self.note_if_published_before_join(cx, origin, id.sequence, cx.now() - age);
+            self.before_join.note_if_published_before_join(cx, &mut self.origins, origin, id.sequence, cx.now() - age);
             self.report_too_long_rumor(cx, members, origin, id.sequence, len);
             return None;
         }
@@ -233,7 +236,7 @@ impl Rumors {
         record.last_arrival = now;
         // A digest describes the available rumors as one range. This rumor is not stored, so the range begins after it.
         record.supplied_after = record.supplied_after.max(sequence);
-        report_lost(&mut cx.events, &mut cx.counters, record, (sequence, sequence));
+        report_lost(&mut cx.events, &mut cx.counters, record, sequence, sequence);
         let id = record.id;
         let (held, complete) = (record.held, record.window.complete());
         if held > 0 && sequence < complete {
@@ -347,7 +350,7 @@ impl Rumors {
 
     /// Whether this node had joined at `time`. The age of an earlier rumor says nothing about how fast rumors spread.
     fn was_member_at(&self, time: Instant) -> bool {
-        self.joined_at.is_some_and(|joined_at| joined_at <= time)
+        self.before_join.joined_at().is_some_and(|joined_at| joined_at <= time)
     }
 
     /// Updates the state of an origin after a new rumor of it has been retained. The caller must make sure that a

@@ -80,7 +80,7 @@ impl Rumors {
 
     /// Returns the age below which a rumor is neither too old, nor from before this node joined.
     fn age_max(&self, cx: &Context) -> Span {
-        let since_join = match (cx.params.rumor_start, self.joined_at) {
+        let since_join = match (cx.params.rumor_start, self.before_join.joined_at()) {
             (RumorStart::Retained, _) => cx.params.rumor_retention,
             (RumorStart::Now, Some(joined_at)) => (cx.now() + cx.params.gossip_interval).since(joined_at),
             (RumorStart::Now, None) => Span::ZERO,

@@ -1,6 +1,5 @@
 //! Writes digests. A digest shows which rumors of an origin have arrived at this node, and which of them it can supply.
 
-use super::missing::is_instance_up;
 use crate::bounded::{Offer, OriginSlot};
 use crate::context::Context;
 use crate::members::Members;
@@ -88,7 +87,7 @@ impl Rumors {
 /// See [`Rumors::sends_digests_of`].
 #[inline(always)]
 fn is_in_digests(cx: &Context, members: &Members, record: &Origin) -> bool {
-    cx.now() < record.last_published + cx.params.rumor_retention || is_instance_up(cx, members, record.id, record.boot)
+    cx.now() < record.last_published + cx.params.rumor_retention || record.is_up(cx, members)
 }
 
 /// Computes and caches the digest of an origin. Returns `None` if this node no longer sends digests of the origin.

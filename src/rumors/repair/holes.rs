@@ -9,12 +9,13 @@
 
 use arrayvec::ArrayVec;
 
-use super::missing::RUNS_MAX;
+use super::limits::RUNS_MAX;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
-use crate::rumors::Rumors;
+use crate::rumors::origins::Origins;
 use crate::rumors::spread::tails::quiet_time;
+use crate::rumors::store::RumorStore;
 use crate::types::{Class, Instant, Span};
 
 /// The maximum number of holes that are tracked, in all streams together.
@@ -49,6 +50,55 @@ struct Hole {
     requests: u8,
     /// The time of the next request.
     due: Instant,
+}
+
+impl Hole {
+    /// Returns the hole with a later request, if the last rumor of its stream has arrived less than `pause` ago.
+    fn postponed(self, now: Instant, last_arrival: Instant, pause: Span) -> Option<Self> {
+        let due = last_arrival + pause;
+        (self.patience > 0 && now < due).then(|| Self { patience: self.patience - 1, due, ..self })
+    }
+
+    fn may_request(self) -> bool {
+        usize::from(self.requests) < WAITS.len()
+    }
+
+    /// Returns the hole after a request, whose answer may take `timeout`.
+    fn requested(self, now: Instant, timeout: Span) -> Self {
+        debug_assert!(self.may_request());
+        let due = now + timeout * WAITS[usize::from(self.requests)];
+        Self { patience: 0, requests: self.requests + 1, due, ..self }
+    }
+}
+
+/// The tables that [`Holes`] reads.
+#[derive(Clone, Copy)]
+pub(in crate::rumors) struct Streams<'a> {
+    pub members: &'a Members,
+    pub origins: &'a Origins,
+    pub store: &'a RumorStore,
+}
+
+impl Streams<'_> {
+    /// Whether an origin publishes steadily, and its last rumor before the first gap is urgent.
+    fn is_urgent(&self, origin: OriginSlot) -> bool {
+        let record = self.origins.get(origin);
+        let is_urgent = |index| self.store.get(index).class == Class::Urgent;
+        record.links.is_stream() && self.store.find(origin, record.window.complete()).is_some_and(is_urgent)
+    }
+
+    /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
+    fn round_trip(&self, cx: &Context, origin: OriginSlot, slot: MemberSlot) -> Span {
+        let parent = self.origins.get(origin).links.parent().filter(|slot| can_ask(self.members, *slot));
+        let travel_time = self.members.travel_time(slot).or_else(|| self.members.travel_time(parent?));
+        travel_time.map_or(cx.params.gossip_interval / UNKNOWN_ROUND_TRIP_PART, |time| time * 2)
+    }
+
+    /// Returns the time to wait for a member's answer. It is tighter than for pings, since a needless request costs only
+    /// a second copy.
+    fn timeout(&self, cx: &Context, origin: OriginSlot, slot: MemberSlot) -> Span {
+        self.round_trip(cx, origin, slot).permille(1_125).max(quiet_time(cx))
+    }
 }
 
 /// The holes that this node is requesting, and their retry budget.
@@ -90,35 +140,35 @@ impl RetryBudget {
     }
 }
 
-impl Rumors {
+impl Holes {
     /// Notes the missing rumors right before the new one with this sequence number, which `sender` has sent.
-    pub(in crate::rumors) fn note_overtaken(
+    pub fn note_overtaken(
         &mut self,
         cx: &mut Context,
-        members: &Members,
+        streams: Streams<'_>,
         origin: OriginSlot,
         sender: Option<MemberSlot>,
         sequence: u64,
     ) {
-        let (window, bits) = (&self.origins.get(origin).window, self.origins.bits(origin));
+        let (window, bits) = (&streams.origins.get(origin).window, streams.origins.bits(origin));
         let arrived = (0..sequence).rev().take(HOLE_LEN_MAX as usize + 1).find(|n| window.has(bits, *n));
         if let Some(after) = arrived.filter(|after| after + 1 < sequence) {
-            self.note_hole(cx, members, origin, sender, (after, sequence - 1), 0);
+            self.note_hole(cx, streams, origin, sender, (after, sequence - 1), 0);
         }
     }
 
     /// Notes that a digest of `sender` shows new rumors, up to the sequence number `last`.
-    pub(super) fn note_shown(
+    pub fn note_shown(
         &mut self,
         cx: &mut Context,
-        members: &Members,
+        streams: Streams<'_>,
         origin: OriginSlot,
         sender: Option<MemberSlot>,
         last: u64,
     ) {
-        let record = self.origins.get(origin);
+        let record = streams.origins.get(origin);
         let patience = if record.links.parent() == sender { 0 } else { PATIENCE };
-        self.note_hole(cx, members, origin, sender, (record.window.highest(), last), patience);
+        self.note_hole(cx, streams, origin, sender, (record.window.highest(), last), patience);
     }
 
     /// Notes that `witness` has shown that the rumors after the sequence number `after` exist, up to `last`.
@@ -126,86 +176,65 @@ impl Rumors {
     fn note_hole(
         &mut self,
         cx: &mut Context,
-        members: &Members,
+        streams: Streams<'_>,
         origin: OriginSlot,
         witness: Option<MemberSlot>,
         (after, last): (u64, u64),
         patience: u8,
     ) {
-        let Some(witness) = witness.filter(|slot| can_ask(members, *slot)) else { return };
-        let is_small = last - after <= HOLE_LEN_MAX && self.holes.budget.covers(cx.counters.rumors_new, last - after);
-        if !is_small || !cx.params.rumor_digests || !self.is_urgent_stream(origin) {
+        let Some(witness) = witness.filter(|slot| can_ask(streams.members, *slot)) else { return };
+        let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(cx.counters.rumors_new, last - after);
+        if !is_small || !cx.params.rumor_digests || !streams.is_urgent(origin) {
             return;
         }
-        let round_trip = self.round_trip(cx, members, origin, witness);
-        let is_parent = self.origins.get(origin).links.parent() == Some(witness);
+        let round_trip = streams.round_trip(cx, origin, witness);
+        let is_parent = streams.origins.get(origin).links.parent() == Some(witness);
         // Datagrams of the parent can only overtake each other.
         let due = cx.now() + if is_parent { round_trip / 8 } else { round_trip };
-        if self.holes.list.try_push(Hole { origin, witness, after, last, patience, requests: 0, due }).is_ok() {
+        if self.list.try_push(Hole { origin, witness, after, last, patience, requests: 0, due }).is_ok() {
             cx.arm_earlier(Timer::StreamHoles, due);
         }
     }
 
-    /// Whether an origin publishes steadily, and its last rumor before the first gap is urgent.
-    fn is_urgent_stream(&self, origin: OriginSlot) -> bool {
-        let record = self.origins.get(origin);
-        let is_urgent = |index| self.store.get(index).class == Class::Urgent;
-        record.links.is_stream() && self.store.find(origin, record.window.complete()).is_some_and(is_urgent)
-    }
-
-    /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
-    fn round_trip(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
-        let parent = self.origins.get(origin).links.parent().filter(|slot| can_ask(members, *slot));
-        let travel_time = members.travel_time(slot).or_else(|| members.travel_time(parent?));
-        travel_time.map_or(cx.params.gossip_interval / UNKNOWN_ROUND_TRIP_PART, |time| time * 2)
-    }
-
     /// Requests the holes that are due.
-    pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
+    pub fn on_timer(&mut self, cx: &mut Context, streams: Streams<'_>) {
         let mut at = 0;
-        while let Some(&hole) = self.holes.list.get(at) {
-            match if hole.due <= cx.now() { self.request_hole(cx, members, hole) } else { Some(hole) } {
-                Some(hole) => (self.holes.list[at], at) = (hole, at + 1),
-                None => drop(self.holes.list.remove(at)),
+        while let Some(&hole) = self.list.get(at) {
+            match if hole.due <= cx.now() { self.request_hole(cx, streams, hole) } else { Some(hole) } {
+                Some(hole) => (self.list[at], at) = (hole, at + 1),
+                None => drop(self.list.remove(at)),
             }
         }
-        if let Some(due) = self.holes.list.iter().map(|hole| hole.due).min() {
+        if let Some(due) = self.list.iter().map(|hole| hole.due).min() {
             cx.arm(Timer::StreamHoles, due);
         }
     }
 
     /// Requests the rumors of a hole that are still missing: in turn from its witness, and from the parent in the
     /// stream's tree. Returns the hole with the time of its next request, or `None` if it needs or gets no more.
-    fn request_hole(&mut self, cx: &mut Context, members: &Members, hole: Hole) -> Option<Hole> {
-        let Hole { origin, witness, after, last, patience, requests, .. } = hole;
-        let (record, wait) = (self.origins.at(origin)?, *WAITS.get(usize::from(requests))?);
+    fn request_hole(&mut self, cx: &mut Context, streams: Streams<'_>, hole: Hole) -> Option<Hole> {
+        let Hole { origin, witness, after, last, requests, .. } = hole;
+        let record = streams.origins.at(origin)?;
         let groups: ArrayVec<(u64, u64), RUNS_MAX> =
-            record.window.missing_groups(self.origins.bits(origin), after, last).collect();
+            record.window.missing_groups(streams.origins.bits(origin), after, last).collect();
         let missing: u64 = groups.iter().map(|(_, which)| u64::from(which.count_ones())).sum();
-        if missing == 0 || !can_ask(members, witness) {
+        if missing == 0 || !hole.may_request() || !can_ask(streams.members, witness) {
             return None;
         }
-        let pause = self.timeout(cx, members, origin, witness);
-        if patience > 0 && cx.now() < record.last_arrival + pause {
-            return Some(Hole { patience: patience - 1, due: record.last_arrival + pause, ..hole });
+        if let Some(later) = hole.postponed(cx.now(), record.last_arrival, streams.timeout(cx, origin, witness)) {
+            return Some(later);
         }
-        if !self.holes.budget.covers(cx.counters.rumors_new, missing) || !cx.has_budget() {
+        if !self.budget.covers(cx.counters.rumors_new, missing) || !cx.has_budget() {
             return None;
         }
-        let slot = record.links.parent().filter(|slot| requests % 2 == 1 && can_ask(members, *slot)).unwrap_or(witness);
+        let parent = record.links.parent().filter(|slot| can_ask(streams.members, *slot));
+        let slot = if requests % 2 == 1 { parent.unwrap_or(witness) } else { witness };
         for (base, which) in groups {
-            cx.push(members.outgoing(slot, Message::StreamWants { origin, base, which }));
+            cx.push(streams.members.outgoing(slot, Message::StreamWants { origin, base, which }));
         }
-        self.holes.budget.take(cx.counters.rumors_new, missing);
+        self.budget.take(cx.counters.rumors_new, missing);
         cx.counters.rumors_asked += 1;
-        let due = cx.now() + self.timeout(cx, members, origin, slot) * wait;
-        Some(Hole { patience: 0, requests: requests + 1, due, ..hole })
-    }
-
-    /// Returns the time to wait for a member's answer. It is tighter than for pings, since a needless request costs only
-    /// a second copy.
-    fn timeout(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
-        self.round_trip(cx, members, origin, slot).permille(1_125).max(quiet_time(cx))
+        Some(hole.requested(cx.now(), streams.timeout(cx, origin, slot)))
     }
 }
 
@@ -217,6 +246,34 @@ fn can_ask(members: &Members, slot: MemberSlot) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn at(millis: u64) -> Instant {
+        Instant::ZERO + Span::millis(millis)
+    }
+
+    fn hole(patience: u8) -> Hole {
+        let (origin, witness) = (OriginSlot::new(0), MemberSlot::new(1));
+        Hole { origin, witness, after: 1, last: 2, patience, requests: 0, due: at(0) }
+    }
+
+    #[test]
+    fn a_hole_waits_while_its_stream_arrives() {
+        for (patience, now, expected, reason) in [
+            (1, 14, Some((0, at(15))), "the last rumor is recent"),
+            (1, 15, None, "the stream has paused"),
+            (0, 14, None, "the patience is used up"),
+        ] {
+            let later = hole(patience).postponed(at(now), at(10), Span::millis(5));
+            assert_eq!(later.map(|hole| (hole.patience, hole.due)), expected, "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_hole_is_requested_four_times_with_backoff() {
+        let next = |hole: &Hole| hole.may_request().then(|| hole.requested(hole.due, Span::millis(1)));
+        let dues: Vec<_> = core::iter::successors(Some(hole(PATIENCE)), next).map(|hole| hole.due).collect();
+        assert_eq!(dues, [0, 1, 2, 4, 8].map(at));
+    }
 
     #[test]
     fn the_retry_budget_is_a_share_of_the_arrivals() {

@@ -2,6 +2,10 @@
 
 use core::num::NonZeroU64;
 
+use super::before_join::awaits_start;
+use super::before_join::requests::ask_for_start;
+use super::holes::Streams;
+use super::limits::{RUNS_MAX, waits_for};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
@@ -10,15 +14,11 @@ use crate::members::zones::repair_lottery::RepairKind;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::Rumors;
 use crate::rumors::origins::{
-    Cause, Gap, LossReports, Origin, RumorRequests, SequenceWindow, Start, Waits, settled_sum,
+    Cause, Gap, LossReports, RumorRequests, SequenceWindow, Start, is_instance_up, settled_sum,
 };
-use crate::types::{Instant, NodeId, Phase, Span};
+use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Digest, RawDigest};
 
-/// The maximum number of records for one origin in a request. Each is a bitmap of 64 successive sequence numbers.
-pub(super) const RUNS_MAX: usize = 4;
-/// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
-const LONGEST_WAIT_INTERVALS: u32 = 64;
 /// Delays giving up the rumors of an origin that has died or left. Another member that also misses them counts as
 /// evidence of their loss only after they were missing for the retention time divided by this number.
 const PATIENCE_PART: u32 = 4;
@@ -71,75 +71,63 @@ impl Rumors {
         sender: Sender,
         digests: &[RawDigest],
     ) {
+        self.compare_digests(cx, members, sender, digests);
+    }
+
+    /// Like [`Self::on_rumor_digests`]. Returns whether it has requested rumors.
+    pub(super) fn compare_digests(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        digests: &[RawDigest],
+    ) -> bool {
         if !cx.is_member() {
-            return;
+            return false;
         }
+        let mut has_requested = false;
         for digest in digests.iter().map(RawDigest::get) {
             if cx.handles(digest.origin) {
-                self.on_digest(cx, members, sender, &digest);
+                has_requested |= self.on_digest(cx, members, sender, &digest);
             }
         }
+        has_requested
     }
 
     /// Compares a digest with the rumors that have arrived. If the sender has rumors that this node misses, requests
-    /// them, unless another request is still open.
-    fn on_digest(&mut self, cx: &mut Context, members: &Members, sender: Sender, digest: &Digest) {
-        let now = cx.now();
-        let Some(origin) = self.origin_of_digest(cx, members, digest) else { return };
+    /// them, unless another request is still open. Returns whether it has.
+    fn on_digest(&mut self, cx: &mut Context, members: &Members, sender: Sender, digest: &Digest) -> bool {
+        let Some(origin) = self.origin_of_digest(cx, members, digest) else { return false };
         let record = self.origins.get(origin);
         let highest = digest.complete + u64::from(digest.ahead);
         if highest > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
             let is_own = self.is_own(cx, digest.origin, digest.boot);
             cx.note_implausible_rumor(is_own);
-            return;
+            return false;
         }
         if highest > record.window.highest() {
-            self.note_if_start_is_past(origin);
-            self.note_shown(cx, members, origin, sender.slot, highest);
+            self.before_join.note_if_start_is_past(&mut self.origins, origin);
+            let streams = Streams { members, origins: &self.origins, store: &self.store };
+            self.holes.note_shown(cx, streams, origin, sender.slot, highest);
         }
         self.note_confirmation(cx, digest);
-        let starting = self.starting;
         let record = self.origins.get_mut(origin);
         record.window.note_used(highest);
-        if starting {
+        if self.starting {
             record.maybe_before_join = record.maybe_before_join.max(highest);
         }
-        // The sender cannot supply the rumor with this sequence number, nor any earlier one.
-        let lacking_to = digest.complete - u64::from(digest.kept).min(digest.complete);
+        let lacking_to = supplied_after(digest);
         let skipped_to = lacking_to.min(record.maybe_before_join);
         self.skip_earlier_rumors(cx, origin, skipped_to);
         self.note_if_before_join(cx, members, origin, lacking_to);
-        let record = self.origins.get_mut(origin);
-        let has_first_missing = (lacking_to..digest.complete).contains(&record.window.complete());
-        if lacking_to > record.window.complete() {
-            // Ask which rumors predate this node's join only if the digest is from the origin, or answers a request. A
-            // digest from a gossip round is no reason to ask.
-            let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
-            if let Some(slot) = sender.slot.filter(|_| is_chosen && record.start == Start::Awaited && !starting) {
-                self.ask_for_start(cx, members, origin, slot, digest);
-            }
-            // The digest's count of stored rumors saturates. At `u16::MAX`, its sender may still have the missing
-            // rumors.
-            if digest.kept < u16::MAX {
-                self.note_loss_report(cx, members, sender, origin, lacking_to);
-            }
-        } else if has_first_missing {
-            record.loss_reports = LossReports::default();
-        } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
-            // The sender misses the same rumors as this node. If their origin was partitioned, every member misses
-            // them. So once the origin has reported them as lost, count this digest as such a report too: a longer wait
-            // would let the origin's later rumors expire as well. If the origin has died or left, first wait a while
-            // for members that hold the rumors to become reachable.
-            let record = self.origins.get(origin);
-            let patience = cx.params.rumor_retention / PATIENCE_PART;
-            let counts =
-                self.is_up(cx, members, record) || record.gap.is_some_and(|gap| now.since(gap.since) >= patience);
-            if let Some(up_to) = record.loss_reports.of_origin().filter(|_| counts) {
-                self.note_loss_report(cx, members, sender, origin, up_to);
-            }
+        let has_first_missing = (lacking_to..digest.complete).contains(&self.origins.get(origin).window.complete());
+        if has_first_missing {
+            self.origins.get_mut(origin).loss_reports = LossReports::default();
+        } else {
+            self.weigh_as_loss_report(cx, members, sender, origin, digest);
         }
         self.note_origin_change(cx, members, origin);
-        let record = self.origins.get(origin);
+        let (now, record) = (cx.now(), self.origins.get(origin));
         let complete = record.window.complete();
         let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
         // An inconsistent digest may set bits beyond its highest sequence number. These rumors are not missing.
@@ -155,11 +143,49 @@ impl Rumors {
             let message = Message::RumorWants { origin };
             if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
                 // The next digest or the next check of the origin causes another request.
-                return;
+                return false;
             }
             cx.counters.rumors_asked += 1;
             let due = self.note_request(cx, members, origin, sender.slot, Cause::Offer);
             self.check_origin_by(cx, origin, due);
+            return true;
+        }
+        false
+    }
+
+    /// Processes a digest whose sender cannot supply the first missing rumor of an origin.
+    fn weigh_as_loss_report(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        origin: OriginSlot,
+        digest: &Digest,
+    ) {
+        let (now, record, lacking_to) = (cx.now(), self.origins.get(origin), supplied_after(digest));
+        if lacking_to > record.window.complete() {
+            // Ask which rumors predate this node's join only if the digest is from the origin, or answers a request. A
+            // digest from a gossip round is no reason to ask.
+            let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
+            let asks = is_chosen && record.start == Start::Awaited && !self.starting;
+            if let (true, Some(slot)) = (asks, sender.slot) {
+                ask_for_start(cx, members, &self.origins, origin, slot, digest);
+            }
+            // The digest's count of stored rumors saturates. At `u16::MAX`, its sender may still have the missing
+            // rumors.
+            if digest.kept < u16::MAX {
+                self.note_loss_report(cx, members, sender, origin, lacking_to);
+            }
+        } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
+            // The sender misses the same rumors as this node. If their origin was partitioned, every member misses
+            // them. So once the origin has reported them as lost, count this digest as such a report too: a longer wait
+            // would let the origin's later rumors expire as well. If the origin has died or left, first wait a while
+            // for members that hold the rumors to become reachable.
+            let patience = cx.params.rumor_retention / PATIENCE_PART;
+            let counts = record.is_up(cx, members) || record.gap.is_some_and(|gap| now.since(gap.since) >= patience);
+            if let (true, Some(up_to)) = (counts, record.loss_reports.of_origin()) {
+                self.note_loss_report(cx, members, sender, origin, up_to);
+            }
         }
     }
 
@@ -176,10 +202,9 @@ impl Rumors {
         if known.is_some() || is_needless || self.is_own(cx, digest.origin, digest.boot) {
             return known;
         }
-        let supplied_after = digest.complete - u64::from(digest.kept).min(digest.complete);
         let begin_after = match (self.starting, cx.params.rumor_start) {
-            (true, RumorStart::Now) => highest.saturating_sub(START_LOOKS_BACK).max(supplied_after),
-            (true, RumorStart::Retained) => supplied_after,
+            (true, RumorStart::Now) => highest.saturating_sub(START_LOOKS_BACK).max(supplied_after(digest)),
+            (true, RumorStart::Retained) => supplied_after(digest),
             (false, _) => 0,
         };
         self.add_origin(cx, members, (digest.origin, digest.boot), begin_after)
@@ -229,7 +254,7 @@ impl Rumors {
         let missing_for_long = record.gap.is_some_and(|gap| now.since(gap.since) >= settle);
         // If the origin is not in the member table, do not conclude that it has died or left. It may be a member from
         // the other side of a partition that has just healed.
-        let has_gone = members.table.find(record.id).is_some() && !self.is_up(cx, members, record);
+        let has_gone = members.table.find(record.id).is_some() && !record.is_up(cx, members);
         let origin_lacks_them = (sender.id, sender.boot.tag()) == (record.id, record.boot) || has_gone;
         let slot = sender.slot.unwrap_or(MemberSlot::NONE);
         // A node that is leaving does not give up any rumors.
@@ -238,9 +263,11 @@ impl Rumors {
         }
         let record = self.origins.get_mut(origin);
         record.loss_reports.add(slot, up_to, origin_lacks_them);
-        let verdict = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals());
-        if let Some(up_to) = verdict.filter(|_| !self.awaits_start(cx, members, origin)) {
-            self.end_wait_for_start(origin);
+        let Some(up_to) = record.loss_reports.verdict(members.roster.up_len(), record.requests.refusals()) else {
+            return;
+        };
+        if !awaits_start(cx, members, record) {
+            record.end_wait_for_start();
             self.give_up(cx, members, origin, up_to);
         }
     }
@@ -267,6 +294,20 @@ impl Rumors {
             return;
         }
         record.window.give_up(bits, to, |_, _| ());
+        self.note_skipped(cx, origin, before, to);
+    }
+
+    /// Keeps the rumors up to `to` from being reported as lost, if all rumors of their origin may predate the join.
+    fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
+        let before = self.origins.get(origin).window.complete();
+        if self.before_join.presume_old(cx, members, &mut self.origins, origin, to) {
+            self.note_skipped(cx, origin, before, to);
+        }
+    }
+
+    /// Notes that the missing rumors after `before` were given up, up to `to`, and delivers those that waited for them.
+    fn note_skipped(&mut self, cx: &mut Context, origin: OriginSlot, before: u64, to: u64) {
+        let record = self.origins.get_mut(origin);
         record.supplied_after = record.supplied_after.max(to);
         let (after, held) = (record.window.complete(), record.held);
         self.skipped_at = cx.now();
@@ -323,10 +364,10 @@ impl Rumors {
             let Some((_, origin)) = self.next_checks.pop_due(now) else { break };
             self.check_origin(cx, members, origin, &mut drawn);
         }
-        self.send_due_ends(cx, members);
-        self.send_due_inquiries(cx, members);
+        self.end_rounds.send_due(cx, members, &self.forgotten);
+        self.before_join.send_due_inquiries(cx, members, &self.origins);
         let next_check = self.next_checks.first().map(|(due, _)| due);
-        let dues = [next_check, self.next_settling(members), self.end_rounds.due, self.next_inquiries];
+        let dues = [next_check, self.next_settling(members), self.end_rounds.due(), self.before_join.next_inquiries()];
         if let Some(due) = dues.into_iter().flatten().min() {
             // Origins that are due shortly after each other are checked together, so that their requests share
             // datagrams.
@@ -345,11 +386,8 @@ impl Rumors {
         drawn: &mut Option<MemberSlot>,
     ) {
         let now = cx.now();
-        if self.origins.at(origin).is_none() {
-            return;
-        }
-        self.revoke_presumption(cx, members, origin);
-        let record = self.origins.get(origin);
+        let Some(record) = self.origins.at(origin) else { return };
+        self.before_join.revoke_presumption(cx, members, record, origin);
         debug_assert_eq!(record.gap.is_some(), record.window.has_gap(), "`note_origin_change` follows each change");
         let next = match record.gap {
             Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {
@@ -401,7 +439,7 @@ impl Rumors {
             .filter(|slot| is_its_turn && *slot != LOCAL_SLOT && members.table.get(*slot).state.is_up());
         // If the origin is or was in another zone, all members of this node's zone may miss its rumors.
         let is_far_turn = requests.turn() % 2 == 1 && members.zones.uses_bridges();
-        let is_up = self.is_up(cx, members, record);
+        let is_up = record.is_up(cx, members);
         let selected = origin_slot.or_else(|| is_far_turn.then(|| far_holder(cx, members, id, is_up)).flatten());
         let request = RepairKind::RumorRequest(record.window.highest() - record.window.complete());
         let selected =
@@ -426,11 +464,6 @@ impl Rumors {
         }
         due
     }
-
-    /// Whether this instance of an origin is up. The origin can be this node itself.
-    pub(in crate::rumors) fn is_up(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
-        is_instance_up(cx, members, record.id, record.boot)
-    }
 }
 
 /// Returns a random member of another zone that may hold the rumors of the origin `id`. If the origin is up, the member
@@ -446,40 +479,15 @@ fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> O
     drawn[..found].first().copied()
 }
 
-/// Whether the member `id` is up, and the lower half of its boot id is `boot`.
-pub(super) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
-    if id == cx.me.id {
-        // Also while this node is no member: it may join again, and then goes on with its sequence numbers.
-        return boot == cx.me.boot.tag();
-    }
-    let member = members.table.find(id).map(|slot| members.table.get(slot));
-    member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
-}
-
-/// Returns the inputs of the backoff after a request for missing rumors to the member at `slot`.
-///
-/// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
-/// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
-/// some rumors.
-pub(super) fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>) -> Waits {
-    let interval = cx.params.gossip_interval;
-    let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
-    let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
-    let round_trip = slot.map_or(Span::ZERO, |slot| {
-        // An event loop that handles only rumors sends no pings, and never learns the round-trip time to a zone.
-        let prior = match members.far_timeout(slot) {
-            Span::ZERO if members.is_far(slot) => cx.params.ack_ceiling,
-            of_zone => of_zone,
-        };
-        members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
-    });
-    Waits { first, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
+/// Returns the sequence number up to which the sender of a digest can supply no rumor.
+fn supplied_after(digest: &Digest) -> u64 {
+    digest.complete.saturating_sub(u64::from(digest.kept))
 }
 
 /// Returns which of the 64 rumors after `base` the sender of a digest can supply, as a bitmap. The lowest bit stands
 /// for the sequence number `base + 1`.
 fn suppliable_after(digest: &Digest, base: u64) -> u64 {
-    let first_supplied = digest.complete - u64::from(digest.kept).min(digest.complete) + 1;
+    let first_supplied = supplied_after(digest) + 1;
     (0..64).fold(0, |has, i| {
         let n = base + 1 + i;
         let can_supply = match n.checked_sub(digest.complete + 1) {

@@ -1,13 +1,61 @@
 //! Finds missing rumors by their digests, requests them, and reports those that are lost.
+//!
+//! | mechanism | decides | connected in |
+//! |---|---|---|
+//! | `before_join` | which missing rumors predate this node's join, and when a loss is reported | `start`, `missing` |
+//! | `walk` | when the digests of all origins are fetched from a peer | `pages` |
+//! | `holes` | when the rumors that are missing from a stream are requested | `missing` |
+//! | `end_rounds` | when the last sequence numbers of departed origins are gossiped | `ends` |
+//!
+//! Each mechanism owns its data, and knows neither [`Rumors`] nor another mechanism. This file has the connections that
+//! are a single call. `missing`, `digests` and `supply` work on the table of origins and on the store.
 
-mod before_join;
-pub(crate) mod deferred_losses;
+pub(super) mod before_join;
 mod digests;
-pub(crate) mod ends;
-pub(crate) mod holes;
-pub(crate) mod losses;
-pub(crate) mod missing;
-pub(crate) mod presumed_old;
+pub(super) mod end_rounds;
+mod ends;
+pub(super) mod holes;
+mod limits;
+pub(super) mod missing;
+mod pages;
 mod start;
 mod supply;
-pub(crate) mod walk;
+pub(super) mod walk;
+
+use self::holes::Streams;
+use super::Rumors;
+use super::messages::rumor_start::{RawRumorStart, StartRequest};
+use crate::bounded::OriginSlot;
+use crate::context::{Context, Sender};
+use crate::members::Members;
+use crate::wire::Writer;
+
+impl Rumors {
+    /// Gives up the missing rumors of an origin up to a sequence number. Reports them as lost, now or later.
+    pub(super) fn lose_missing(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
+        self.before_join.lose_missing(cx, members, &mut self.origins, origin, to);
+        self.skipped_at = cx.now();
+    }
+
+    pub(crate) fn write_start_request(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        request: &StartRequest,
+        writer: &mut Writer<'_>,
+    ) {
+        self.before_join.write_request(cx, members, &self.origins, request, writer);
+    }
+
+    pub(crate) fn on_start_answer(&mut self, cx: &mut Context, sender: Sender, answer: &RawRumorStart) {
+        self.before_join.on_answer(cx, &mut self.origins, sender, answer);
+    }
+
+    pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
+        self.holes.on_timer(cx, Streams { members, origins: &self.origins, store: &self.store });
+    }
+
+    pub(crate) fn write_ends(&mut self, cx: &Context, writer: &mut Writer<'_>) {
+        self.end_rounds.write(cx.now(), &self.forgotten, writer);
+    }
+}

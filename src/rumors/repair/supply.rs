@@ -2,11 +2,13 @@
 
 use core::mem::discriminant;
 
-use super::missing::RUNS_MAX;
+use super::limits::RUNS_MAX;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::rumors::Rumors;
+use crate::rumors::messages::rumor_start::RawRumorStartRequest;
+use crate::types::{DropReason, Instant};
 use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
 
 /// A datagram with requested rumors also takes the answer to the next request only if this many bytes are still free.
@@ -21,19 +23,13 @@ impl Rumors {
         while let Message::RumorWants { origin } = next {
             self.write_wants_of(cx, origin, writer);
             let fits = writer.room(Kind::RumorWants) >= RUNS_MAX * size_of::<RawRumorIds>();
-            let Some(other) = self.next_to_same_receiver(cx, outgoing).filter(|_| fits) else { return };
-            if !matches!(other, Message::RumorWants { .. }) {
+            let Some(other) = next_to_same_receiver(cx, outgoing) else { return };
+            if !fits || !matches!(other, Message::RumorWants { .. }) {
                 return;
             }
             next = other;
             cx.outbox.pop();
         }
-    }
-
-    /// Returns the next message in the outbox, if it has the same receiver as the datagram that is being written.
-    fn next_to_same_receiver(&self, cx: &Context, outgoing: &Outgoing) -> Option<Message> {
-        let same = |other: &Outgoing| (other.to, other.receiver) == (outgoing.to, outgoing.receiver);
-        cx.outbox.nth(0).filter(same).map(|other| other.message)
     }
 
     /// Writes a request for the first missing rumors of one origin. The request has at most [`RUNS_MAX`] groups of 64
@@ -86,7 +82,7 @@ impl Rumors {
                 cx.counters.budget_held += u64::from(!queued);
                 return;
             }
-            let Some(other) = self.next_to_same_receiver(cx, outgoing) else { return };
+            let Some(other) = next_to_same_receiver(cx, outgoing) else { return };
             if !matches!(other, Message::RumorSupply { .. }) || writer.remaining() < SUPPLY_ROOM {
                 return;
             }
@@ -145,12 +141,57 @@ impl Rumors {
                 cx.put(writer, kind, &RawRumorIds::new(&ids));
             }
             let fits = writer.room(kind) >= size_of::<RawRumorIds>();
-            let Some(other) = self.next_to_same_receiver(cx, outgoing).filter(|_| fits) else { return };
-            if discriminant(&other) != discriminant(&next) {
+            let Some(other) = next_to_same_receiver(cx, outgoing) else { return };
+            if !fits || discriminant(&other) != discriminant(&next) {
                 return;
             }
             next = other;
             cx.outbox.pop();
         }
     }
+
+    /// Tells a member how many rumors an origin had published when that member joined, as far as this node knows.
+    pub(crate) fn on_start_request(&self, cx: &mut Context, sender: Sender, request: &RawRumorStartRequest) {
+        let (id, boot) = request.origin();
+        if sender.slot.is_none() {
+            return cx.counters.count_drop(DropReason::UnknownSender);
+        }
+        if !cx.handles(id) {
+            return;
+        }
+        let at = cx.now() - request.ago();
+        let remembered = if self.is_own(cx, id, boot) { self.history.published_before(at) } else { 0 };
+        let received = match self.origins.find(id, boot) {
+            Some(origin) if self.origins.get(origin).last_published.max(self.skipped_at) < at => {
+                self.origins.get(origin).window.complete()
+            }
+            Some(origin) => self.last_stored_before(origin, at),
+            None if self.skipped_at < at => self.forgotten.watermark_before(id, boot, at),
+            None => 0,
+        };
+        if let Err(reason) = cx.answer(sender, request.answer(received.max(remembered)).into()) {
+            cx.counters.count_drop(reason);
+        }
+    }
+
+    /// Returns the sequence number of the last rumor of an origin in the store that was published before the time `at`,
+    /// or 0. The search may end at an earlier rumor if some in between are lost.
+    fn last_stored_before(&self, origin: OriginSlot, at: Instant) -> u64 {
+        let (mut low, mut high, mut found) = (1, self.origins.get(origin).window.complete(), 0);
+        while low <= high {
+            let middle = low + (high - low) / 2;
+            match self.store.find(origin, middle).map(|index| self.store.get(index).published_at < at) {
+                Some(true) => (found, low) = (middle, middle + 1),
+                Some(false) => high = middle - 1,
+                None => low = middle + 1,
+            }
+        }
+        found
+    }
+}
+
+/// Returns the next message in the outbox, if it has the same receiver as the datagram that is being written.
+fn next_to_same_receiver(cx: &Context, outgoing: &Outgoing) -> Option<Message> {
+    let same = |other: &Outgoing| (other.to, other.receiver) == (outgoing.to, outgoing.receiver);
+    cx.outbox.nth(0).filter(same).map(|other| other.message)
 }

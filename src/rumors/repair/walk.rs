@@ -9,16 +9,15 @@
 //!
 //! Over a link of limited bandwidth, a peer may stop answering after a few pages. So a walk over such a link begins at
 //! a random id and wraps around. Otherwise the origins with high ids would never be compared.
+//!
+//! This file decides when a walk begins, goes on and ends. `pages` sends and processes its messages.
 
-use arrayvec::ArrayVec;
-
-use crate::bounded::{MemberSlot, OriginSlot};
-use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
+use crate::bounded::MemberSlot;
+use crate::context::{Context, FingerprintKind, FingerprintPair};
 use crate::members::Members;
-use crate::members::zones::repair_lottery::RepairKind;
-use crate::rumors::{DIGESTS_IN_A_BURST, Rumors};
-use crate::types::{BootId, DropReason, Instant, NodeId, Phase, Span};
-use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
+use crate::members::zones::repair_lottery::{RepairKind, RepairLottery};
+use crate::types::{BootId, Instant, NodeId, Span};
+use crate::wire::RawRumorSync;
 
 /// The maximum number of requests for one page of digests.
 const TRIES_MAX: u8 = 3;
@@ -34,7 +33,7 @@ const WALKS_IN_RETENTION: u32 = 6;
 
 /// An anti-entropy session: this node fetches the digests of all origins from one peer, one datagram (page) at a time.
 #[derive(Debug)]
-pub(in crate::rumors) struct RumorWalk {
+struct RumorWalk {
     /// The slot of the peer.
     peer: MemberSlot,
     /// The boot id of the peer when the walk began.
@@ -63,9 +62,11 @@ impl RumorWalk {
     }
 }
 
-/// Decides when a peer's differing fingerprint may start the next anti-entropy session for rumors.
+/// The walk in progress, and the times at which a peer's differing fingerprint may start the next one.
 #[derive(Debug)]
-pub(in crate::rumors) struct WalkPace {
+pub(in crate::rumors) struct Walks {
+    walk: Option<RumorWalk>,
+    lottery: RepairLottery,
     not_before: Instant,
     /// The number of successive anti-entropy sessions that have found nothing new, at most [`DOUBLINGS`].
     useless_walks: u32,
@@ -77,9 +78,49 @@ pub(in crate::rumors) struct WalkPace {
     far_not_before: Instant,
 }
 
-impl WalkPace {
-    pub(in crate::rumors) const fn new(now: Instant) -> Self {
-        Self { not_before: now, useless_walks: 0, differences: None, far_not_before: now }
+impl Walks {
+    pub const fn new(now: Instant) -> Self {
+        let lottery = RepairLottery::new();
+        Self { walk: None, lottery, not_before: now, useless_walks: 0, differences: None, far_not_before: now }
+    }
+
+    /// Notes that a peer's fingerprint equals this node's.
+    pub const fn on_same_fingerprint(&mut self) {
+        self.useless_walks = 0;
+    }
+
+    /// Notes that the fingerprint of the peer at `slot` differs. Returns whether to [begin](Self::begin) a walk with it.
+    /// `origins` is their number, and `is_restless` is set while the fingerprint of this node changes.
+    pub fn on_other_fingerprint(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: MemberSlot,
+        prints: FingerprintPair,
+        origins: u32,
+        is_restless: bool,
+    ) -> bool {
+        let (now, peer, settle, is_far) =
+            (cx.now(), members.peer_at(slot), members.settle_time(), members.is_far(slot));
+        let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (origins / ORIGINS_PER_INTERVAL);
+        let pause = pause.min(cx.params.rumor_retention / WALKS_IN_RETENTION).max(settle);
+        let is_overdue = self.note_difference(now, is_far, pause);
+        if self.walk.is_some() {
+            return false;
+        }
+        let is_due = if is_restless {
+            is_overdue
+        } else {
+            self.not_before <= now && cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
+        };
+        if !is_due || !self.lottery.draw(now, &mut cx.rng, &members.zones, slot, RepairKind::RumorWalk) {
+            return false;
+        }
+        if !is_restless {
+            cx.differences.note_comparison(now, FingerprintKind::Rumors, peer, prints, settle);
+        }
+        self.note_walk(now, is_far, pause);
+        true
     }
 
     /// Notes that a peer's fingerprint differs. Returns whether anti-entropy is due even if this node's fingerprint is
@@ -101,250 +142,117 @@ impl WalkPace {
             self.differences = None;
         }
     }
-}
 
-impl Rumors {
-    /// Compares the fingerprint of the rumors in a peer's header with this node's. If they differ for more than a
-    /// moment, begins to request the peer's digests.
-    pub(crate) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, header: &Header) {
-        if cx.phase() != Phase::Joined || !cx.params.rumor_digests {
-            return;
-        }
-        // A peer whose fingerprint is not 0 has received rumors.
-        if self.starting {
-            self.others_have_rumors |= header.rumors != 0;
-        }
-        if header.rumors == Header::part(self.root(), header.counter) {
-            self.walk_pace.useless_walks = 0;
-            cx.differences.forget(FingerprintKind::Rumors, || members.peer_at(slot));
-        } else {
-            self.on_other_fingerprint(cx, members, slot, (header.rumors, header.counter));
-        }
-    }
-
-    /// Starts a [`RumorWalk`] after a fingerprint mismatch, if one is due. `theirs` and `counter` are from the header.
-    fn on_other_fingerprint(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: MemberSlot,
-        (theirs, counter): (u16, u32),
-    ) {
-        let (now, peer, settle) = (cx.now(), members.peer_at(slot), members.settle_time());
-        let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (self.origins.len() / ORIGINS_PER_INTERVAL);
-        let pause = pause.min(cx.params.rumor_retention / WALKS_IN_RETENTION).max(settle);
-        let (is_far, is_restless) = (members.is_far(slot), self.is_restless(cx, members));
-        let is_overdue = self.walk_pace.note_difference(now, is_far, pause);
-        if self.walk.is_some() {
-            return;
-        }
-        let prints = FingerprintPair::from_16_bits(self.root(), theirs, counter);
-        let is_due = if is_restless {
-            is_overdue
-        } else {
-            self.walk_pace.not_before <= now && cx.differences.check_due(now, FingerprintKind::Rumors, peer, &prints)
-        };
-        if is_due && self.walk_lottery.draw(cx.now(), &mut cx.rng, &members.zones, slot, RepairKind::RumorWalk) {
-            if !is_restless {
-                cx.differences.note_comparison(now, FingerprintKind::Rumors, peer, prints, settle);
-            }
-            self.walk_pace.note_walk(now, is_far, pause);
-            self.begin_rumor_walk(cx, members, slot, is_restless);
-        }
-    }
-
-    /// Whether the fingerprint of this node has changed so recently that it may differ from a peer's although neither
-    /// node misses a rumor.
-    fn is_restless(&self, cx: &Context, members: &Members) -> bool {
-        cx.now().since(self.root_changed_at) < members.settle_time() * 2
-    }
-
-    /// Begins to request the digests of all origins from a member. `is_restless` is set if the reason is a difference
-    /// while the fingerprint of this node changes.
-    pub(super) fn begin_rumor_walk(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: MemberSlot,
-        is_restless: bool,
-    ) {
+    /// Begins a walk at the origin id `start`.
+    pub fn begin(&mut self, peer: MemberSlot, boot: BootId, nonce: u32, start: NodeId, is_restless: bool) {
         debug_assert!(self.walk.is_none(), "one walk at a time");
-        let boot = members.table.get(slot).boot;
-        let nonce = cx.rng.next_u32();
-        cx.counters.rumor_walks += 1;
-        let start = NodeId::from_u64(if members.zones.is_limited(slot) { cx.rng.next_u64() } else { 0 });
-        self.walk = Some(RumorWalk {
-            peer: slot,
-            boot,
-            nonce,
-            start,
-            from: start,
-            tries: 0,
-            has_found_news: false,
-            is_restless,
-        });
-        self.request_page(cx, members);
+        self.walk =
+            Some(RumorWalk { peer, boot, nonce, start, from: start, tries: 0, has_found_news: false, is_restless });
     }
 
-    /// Requests the next page of digests from the peer. Ends the walk if the peer is no longer up, or has not answered
-    /// [`TRIES_MAX`] requests.
-    fn request_page(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now();
-        let Some(walk) = &mut self.walk else { return };
+    /// Returns the slot and the boot id of the peer, during a walk.
+    pub fn peer(&self) -> Option<(MemberSlot, BootId)> {
+        self.walk.as_ref().map(|walk| (walk.peer, walk.boot))
+    }
+
+    /// Counts a request for the next page. Returns `false` if the peer has had all its tries.
+    ///
+    /// If this node is `starting`, the peer may have just joined too. Such a peer does not answer, so only one request
+    /// is sent to each member until one answers.
+    pub fn try_request(&mut self, starting: bool) -> bool {
+        let Some(walk) = &mut self.walk else { return false };
         walk.tries += 1;
-        let (peer, boot, tries, is_first) = (walk.peer, walk.boot, walk.tries, walk.from == walk.start);
-        let there = members.table.at(peer).is_some_and(|member| member.boot == boot && member.state.is_up());
-        // If this node has just joined, the peer may have just joined too. Such a peer does not answer, so only one
-        // request is sent to each member until one answers.
-        let tries_max = if self.starting && is_first { 1 } else { TRIES_MAX };
-        if !there || tries > tries_max {
-            self.end_walk(cx, members, false);
-            return;
-        }
-        cx.push(members.outgoing(peer, Message::RumorSync));
-        let wait = members.ack_timeout(cx, peer);
-        cx.arm(Timer::RumorWalk, now + wait);
+        walk.tries <= if starting && walk.from == walk.start { 1 } else { TRIES_MAX }
     }
 
-    pub(crate) fn on_rumor_walk_timer(&mut self, cx: &mut Context, members: &Members) {
-        self.request_page(cx, members);
+    /// Returns the request for the next page, during a walk.
+    pub fn request(&self) -> Option<RawRumorSync> {
+        self.walk.as_ref().map(|walk| RawRumorSync { nonce: walk.nonce.into(), from: walk.from.as_u64().into() })
     }
 
-    /// Stops requesting digests from the peer. `is_complete` is set if the peer has sent all pages. If not, a node that
-    /// has just joined begins again with another member.
-    fn end_walk(&mut self, cx: &mut Context, members: &Members, is_complete: bool) {
-        let now = cx.now();
-        let Some(walk) = self.walk.take() else { return };
-        cx.disarm(Timer::RumorWalk);
+    /// Whether the page that begins with the id `first` answers that request.
+    pub fn awaits(&self, nonce: u32, first: NodeId) -> bool {
+        self.walk.as_ref().is_some_and(|walk| walk.nonce == nonce && walk.from == first)
+    }
+
+    /// Moves past the awaited page, which ends with the id `last`. Returns whether another page follows.
+    pub fn on_page(&mut self, last: NodeId, has_news: bool) -> bool {
+        let Some(walk) = &mut self.walk else { return false };
+        walk.has_found_news |= has_news;
+        let Some(next) = walk.after(last) else { return false };
+        (walk.from, walk.tries) = (next, 0);
+        true
+    }
+
+    /// Ends the walk. `is_complete` is set if the peer has sent all pages.
+    pub fn end(&mut self, now: Instant, settle: Span, is_complete: bool) {
+        debug_assert!(self.walk.is_some(), "a walk ends once");
         // A session that began while the fingerprint was changing usually finds nothing. It must not raise the backoff,
         // or it would delay anti-entropy once the fingerprint is stable.
-        if !walk.is_restless {
-            let pace = &mut self.walk_pace;
-            pace.useless_walks = if walk.has_found_news { 0 } else { (pace.useless_walks + 1).min(DOUBLINGS) };
-            let wait: Span = members.settle_time() * (1 << pace.useless_walks);
-            pace.not_before = if is_complete { now + wait } else { now };
+        if let Some(RumorWalk { is_restless: false, has_found_news, .. }) = self.walk.take() {
+            self.useless_walks = if has_found_news { 0 } else { (self.useless_walks + 1).min(DOUBLINGS) };
+            self.not_before = if is_complete { now + settle * (1 << self.useless_walks) } else { now };
         }
-        if is_complete {
-            self.starting = false;
-        } else if self.starting {
-            self.learn_start_positions(cx, members);
-        }
-    }
-
-    pub(crate) fn write_rumor_sync(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
-        let Some(walk) = &self.walk else { return };
-        let request = RawRumorSync { nonce: walk.nonce.into(), from: walk.from.as_u64().into() };
-        cx.put(writer, Kind::RumorSync, &request);
-    }
-
-    /// Queues the requested page of digests. A node that has just joined does not answer, because it knows too few
-    /// origins.
-    pub(crate) fn on_rumor_sync(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        raw: &RawRumorSync,
-    ) -> Result<(), DropReason> {
-        if !members.is_member(&sender) {
-            return Err(DropReason::UnknownSender);
-        }
-        if !cx.handles(NodeId::from_u64(raw.from.get())) {
-            // Another event loop of this node handles the requested origins, and answers.
-            return Ok(());
-        }
-        if self.starting {
-            cx.counters.rumor_walks_declined += 1;
-            return Ok(());
-        }
-        let message = Message::RumorPage { nonce: raw.nonce.get(), from: NodeId::from_u64(raw.from.get()) };
-        let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
-        if queued { Ok(()) } else { Err(DropReason::NoRoom) }
-    }
-
-    /// Writes a page: the digests of the origins with ids from `from` on, as many as fit into one datagram. The page
-    /// also names the last id that it covers.
-    pub(crate) fn write_rumor_page(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        nonce: u32,
-        from: NodeId,
-        writer: &mut Writer<'_>,
-    ) {
-        let room = writer.remaining().saturating_sub(SECTION_HEADER + size_of::<RawRumorPage>());
-        let digests_max = (room / size_of::<RawDigest>()).min(usize::from(u8::MAX) - 1);
-        let mut last = cx.division.part.end_of_range(from);
-        while self.origins.range(from, last).count() > digests_max && from < last {
-            let (a, b) = (from.as_u64(), last.as_u64());
-            last = NodeId::from_u64(a + (b - a) / 2);
-        }
-        cx.put(writer, Kind::RumorPage, &RawRumorPage::new(nonce, from, last));
-        let origins: ArrayVec<OriginSlot, { u8::MAX as usize }> = self
-            .origins
-            .range(from, last)
-            .take(digests_max)
-            .filter(|origin| self.sends_digests_of(cx, members, *origin))
-            .collect();
-        for origin in origins {
-            let written = writer.extend(Kind::RumorPage, &RawDigest::new(&self.digest_for_page(cx, origin)));
-            debug_assert!(written, "the digests were counted");
-        }
-    }
-
-    /// Processes the digests of a page, and requests the next page.
-    pub(crate) fn on_rumor_page(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &RumorPage<'_>) {
-        if cx.phase() == Phase::Joined && !self.starting && self.is_restless(cx, members) {
-            self.repeat_digests_that_page_lacks(cx, page);
-        }
-        let is_awaited = |walk: &RumorWalk| walk.nonce == page.nonce() && walk.from == page.first();
-        if !self.walk.as_ref().is_some_and(is_awaited) {
-            if cx.division.part.is_whole() {
-                cx.counters.late_answers += 1;
-            } else {
-                // Another event loop of this node has requested these digests. They are of use to all event loops.
-                cx.pass_to_all();
-                self.on_rumor_digests(cx, members, sender, page.digests);
-            }
-            return;
-        }
-        debug_assert!(cx.is_armed(Timer::RumorWalk), "no walk waits for ever");
-        let before = (self.origins.len(), cx.counters.rumors_asked);
-        self.on_rumor_digests(cx, members, sender, page.digests);
-        let has_found_news = before != (self.origins.len(), cx.counters.rumors_asked);
-        let Some(walk) = &mut self.walk else { return };
-        walk.has_found_news |= has_found_news;
-        match walk.after(page.last()) {
-            Some(next) => {
-                (walk.from, walk.tries) = (next, 0);
-                self.request_page(cx, members);
-            }
-            None => self.end_walk(cx, members, true),
-        }
-    }
-
-    /// Gossips the digest of an origin again if the peer's anti-entropy page lacks rumors that have had time to spread.
-    /// This node may be the only one that has them. While fingerprints keep changing, few members would choose it for
-    /// anti-entropy.
-    fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
-        let is_lacking = |origin: &OriginSlot| {
-            let record = self.origins.get(*origin);
-            let has_all = |digest: Digest| {
-                (digest.origin, digest.boot) == (record.id, record.boot)
-                    && digest.complete + u64::from(digest.ahead) >= record.window.complete()
-            };
-            let is_retained = cx.now() < record.last_published + cx.params.rumor_retention;
-            record.in_fingerprint != 0 && is_retained && !page.digests.iter().map(RawDigest::get).any(has_all)
-        };
-        let mut lacking = ArrayVec::<OriginSlot, DIGESTS_IN_A_BURST>::new();
-        lacking.extend(self.origins.range(page.first(), page.last()).filter(is_lacking).take(DIGESTS_IN_A_BURST));
-        lacking.into_iter().for_each(|origin| self.repeat_digest(cx, origin));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn at(secs: u64) -> Instant {
+        Instant::ZERO + Span::secs(secs)
+    }
+
+    fn begin(walks: &mut Walks, is_restless: bool) {
+        walks.begin(MemberSlot::new(1), BootId::from_u64(1), 7, NodeId::from_u64(0), is_restless);
+    }
+
+    #[test]
+    fn useless_walks_back_off() {
+        for (count, has_news, is_restless, is_complete, wait, reason) in [
+            (1, false, false, true, 2, "each useless walk doubles the wait"),
+            (6, false, false, true, 64, "up to the limit"),
+            (7, false, false, true, 64, "and no further"),
+            (7, true, false, true, 1, "a useful walk does not"),
+            (7, false, true, true, 0, "nor one while the fingerprint changes"),
+            (7, false, false, false, 0, "after a broken walk, another peer may be asked at once"),
+        ] {
+            let mut walks = Walks::new(at(0));
+            for _ in 0..count {
+                begin(&mut walks, is_restless);
+                walks.on_page(NodeId::from_u64(9), has_news);
+                walks.end(at(0), Span::secs(1), is_complete);
+            }
+            assert_eq!(walks.not_before, at(wait), "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_newcomer_asks_only_once_for_the_first_page() {
+        for (starting, first_tries) in [(true, 1), (false, 3)] {
+            let tries = |walks: &mut Walks| (0..9).take_while(|_| walks.try_request(starting)).count();
+            let mut walks = Walks::new(at(0));
+            begin(&mut walks, false);
+            assert_eq!(tries(&mut walks), first_tries);
+            assert!(walks.on_page(NodeId::from_u64(9), false) && walks.awaits(7, NodeId::from_u64(10)));
+            assert_eq!(tries(&mut walks), 3);
+        }
+    }
+
+    #[test]
+    fn only_lasting_differences_are_overdue() {
+        for (times, expected, reason) in [
+            (&[0, 3][..], false, "shorter than the pause"),
+            (&[0, 4], true, "as long as the pause"),
+            (&[0, 5], false, "a longer silence begins anew"),
+        ] {
+            let mut walks = Walks::new(at(0));
+            let results: Vec<_> =
+                times.iter().map(|now| walks.note_difference(at(*now), false, Span::secs(4))).collect();
+            assert_eq!(results, [false, expected], "{reason}");
+        }
+    }
 
     #[test]
     fn a_walk_ends_when_it_has_covered_all_ids() {
@@ -359,17 +267,9 @@ mod tests {
             (50, 0, u64::MAX, None),
         ] {
             let [start, from, last] = [start, from, last].map(NodeId::from_u64);
-            let boot = BootId::from_u64(1);
-            let walk = RumorWalk {
-                peer: MemberSlot::new(1),
-                boot,
-                nonce: 0,
-                start,
-                from,
-                tries: 1,
-                has_found_news: false,
-                is_restless: false,
-            };
+            let mut walks = Walks::new(at(0));
+            begin(&mut walks, false);
+            let walk = RumorWalk { start, from, ..walks.walk.expect("it has begun") };
             assert_eq!(walk.after(last), expected.map(NodeId::from_u64), "{walk:?} up to {last:?}");
         }
     }

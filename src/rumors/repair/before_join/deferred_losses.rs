@@ -8,6 +8,13 @@ use crate::bounded::OriginSlot;
 const ORIGINS_MAX: usize = 256;
 /// The number of ranges of lost rumors that can wait for their report, beyond one range for each origin.
 const SPARE_RUNS: usize = 64;
+/// How often a node asks whether lost rumors predate its join, once in each settle time. If no answer
+/// comes, it reports them as lost.
+const QUESTIONS_MAX: u8 = u8::MAX;
+/// After this many requests without an answer of the origin, other members are asked too.
+const QUESTIONS_TO_ORIGIN_ALONE: u8 = 8;
+/// Lost rumors that may predate the join are reported after this many successive failures to ask their origin.
+const ABSENCES_MAX: u8 = 8;
 
 /// A range of sequence numbers of one origin that were given up.
 #[derive(Clone, Copy, Debug)]
@@ -22,11 +29,37 @@ struct Run {
 #[derive(Clone, Copy, Debug)]
 pub struct Inquiry {
     /// The slot of the origin.
-    pub origin: OriginSlot,
+    origin: OriginSlot,
     /// How often the origin has been asked.
-    pub questions: u8,
+    questions: u8,
     /// The number of successive retries at which the origin was down, or too old a version to answer.
-    pub absences: u8,
+    absences: u8,
+}
+
+impl Inquiry {
+    pub const fn origin(&self) -> OriginSlot {
+        self.origin
+    }
+
+    /// Whether the retries are used up. `can_answer` is set if the origin is up and its version answers.
+    pub const fn is_over(&self, can_answer: bool) -> bool {
+        self.questions == QUESTIONS_MAX || !can_answer && self.absences == ABSENCES_MAX
+    }
+
+    /// Whether the next request goes to the origin, and not to another member.
+    pub const fn is_turn_of_origin(&self) -> bool {
+        self.questions < QUESTIONS_TO_ORIGIN_ALONE || self.questions % 2 == 0
+    }
+
+    /// Counts a retry. While the origin can answer, only a request that was sent counts.
+    pub fn note_retry(&mut self, can_answer: bool, is_sent: bool) {
+        debug_assert!(!self.is_over(can_answer), "the counts cannot overflow");
+        if can_answer {
+            (self.questions, self.absences) = (self.questions + u8::from(is_sent), 0);
+        } else {
+            self.absences += 1;
+        }
+    }
 }
 
 /// The lost rumors that are not reported yet, because they may have been published before this node joined.
@@ -114,6 +147,25 @@ impl DeferredLosses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_inquiry_ends_after_many_requests_or_few_absences() {
+        let (sent, unsent, absent) = ((true, true), (true, false), (false, true));
+        for (retries, is_over, is_turn_of_origin, reason) in [
+            (&[(7, sent)][..], false, true, "the origin alone is asked at first"),
+            (&[(9, sent)], false, false, "then every other request goes to a witness"),
+            (&[(254, sent), (300, unsent)], false, true, "a request that was not sent does not count"),
+            (&[(255, sent)], true, false, "all requests are used up"),
+            (&[(7, absent), (1, unsent), (7, absent)], false, true, "only successive absences count"),
+            (&[(8, absent)], true, true, "the origin stays away"),
+        ] {
+            let mut inquiry = Inquiry { origin: OriginSlot::new(0), questions: 0, absences: 0 };
+            for &(times, (can_answer, is_sent)) in retries {
+                (0..times).for_each(|_| inquiry.note_retry(can_answer, is_sent));
+            }
+            assert_eq!((inquiry.is_over(false), inquiry.is_turn_of_origin()), (is_over, is_turn_of_origin), "{reason}");
+        }
+    }
 
     #[test]
     fn adjacent_runs_merge_and_a_full_list_refuses_others() {

@@ -1,0 +1,194 @@
+//! Sends and processes the messages of [walks](super::walk): requests for digests, and the pages that answer them.
+
+use arrayvec::ArrayVec;
+
+use crate::bounded::{MemberSlot, OriginSlot};
+use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
+use crate::members::Members;
+use crate::rumors::{DIGESTS_IN_A_BURST, Rumors};
+use crate::types::{DropReason, NodeId, Phase};
+use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
+
+impl Rumors {
+    /// Compares the fingerprint of the rumors in a peer's header with this node's. If they differ for more than a
+    /// moment, begins to request the peer's digests.
+    pub(crate) fn compare_rumors(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, header: &Header) {
+        if cx.phase() != Phase::Joined || !cx.params.rumor_digests {
+            return;
+        }
+        // A peer whose fingerprint is not 0 has received rumors.
+        if self.starting && header.rumors != 0 {
+            self.before_join.note_rumors_exist();
+        }
+        if header.rumors == Header::part(self.root(), header.counter) {
+            self.walks.on_same_fingerprint();
+            cx.differences.forget(FingerprintKind::Rumors, || members.peer_at(slot));
+        } else {
+            self.on_other_fingerprint(cx, members, slot, header);
+        }
+    }
+
+    /// Starts a walk after a fingerprint mismatch, if one is due.
+    fn on_other_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, header: &Header) {
+        let prints = FingerprintPair::from_16_bits(self.root(), header.rumors, header.counter);
+        let is_restless = self.is_restless(cx, members);
+        if self.walks.on_other_fingerprint(cx, members, slot, prints, self.origins.len(), is_restless) {
+            self.begin_rumor_walk(cx, members, slot, is_restless);
+        }
+    }
+
+    /// Whether the fingerprint of this node has changed so recently that it may differ from a peer's although neither
+    /// node misses a rumor.
+    fn is_restless(&self, cx: &Context, members: &Members) -> bool {
+        cx.now().since(self.root_changed_at) < members.settle_time() * 2
+    }
+
+    /// Begins to request the digests of all origins from a member. `is_restless` is set if the reason is a difference
+    /// while the fingerprint of this node changes.
+    pub(super) fn begin_rumor_walk(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: MemberSlot,
+        is_restless: bool,
+    ) {
+        let nonce = cx.rng.next_u32();
+        cx.counters.rumor_walks += 1;
+        let start = NodeId::from_u64(if members.zones.is_limited(slot) { cx.rng.next_u64() } else { 0 });
+        self.walks.begin(slot, members.table.get(slot).boot, nonce, start, is_restless);
+        self.request_page(cx, members);
+    }
+
+    /// Requests the next page of digests from the peer. Ends the walk if the peer is no longer up, or does not answer.
+    fn request_page(&mut self, cx: &mut Context, members: &Members) {
+        let Some((peer, boot)) = self.walks.peer() else { return };
+        let is_up = members.table.at(peer).is_some_and(|member| member.boot == boot && member.state.is_up());
+        if !is_up || !self.walks.try_request(self.starting) {
+            self.end_walk(cx, members, false);
+            return;
+        }
+        cx.push(members.outgoing(peer, Message::RumorSync));
+        let wait = members.ack_timeout(cx, peer);
+        cx.arm(Timer::RumorWalk, cx.now() + wait);
+    }
+
+    pub(crate) fn on_rumor_walk_timer(&mut self, cx: &mut Context, members: &Members) {
+        self.request_page(cx, members);
+    }
+
+    /// Stops requesting digests from the peer. `is_complete` is set if the peer has sent all pages. If not, a node that
+    /// has just joined begins again with another member.
+    fn end_walk(&mut self, cx: &mut Context, members: &Members, is_complete: bool) {
+        self.walks.end(cx.now(), members.settle_time(), is_complete);
+        cx.disarm(Timer::RumorWalk);
+        if is_complete {
+            self.starting = false;
+        } else if self.starting {
+            self.learn_start_positions(cx, members);
+        }
+    }
+
+    pub(crate) fn write_rumor_sync(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
+        if let Some(request) = self.walks.request() {
+            cx.put(writer, Kind::RumorSync, &request);
+        }
+    }
+
+    /// Queues the requested page of digests. A node that has just joined does not answer, because it knows too few
+    /// origins.
+    pub(crate) fn on_rumor_sync(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        raw: &RawRumorSync,
+    ) -> Result<(), DropReason> {
+        if !members.is_member(&sender) {
+            return Err(DropReason::UnknownSender);
+        }
+        if !cx.handles(NodeId::from_u64(raw.from.get())) {
+            // Another event loop of this node handles the requested origins, and answers.
+            return Ok(());
+        }
+        if self.starting {
+            cx.counters.rumor_walks_declined += 1;
+            return Ok(());
+        }
+        let message = Message::RumorPage { nonce: raw.nonce.get(), from: NodeId::from_u64(raw.from.get()) };
+        let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
+        if queued { Ok(()) } else { Err(DropReason::NoRoom) }
+    }
+
+    /// Writes a page: the digests of the origins with ids from `from` on, as many as fit into one datagram. The page
+    /// also names the last id that it covers.
+    pub(crate) fn write_rumor_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        nonce: u32,
+        from: NodeId,
+        writer: &mut Writer<'_>,
+    ) {
+        let room = writer.remaining().saturating_sub(SECTION_HEADER + size_of::<RawRumorPage>());
+        let digests_max = (room / size_of::<RawDigest>()).min(usize::from(u8::MAX) - 1);
+        let mut last = cx.division.part.end_of_range(from);
+        while self.origins.range(from, last).count() > digests_max && from < last {
+            let (a, b) = (from.as_u64(), last.as_u64());
+            last = NodeId::from_u64(a + (b - a) / 2);
+        }
+        cx.put(writer, Kind::RumorPage, &RawRumorPage::new(nonce, from, last));
+        let origins: ArrayVec<OriginSlot, { u8::MAX as usize }> = self
+            .origins
+            .range(from, last)
+            .take(digests_max)
+            .filter(|origin| self.sends_digests_of(cx, members, *origin))
+            .collect();
+        for origin in origins {
+            let written = writer.extend(Kind::RumorPage, &RawDigest::new(&self.digest_for_page(cx, origin)));
+            debug_assert!(written, "the digests were counted");
+        }
+    }
+
+    /// Processes the digests of a page, and requests the next page.
+    pub(crate) fn on_rumor_page(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &RumorPage<'_>) {
+        if cx.phase() == Phase::Joined && !self.starting && self.is_restless(cx, members) {
+            self.repeat_digests_that_page_lacks(cx, page);
+        }
+        if !self.walks.awaits(page.nonce(), page.first()) {
+            if cx.division.part.is_whole() {
+                cx.counters.late_answers += 1;
+            } else {
+                // Another event loop of this node has requested these digests. They are of use to all event loops.
+                cx.pass_to_all();
+                self.on_rumor_digests(cx, members, sender, page.digests);
+            }
+            return;
+        }
+        debug_assert!(cx.is_armed(Timer::RumorWalk), "no walk waits for ever");
+        let origins_before = self.origins.len();
+        let has_requested = self.compare_digests(cx, members, sender, page.digests);
+        if self.walks.on_page(page.last(), has_requested || self.origins.len() != origins_before) {
+            self.request_page(cx, members);
+        } else {
+            self.end_walk(cx, members, true);
+        }
+    }
+
+    /// Gossips the digest of an origin again if the peer's anti-entropy page lacks rumors that have had time to spread.
+    /// This node may be the only one that has them. While fingerprints keep changing, few members would choose it for
+    /// anti-entropy.
+    fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
+        let is_lacking = |origin: &OriginSlot| {
+            let record = self.origins.get(*origin);
+            let has_all = |digest: Digest| {
+                (digest.origin, digest.boot) == (record.id, record.boot)
+                    && digest.complete + u64::from(digest.ahead) >= record.window.complete()
+            };
+            let is_retained = cx.now() < record.last_published + cx.params.rumor_retention;
+            record.in_fingerprint != 0 && is_retained && !page.digests.iter().map(RawDigest::get).any(has_all)
+        };
+        let mut lacking = ArrayVec::<OriginSlot, DIGESTS_IN_A_BURST>::new();
+        lacking.extend(self.origins.range(page.first(), page.last()).filter(is_lacking).take(DIGESTS_IN_A_BURST));
+        lacking.into_iter().for_each(|origin| self.repeat_digest(cx, origin));
+    }
+}
