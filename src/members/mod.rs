@@ -12,6 +12,7 @@
 //! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
 //! - Members are *near* or *far*, depending on their [zones](zones::table).
 
+mod forwards;
 pub(crate) mod join;
 pub(crate) mod leave;
 pub(crate) mod messages;
@@ -31,12 +32,8 @@ pub use zones::zone::ZoneTraffic;
 
 use crate::bounded::{MemberSlot, SlotSet, TokenBucket};
 use crate::config::Params;
-#[cfg(feature = "sim")]
-use crate::context::Timer;
 use crate::context::{Context, PhaseAccess};
 use crate::types::{Instant, Phase, Span};
-#[cfg(feature = "sim")]
-use crate::wire::State;
 use join::admission::Admission;
 use join::applicants::Refusals;
 use join::progress::Joining;
@@ -66,6 +63,12 @@ use updates::queue::UpdateQueue;
 use updates::spread::Spread;
 use zones::repair_lottery::RepairLottery;
 use zones::table::Zones;
+use zones::topology::Topology;
+
+#[cfg(feature = "sim")]
+use crate::context::Timer;
+#[cfg(feature = "sim")]
+use crate::wire::State;
 
 /// Each member sends a new member's full profile this many times, or `fanout` times if that is more. By then nearly all
 /// members have the profile, and the shorter claim is enough.
@@ -212,11 +215,6 @@ impl Members {
         }
     }
 
-    /// Returns the number of members that are up, including this node.
-    pub(crate) fn up_count(&self) -> u32 {
-        self.roster.up_len() + 1
-    }
-
     /// Checks that the roster, the suspicions, the probes and the fingerprint agree with the member table.
     #[cfg(feature = "sim")]
     pub(crate) fn check_invariants(&self) {
@@ -233,7 +231,7 @@ impl Members {
         );
         for (slot, member) in members().filter(|(slot, _)| *slot != LOCAL_SLOT) {
             let is_missing = self.missing.all().any(|departure| departure.id == member.id);
-            assert!(!is_missing || !self.is_reachable(slot), "{slot:?} is up and missing");
+            assert!(!is_missing || !self.topology().is_reachable(slot), "{slot:?} is up and missing");
             assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
@@ -288,6 +286,23 @@ impl Members {
         let timed = relays.filter(|index| cx.is_armed(Timer::Relay(*index))).count();
         assert_eq!(timed, self.relays.len() as usize, "a relay would wait for ever");
         assert_eq!(cx.is_armed(Timer::Forget), self.roster.down_len() > 0);
+    }
+
+    /// Returns a read-only view of the table, the roster and the zones.
+    pub(crate) const fn topology(&self) -> Topology<'_> {
+        Topology { table: &self.table, roster: &self.roster, zones: &self.zones }
+    }
+
+    /// Returns the settle time: the time after which an update should have reached all members. Until then, the
+    /// fingerprint in the headers does not include the update.
+    pub(crate) fn settle_time(&self) -> Span {
+        debug_assert_eq!(self.timing.members, self.roster.up_count(), "the timing follows the size of the cluster");
+        self.timing.settle
+    }
+
+    /// Notes that the embedder should read the member at a slot again.
+    pub(crate) fn note_changed(&mut self, slot: MemberSlot) {
+        self.changed.insert(slot);
     }
 }
 

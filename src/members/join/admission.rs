@@ -11,10 +11,10 @@ use core::net::SocketAddr;
 
 use super::applicants::is_refusal;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
+use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Event, JoinRefusal, Notice};
 use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::{LOCAL_SLOT, to_stranger};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Claim, Cookie, SeedStatus, State};
 
@@ -173,11 +173,7 @@ impl Members {
         for (nth, slot) in asked[..found].iter().enumerate() {
             let nonce = cx.rng.next_u64().max(1);
             self.admission.nonces[nth] = nonce;
-            cx.push(Outgoing {
-                to: self.table.addr(*slot),
-                receiver: Receiver::Stranger(None),
-                message: Message::Hello { nonce },
-            });
+            cx.push(to_stranger(self.table.addr(*slot), Message::Hello { nonce }));
         }
         cx.arm(Timer::Admission, now + cx.params.ack_ceiling);
     }
@@ -204,7 +200,7 @@ impl Members {
         let claim = Claim { state: State::Left, ..member.claim() };
         self.apply_member_state(cx, last, &claim, now);
         // `forget` would reject later claims about this generation, in which the evicted member may come back.
-        let forgotten = self.member_ref(cx, last);
+        let forgotten = self.table.member_ref(cx, last);
         self.greetings.end(forgotten.id, forgotten.addr);
         self.free_slot(cx, last);
         debug_assert_ne!(self.table.missing_capacity(0), Some(Capacity::Members), "the newcomer gets the slot");

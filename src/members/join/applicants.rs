@@ -11,7 +11,8 @@
 use crate::bounded::boxed_slice;
 use crate::config::{Applicant, Params};
 use crate::context::{Context, Message, Sender};
-use crate::members::{Members, Tags};
+use crate::members::Members;
+use crate::members::table::Tags;
 use crate::types::{BootId, Instant, NodeId};
 use crate::wire::{Cookie, Profile, SeedStatus};
 
@@ -87,7 +88,7 @@ impl Members {
     /// Whether the program has refused this instance lately, and no member has passed on its profile since.
     pub(crate) fn is_refused(&self, cx: &Context, id: NodeId, boot: BootId) -> bool {
         let is_about_it = |refusal: &Refusal| (refusal.id, refusal.boot) == (id, boot) && cx.now() < refusal.until;
-        self.refusals.given.iter().any(is_about_it) && !self.holds_instance(id, boot)
+        self.refusals.given.iter().any(is_about_it) && !self.table.holds_instance(id, boot)
     }
 
     /// Decides whether a profile may be applied. Asks the program if it would bring a new instance into the table.
@@ -97,7 +98,7 @@ impl Members {
         let known_sender = self.table.find(sender.id).map(|slot| self.table.get(slot));
         let is_passed_on =
             sender.id != id && known_sender.is_some_and(|member| member.boot == sender.boot && member.state.is_up());
-        if id == cx.me.id || is_passed_on || self.holds_instance(id, boot) {
+        if id == cx.me.id || is_passed_on || self.table.holds_instance(id, boot) {
             return true;
         }
         if self.is_refused(cx, id, boot) {
@@ -118,9 +119,5 @@ impl Members {
             let refusal = Message::Cookie { nonce: UNASKED, asker: sender.id, status: SeedStatus::Full };
             cx.counters.budget_held += u64::from(cx.answer(sender, refusal).is_err());
         }
-    }
-
-    fn holds_instance(&self, id: NodeId, boot: BootId) -> bool {
-        self.table.find(id).is_some_and(|slot| self.table.get(slot).boot == boot)
     }
 }

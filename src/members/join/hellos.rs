@@ -8,10 +8,10 @@ use core::net::SocketAddr;
 use super::progress::{BACKOFF_MAX, JoinStep};
 use super::targets::{LeadsBack, TargetKind};
 use super::unopened::answers_unreadably;
-use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
+use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Notice};
 use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::{LOCAL_SLOT, to_stranger};
 use crate::types::{Incarnation, NodeId, Phase, Span};
 use crate::wire::{Binding, Cookie, Datagram, Held, Hello, OVERHEAD, RawWhois, SECTION_HEADER, Section, SeedStatus};
 
@@ -37,7 +37,7 @@ impl Members {
             target.nonce = drawn;
         }
         let message = Message::Hello { nonce: target.nonce };
-        cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message });
+        cx.push(to_stranger(addr, message));
     }
 
     /// Marks a seed for frequent hellos although this node is a member, unless the address is one of this node's own.
@@ -135,7 +135,7 @@ impl Members {
             {
                 if cx.admit_stranger(from) {
                     let message = Message::Whois { counter: header.counter };
-                    cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message });
+                    cx.push_answer(to_stranger(from, message));
                 }
             }
             Phase::Idle | Phase::Joined | Phase::Leaving | Phase::Left => {}
@@ -274,7 +274,7 @@ impl Members {
     /// Returns the capacity that is too small to admit the sender of a hello, or `None` if there is room or a down
     /// member can be evicted. The sender's name, zone and tags are assumed to be as long as this node's.
     pub(crate) fn missing_capacity_for(&self, sender: Sender) -> Option<Capacity> {
-        let own = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).text_len();
+        let own = self.table.own_profile().text_len();
         let has_room = self.table.find(sender.id).is_some() || self.roster.down_len() > 0;
         self.table.missing_capacity(own).filter(|_| !has_room)
     }
@@ -301,7 +301,7 @@ impl Members {
     pub(crate) fn send_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
         let elsewhere = self.table.find(id).is_some_and(|slot| slot != LOCAL_SLOT && self.table.addr(slot) != addr);
         if (elsewhere || self.refusals.was_refused) && cx.phase() == Phase::Joined {
-            cx.push(Outgoing { to: addr, receiver: Receiver::Stranger(None), message: Message::Introduction });
+            cx.push(to_stranger(addr, Message::Introduction));
         }
     }
 }

@@ -8,9 +8,9 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::members::Members;
 use crate::members::probes::nonce::FOR_UPDATES;
-use crate::members::table::{Introduction, LOCAL_SLOT};
+use crate::members::table::{Introduction, to_stranger};
 use crate::types::Phase;
-use crate::wire::{Claim, Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
+use crate::wire::{Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
 
 /// The number of earlier instances of its own name that a node remembers.
 const PREDECESSORS_MAX: usize = 4;
@@ -67,7 +67,7 @@ impl Members {
         let askable = datagram.header.receiver.is_some() && datagram.unsealed_len() >= WHOIS;
         if cx.phase() == Phase::Joined && askable && cx.admit_stranger(from) {
             let message = Message::Whois { counter: datagram.header.counter };
-            cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message });
+            cx.push_answer(to_stranger(from, message));
         }
     }
 
@@ -104,17 +104,8 @@ impl Members {
     /// ignores most requests until it has the profile.
     pub(crate) fn repeat_introduction(&self, cx: &mut Context, slot: MemberSlot) {
         if self.table.get(slot).introduction == Introduction::Requested {
-            cx.push(self.outgoing(slot, Message::Ping { nonce: FOR_UPDATES }));
+            cx.push(self.table.outgoing(slot, Message::Ping { nonce: FOR_UPDATES }));
         }
-    }
-
-    /// Whether a claim says that an instance other than the one in `slot` is up, in the same generation. This happens
-    /// if a member restarts when no running node remembers it, and this node is paused or disconnected at that time.
-    pub(in crate::members) fn is_namesake_in_generation(&self, slot: MemberSlot, claim: &Claim) -> bool {
-        let held = self.table.get(slot);
-        claim.state.is_up()
-            && claim.incarnation.generation() == held.incarnation.generation()
-            && claim.boot != held.boot.short()
     }
 
     /// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it
@@ -150,7 +141,7 @@ impl Members {
         let known = self.table.find(header.sender).filter(|slot| self.table.get(*slot).boot.tag() == header.boot_tag);
         let is_related = self.table.find(header.sender).is_some()
             || header.receiver.is_some_and(|boot| self.join.predecessors.contains(boot));
-        let profile = self.table.profile(LOCAL_SLOT, self.table.get(LOCAL_SLOT).claim()).wire_len();
+        let profile = self.table.own_profile().wire_len();
         if let Some(slot) = known {
             if cx.admit_stranger(from) {
                 self.introduce_to(cx, slot);
@@ -158,7 +149,7 @@ impl Members {
         } else if !is_related || datagram.len() < self.overhead() + SECTION_HEADER + profile {
             self.send_whois(cx, from, datagram);
         } else if cx.admit_stranger(from) {
-            cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message: Message::Introduction });
+            cx.push_answer(to_stranger(from, Message::Introduction));
         }
     }
 }

@@ -12,9 +12,9 @@
 use core::net::SocketAddr;
 
 use super::targets::TargetKind;
-use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::context::{Context, Message, Sender};
 use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::{LOCAL_SLOT, to_stranger};
 use crate::types::{BootId, DropReason, NodeId, Phase};
 use crate::wire::{Cookie, Held, Section, Sections, SeedStatus};
 
@@ -49,8 +49,7 @@ impl Members {
         match cx.phase() {
             Phase::Joined if cx.admit_stranger(sender.addr) => {
                 let message = Message::Hello { nonce: self.join.cookies.make(cx.now(), sender.addr, sender.boot) };
-                let is_queued =
-                    cx.push_answer(Outgoing { to: sender.addr, receiver: Receiver::Stranger(None), message });
+                let is_queued = cx.push_answer(to_stranger(sender.addr, message));
                 if is_queued { Ok(()) } else { Err(DropReason::NoRoom) }
             }
             Phase::Joined => Err(DropReason::OverBudget),
@@ -134,6 +133,6 @@ impl Members {
         if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT && self.table.addr(*slot) == addr) {
             self.greet_successor(cx, slot);
         }
-        self.last_addr(id) == Some(addr) || self.table.slots().any(|slot| self.table.addr(slot) == addr)
+        self.last_addr(id) == Some(addr) || self.table.has_addr(addr)
     }
 }

@@ -11,9 +11,10 @@ use core::net::SocketAddr;
 use super::progress::JoinStep;
 use super::targets::JoinTarget;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Message, Outgoing, Receiver, Timer};
+use crate::context::{Context, Message, Timer};
 use crate::events::Notice;
 use crate::members::Members;
+use crate::members::table::to_stranger;
 use crate::seal::{KeyId, SealDrop, Sealing};
 use crate::types::{Instant, Phase, Span};
 use crate::wire::{Datagram, OVERHEAD, RawWhois, SECTION_HEADER, State};
@@ -96,7 +97,7 @@ impl Members {
                 self.report_unopened(cx, from, datagram, reason);
                 if datagram.len() >= ANSWER + self.seal_len() && cx.admit_stranger(from) {
                     let message = Message::Whois { counter: header.counter };
-                    cx.push_answer(Outgoing { to: from, receiver: Receiver::Stranger(None), message });
+                    cx.push_answer(to_stranger(from, message));
                 }
             }
             Phase::Joined => {
@@ -136,7 +137,7 @@ impl Members {
 
     /// Whether the member at a slot is *lost*: dead, or in an unreachable zone.
     fn is_lost(&self, slot: MemberSlot) -> bool {
-        self.shown_state(slot) == State::Dead
+        self.topology().shown_state(slot) == State::Dead
     }
 
     /// Whether at least `count` of the members in the table are dead or in an unreachable zone.
@@ -149,25 +150,26 @@ impl Members {
     /// Whether half of the members or more were dead or unreachable when this node began to forget them, and it has
     /// gained none since.
     fn has_forgotten_half(&self) -> bool {
-        self.unopened.outnumbered_at.is_some_and(|up| self.reachable_count() <= up)
+        self.unopened.outnumbered_at.is_some_and(|up| self.topology().reachable_count() <= up)
     }
 
     /// Notes that the member at a slot is about to be forgotten.
     pub(in crate::members) fn note_forgetting(&mut self, slot: MemberSlot) {
         if self.is_lost(slot) && !self.has_forgotten_half() {
-            self.unopened.outnumbered_at = self.has_lost(self.reachable_count()).then(|| self.reachable_count());
+            self.unopened.outnumbered_at =
+                self.has_lost(self.topology().reachable_count()).then(|| self.topology().reachable_count());
         }
     }
 
     pub(crate) fn lockout(&self, cx: &Context) -> Option<LockedOut> {
-        let lasts = |locked: &LockedOut| cx.now() < locked.until && self.reachable_count() <= locked.up;
+        let lasts = |locked: &LockedOut| cx.now() < locked.until && self.topology().reachable_count() <= locked.up;
         self.unopened.locked_out.filter(|locked| cx.phase() == Phase::Joined && lasts(locked))
     }
 
     /// Concludes that this node has missed a change of keys, if a member that seems dead or unreachable encrypts with
     /// an unknown key, and at least half of the members seem dead or unreachable.
     fn look_for_lockout(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>, key: KeyId) {
-        let (header, now, up) = (&datagram.header, cx.now(), self.reachable_count());
+        let (header, now, up) = (&datagram.header, cx.now(), self.topology().reachable_count());
         // If this node has stopped using the key, it is the sender that has missed the change of keys.
         if self.has_retired(key) || self.unopened.counted_at.is_some_and(|at| now.since(at) < cx.params.hello_interval)
         {

@@ -8,19 +8,12 @@ use super::walk_progress::{MemberListWalk, PAGES_AT_ONCE, WalkProgress};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::Members;
+use crate::members::table::to_stranger;
 use crate::members::updates::apply::UpdateSource;
 use crate::types::Phase;
 use crate::wire::{Cookie, RawPage, SeedStatus};
 
-/// A partition is considered possible if at least one member is down for this many that are up.
-const HALF_FROM_ONE_IN: u32 = 8;
-
 impl Members {
-    /// Whether so many members are down that they may be the other half of a partitioned cluster.
-    pub(crate) fn may_be_half_of_a_cluster(&self) -> bool {
-        self.roster.down_len() * HALF_FROM_ONE_IN >= self.up_count()
-    }
-
     /// Requests the next pages of the member list, and waits for them.
     pub(crate) fn request_pages(&mut self, cx: &mut Context, walk: MemberListWalk) {
         let now = cx.now();
@@ -71,7 +64,7 @@ impl Members {
         walk.next_nonce = Some(nonce);
         self.join.step = JoinStep::Walk(walk);
         let to = self.table.addr(other[0]);
-        cx.push(Outgoing { to, receiver: Receiver::Stranger(None), message: Message::Hello { nonce } });
+        cx.push(to_stranger(to, Message::Hello { nonce }));
         cx.arm(Timer::Join, now + cx.params.ack_prior);
     }
 

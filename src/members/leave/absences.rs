@@ -142,7 +142,7 @@ impl Members {
             State::Left => Departure::left(member.id, member.incarnation),
             State::Alive | State::Suspect | State::Dead => Departure::missing(member.id, member.incarnation),
         };
-        match (was_reachable, self.is_reachable(slot)) {
+        match (was_reachable, self.topology().is_reachable(slot)) {
             (false, true) => self.missing.note_up(departure.id),
             (true, false) => self.missing.note_down(cx.now(), departure),
             (false, false) => self.missing.note_still_down(cx.now(), departure),
@@ -152,7 +152,7 @@ impl Members {
 
     /// Writes off the missing members that a majority has outlived.
     pub(crate) fn call_roll(&mut self, cx: &Context) {
-        let up = self.reachable_count();
+        let up = self.topology().reachable_count();
         let Self { missing, table, roster, zones, .. } = self;
         let heard_after = |at: Instant| {
             let is_heard = |slot: &&MemberSlot| table.get(**slot).heard_at > at && !zones.is_unreachable(**slot);

@@ -81,7 +81,7 @@ impl Members {
         let found = self.roster.sample(&mut cx.rng, &mut peers[..wanted], |slot| !acked.contains(&slot));
         let nonce = self.farewell.nonce;
         for slot in &peers[..found] {
-            cx.push(self.outgoing(*slot, Message::Leave { nonce }));
+            cx.push(self.table.outgoing(*slot, Message::Leave { nonce }));
         }
         cx.arm(Timer::Leave, now + cx.params.gossip_interval);
     }

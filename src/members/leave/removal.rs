@@ -24,7 +24,7 @@ impl Members {
     pub(crate) fn on_remove_command(&mut self, cx: &mut Context, id: NodeId) -> Result<(), Refusal> {
         may_remove(cx.phase())?;
         let slot = self.table.find(id).ok_or(Refusal::UnknownMember)?;
-        match self.shown_state(slot) {
+        match self.topology().shown_state(slot) {
             State::Alive | State::Suspect => return Err(Refusal::StillAlive),
             State::Left => {}
             State::Dead => self.remove(cx, slot),

@@ -74,7 +74,7 @@ impl Members {
         let nth = cx.rng.below(self.missing.named().count() as u32);
         if let Some(first) = self.missing.named().nth(nth as usize) {
             let message = OwnDepartures { first: first.id.as_u64().into(), are_gone: false };
-            let _is_repeated_later = cx.try_push(self.outgoing(to, message.into()));
+            let _is_repeated_later = cx.try_push(self.table.outgoing(to, message.into()));
         }
     }
 
@@ -87,12 +87,14 @@ impl Members {
 
     /// Takes over the departures of members that are not up here. Answers if the sender misses one that is gone.
     pub(crate) fn on_departures(&mut self, cx: &mut Context, sender: Sender, departures: Departures<'_>) {
-        if !cx.is_member() || self.present_slot(&sender).is_none() {
+        if !cx.is_member() || self.table.present_slot(&sender).is_none() {
             return;
         }
         let mut first_gone = None;
         for departure in departures.0.iter().map(RawDeparture::get) {
-            if departure.id == cx.me.id || self.table.find(departure.id).is_some_and(|slot| self.is_reachable(slot)) {
+            if departure.id == cx.me.id
+                || self.table.find(departure.id).is_some_and(|slot| self.topology().is_reachable(slot))
+            {
                 continue;
             }
             self.missing.learn(cx.now(), departure);

@@ -6,26 +6,10 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
-use crate::types::{DropReason, Phase, Span};
+use crate::types::{DropReason, Phase};
 use crate::wire::{Datagram, Sections, State};
 
 impl Members {
-    /// Returns the slot of a sender, or `None` if the member table does not hold it any more. While its datagram is
-    /// processed, the sender may be evicted from a full table to make room for another member.
-    pub(crate) fn present_slot(&self, sender: &Sender) -> Option<MemberSlot> {
-        let is_sender = |slot: &MemberSlot| {
-            self.table.at(*slot).is_some_and(|member| member.id == sender.id && member.boot == sender.boot)
-        };
-        sender.slot.filter(is_sender)
-    }
-
-    /// Whether the sender of a datagram is a member now. It may have introduced itself in the same datagram, and then
-    /// has no `slot` yet.
-    pub(crate) fn is_member(&self, sender: &Sender) -> bool {
-        let is_new = || self.table.find(sender.id).is_some_and(|slot| self.table.get(slot).boot == sender.boot);
-        sender.slot.is_some() || is_new()
-    }
-
     /// Notes an authentic datagram of a member. This is the strongest proof that the member is alive.
     pub(crate) fn note_datagram(&mut self, cx: &mut Context, slot: MemberSlot, counter: u64) {
         debug_assert_ne!(slot, LOCAL_SLOT, "this node's own datagrams are dropped");
@@ -110,11 +94,5 @@ impl Members {
         }
         self.join.cluster_has_state |= header.state != 0;
         Ok(())
-    }
-
-    /// Estimates the one-way delay from a member as half the round-trip time, if that is known. The ages of the rumors
-    /// in a datagram do not include this delay.
-    pub(crate) fn travel_time(&self, slot: MemberSlot) -> Option<Span> {
-        self.table.contact(slot).rtt.smoothed().map(|round_trip| round_trip / 2)
     }
 }

@@ -29,7 +29,7 @@ impl Members {
         writer: &mut Writer<'_>,
     ) {
         cx.put(writer, Kind::Ping, &RawPing { nonce: nonce.into() });
-        let (slot, _) = self.resolve(outgoing.receiver);
+        let (slot, _) = self.table.resolve(outgoing.receiver);
         let seems_full = slot.is_some_and(|slot| self.table.get(slot).introduction == Introduction::InVain);
         if unknown && (!seems_full || cx.me.counter % PROFILE_ONE_IN == 0) {
             self.write_own_profile(cx, writer);
@@ -71,7 +71,7 @@ impl Members {
         writer: &mut Writer<'_>,
     ) {
         let now = cx.now();
-        let (_, boot) = self.resolve(outgoing.receiver);
+        let (_, boot) = self.table.resolve(outgoing.receiver);
         let Some(boot) = boot else { return };
         // A member's log of keys can outlast all other records of it. The joiner would not receive an empty log, so the
         // cookie reports the log's generation.
@@ -86,7 +86,7 @@ impl Members {
             uptime_ms: cx.uptime().as_millis(),
             status,
             held: self.last_known(asker).or_else(of_log),
-            members: if is_refusal { NOT_ADMITTED } else { self.up_count() },
+            members: if is_refusal { NOT_ADMITTED } else { self.roster.up_count() },
             end: MEMBER_LIST_END,
             observed: outgoing.to,
         };
@@ -96,7 +96,7 @@ impl Members {
     /// Returns the last known state of the member with this id, even if the member was already forgotten. Returns
     /// `None` for this node itself.
     fn last_known(&self, id: NodeId) -> Option<Held> {
-        if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT) {
+        if let Some(slot) = self.table.find_other(id) {
             let member = self.table.get(slot);
             let (incarnation, boot, state) = (member.incarnation, member.boot, member.state);
             return Some(Held { incarnation, boot, state, addr: Some(self.table.addr(slot)) });
@@ -147,7 +147,7 @@ impl Members {
         at: Incarnation,
         writer: &mut Writer<'_>,
     ) {
-        let (_, boot) = self.resolve(outgoing.receiver);
+        let (_, boot) = self.table.resolve(outgoing.receiver);
         let Some(boot) = boot.map(BootId::short) else { return };
         let claim = Claim { subject, incarnation: at, state: State::Dead, accuser: cx.me.id.tag(), boot };
         cx.put(writer, Kind::Claims, &RawClaim::new(&claim));

@@ -72,7 +72,7 @@ impl Members {
     /// Notes that a padded ping is not sent, because a budget does not permit it.
     pub(crate) fn withdraw_padded_ping(&mut self, outgoing: &Outgoing) {
         if let (Message::PaddedPing { .. }, (Some(slot), Some(boot))) =
-            (outgoing.message, self.resolve(outgoing.receiver))
+            (outgoing.message, self.table.resolve(outgoing.receiver))
         {
             self.paths.withdraw(slot, boot.tag());
         }
@@ -88,7 +88,7 @@ impl Members {
 
     pub(crate) fn send_padded_ping(&mut self, cx: &mut Context, slot: MemberSlot, ping: Option<PaddedPing>) {
         if let Some(ping) = ping {
-            cx.push(self.outgoing(slot, Message::PaddedPing { ping }));
+            cx.push(self.table.outgoing(slot, Message::PaddedPing { ping }));
         }
     }
 
@@ -100,7 +100,7 @@ impl Members {
         let boot = self.table.get(slot).boot.tag();
         let report = if needed.is_some() { PathReport::Undeliverable } else { PathReport::Narrow };
         if arrives < configured && self.paths.take_report(now, slot, boot, report) {
-            let member = self.member_ref(cx, slot);
+            let member = self.table.member_ref(cx, slot);
             let [arrives, configured] = [arrives, configured].map(|bytes| bytes as u32);
             let needed = needed.map(|bytes| bytes as u32);
             cx.notify(Notice::NarrowPath { name: member.name, addr: member.addr, arrives, configured, needed });
@@ -111,7 +111,12 @@ impl Members {
     pub(crate) fn path_peer(&self, cx: &Context, slot: MemberSlot) -> PathPeer {
         let member = self.table.get(slot);
         let (boot, heard_at) = (member.boot.tag(), member.heard_at);
-        PathPeer { boot, max_len: self.max_datagram_to(cx, slot), heard_at, ack_timeout: self.ack_timeout(cx, slot) }
+        PathPeer {
+            boot,
+            max_len: self.max_datagram_to(cx, slot),
+            heard_at,
+            ack_timeout: self.topology().ack_timeout(cx, slot),
+        }
     }
 
     /// Returns the longest datagram that this node may send and a member accepts, regardless of the path. Members of

@@ -13,11 +13,11 @@ use core::net::SocketAddr;
 use arrayvec::ArrayVec;
 
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::context::{Context, Message, Sender};
 use crate::events::Notice;
 use crate::members::Members;
 use crate::members::probes::nonce;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::{LOCAL_SLOT, to_stranger};
 use crate::types::{BootId, Instant, Phase, Span};
 use crate::wire::{Cookie, NackReason, State};
 
@@ -156,13 +156,9 @@ impl Members {
             let hello_nonce = cx.rng.next_u64().max(1);
             let (to, boot) = (self.table.addr(*slot), self.table.get(*slot).boot);
             self.reachability.asked.push(AskedMember { boot, hello_nonce, observed: None, reaches: None });
-            cx.push(Outgoing {
-                to,
-                receiver: Receiver::Stranger(None),
-                message: Message::Hello { nonce: hello_nonce },
-            });
+            cx.push(to_stranger(to, Message::Hello { nonce: hello_nonce }));
             let budget = cx.params.ack_ceiling;
-            cx.push(self.outgoing(
+            cx.push(self.table.outgoing(
                 *slot,
                 Message::PingRequest { target: LOCAL_SLOT, nonce: nonce::self_ping(index as u32), budget },
             ));

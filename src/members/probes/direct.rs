@@ -9,19 +9,37 @@ use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
-use crate::members::table::Introduction;
+use crate::members::table::{Introduction, Table};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
+use crate::members::zones::topology::Topology;
 use crate::types::{DropReason, Phase, Span};
 use crate::wire::{NackReason, RawNack, RawPingRequest, State};
 
-impl Members {
-    /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
-    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
-        let p = &cx.params;
-        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.far_timeout(slot))
+impl Table {
+    /// Sends one ping, whose loss has no consequence.
+    pub(in crate::members) fn ping_without_probe(&self, cx: &mut Context, slot: MemberSlot) {
+        cx.push(self.outgoing(slot, Message::Ping { nonce: nonce::FOR_UPDATES }));
     }
+}
 
+impl Topology<'_> {
+    /// Fills `chosen` with random helpers for an indirect probe, and returns their number. If the probe retries because
+    /// some helpers did not respond, prefers members that were not asked yet, and fills up with the silent helpers.
+    fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [MemberSlot]) -> usize {
+        let can_help = |slot: MemberSlot| self.table.can_help(slot, probe.target);
+        let is_new = |slot: MemberSlot| can_help(slot) && !probe.helpers().contains(&slot);
+        let mut found = self.roster.sample(&mut cx.rng, chosen, is_new);
+        let silent = probe.silent_helpers().filter(|slot| can_help(*slot));
+        for (free, helper) in chosen[found..].iter_mut().zip(silent) {
+            *free = helper;
+            found += 1;
+        }
+        found
+    }
+}
+
+impl Members {
     /// Begins a probe of a member, unless one is in flight already, or too many other probes are.
     pub(crate) fn probe(&mut self, cx: &mut Context, slot: MemberSlot) {
         debug_assert_ne!(slot, crate::members::table::LOCAL_SLOT, "a node probes others only");
@@ -30,7 +48,7 @@ impl Members {
         if member.probe.is_some() || cx.division.only_rumors {
             return;
         }
-        let timeout = self.ack_timeout(cx, slot) * self.health.factor();
+        let timeout = self.topology().ack_timeout(cx, slot) * self.health.factor();
         let Some(index) = self.probes.begin(slot, member.boot, now, timeout) else {
             cx.counters.probes_skipped += 1;
             return;
@@ -47,7 +65,7 @@ impl Members {
             return;
         };
         let target = probe.target;
-        cx.push(self.outgoing(target, Message::Ping { nonce }));
+        cx.push(self.table.outgoing(target, Message::Ping { nonce }));
     }
 
     /// Takes the next step of a probe whose last ping was not answered in time.
@@ -79,7 +97,7 @@ impl Members {
         let target = probe.target;
         let is_contact = probe.needs_ack || self.table.get(target).state == State::Alive;
         let may_accuse = probe.accuses_far || probe.stage != ProbeStage::Direct;
-        if self.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
+        if self.zones.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
             // A target in another large zone is not accused: its own zone probes it, and links fail more often than
             // zones.
             self.on_far_silence(cx, index);
@@ -97,7 +115,7 @@ impl Members {
             return;
         }
         let mut helpers = Helpers::from([MemberSlot::NONE; HELPERS_MAX]);
-        let found = self.choose_helpers(cx, probe, &mut helpers[..cx.params.helpers]);
+        let found = self.topology().choose_helpers(cx, probe, &mut helpers[..cx.params.helpers]);
         helpers.truncate(found);
         self.add_helpers_in_other_zones(cx, probe, &mut helpers);
         cx.counters.second_pings += 1;
@@ -118,27 +136,13 @@ impl Members {
         let Some(nonce) = self.probes.nonce(index, ProbeStep::Helpers) else { return timeout };
         let mut longest = None;
         for helper in helpers.iter().copied() {
-            let to_helper = self.ack_timeout(cx, helper);
-            let detour = self.detour(cx, helper, target);
+            let to_helper = self.topology().ack_timeout(cx, helper);
+            let detour = self.topology().detour(cx, helper, target);
             longest = longest.max(Some(to_helper + detour));
             cx.counters.ping_requests += 1;
-            cx.push(self.outgoing(helper, Message::PingRequest { target, nonce, budget: timeout + detour }));
+            cx.push(self.table.outgoing(helper, Message::PingRequest { target, nonce, budget: timeout + detour }));
         }
         longest.unwrap_or(timeout)
-    }
-
-    /// Fills `chosen` with random helpers for an indirect probe, and returns their number. If the probe retries because
-    /// some helpers did not respond, prefers members that were not asked yet, and fills up with the silent helpers.
-    fn choose_helpers(&self, cx: &mut Context, probe: &Probe, chosen: &mut [MemberSlot]) -> usize {
-        let can_help = |slot: MemberSlot| self.can_help(slot, probe.target);
-        let is_new = |slot: MemberSlot| can_help(slot) && !probe.helpers().contains(&slot);
-        let mut found = self.roster.sample(&mut cx.rng, chosen, is_new);
-        let silent = probe.silent_helpers().filter(|slot| can_help(*slot));
-        for (free, helper) in chosen[found..].iter_mut().zip(silent) {
-            *free = helper;
-            found += 1;
-        }
-        found
     }
 
     /// Begins a probe again with its first ping, because this node's own timers have fired late.
@@ -151,7 +155,7 @@ impl Members {
             if let Some(probe) = self.probes.get_mut(index.into()) {
                 probe.needs_ack = needs_ack;
             }
-            let due = self.grace_until.max(now + self.ack_timeout(cx, target));
+            let due = self.grace_until.max(now + self.topology().ack_timeout(cx, target));
             cx.arm(Timer::ProbeInFlight(u32::from(index)), due);
         }
     }
@@ -194,7 +198,7 @@ impl Members {
         if probe.asks_about_zone {
             return self.end_contact(cx, index, Silence::HeardByNone);
         }
-        if self.is_beyond_family(cx, probe.target) {
+        if self.table.is_beyond_family(cx, probe.target) {
             return self.end_probe(cx, index);
         }
         let repeats = cx.params.helper_rounds > 1 && !probe.asked_second_group;
@@ -234,11 +238,6 @@ impl Members {
             return Err(DropReason::OverBudget);
         }
         cx.answer(sender, Message::Ack { nonce })
-    }
-
-    /// Sends one ping, whose loss has no consequence.
-    pub(in crate::members) fn ping_without_probe(&self, cx: &mut Context, slot: MemberSlot) {
-        cx.push(self.outgoing(slot, Message::Ping { nonce: nonce::FOR_UPDATES }));
     }
 
     /// Handles an ack. Its nonce shows which ping, ping request or leave message it answers.
@@ -298,7 +297,7 @@ impl Members {
                 cx.histograms.probe_rtt.record(rtt);
                 // A sample above the timeout means that this node was paused, or the probe would have moved on.
                 if rtt <= timeout {
-                    self.note_far_round_trip(target, rtt);
+                    self.zones.note_far_round_trip(target, rtt);
                 }
             }
             self.note_ack(cx, target, rtt);
@@ -367,7 +366,7 @@ impl Members {
         });
         match target {
             // This node already knows that the target's zone does not answer it. A ping would only load the link.
-            Some(target) if self.is_far(target) && self.zones.route(target) != Route::Direct => {
+            Some(target) if self.zones.is_far(target) && self.zones.route(target) != Route::Direct => {
                 cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Silent })
             }
             Some(target) => self.begin_relay(cx, sender, requester, target, raw),

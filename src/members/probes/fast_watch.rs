@@ -153,7 +153,8 @@ impl Members {
             let answers = member.protocol.1 >= FAST_PINGS_VERSION && member.introduction != Introduction::InVain;
             slot != LOCAL_SLOT && member.state.is_up() && answers
         };
-        let [successor, predecessor] = DIRECTIONS.map(|direction| self.nearest_in_ring(cx, direction, can_watch));
+        let [successor, predecessor] =
+            DIRECTIONS.map(|direction| self.topology().nearest_in_ring(cx, direction, can_watch));
         let before = self.fast_watch.neighbours;
         let neighbour = |slot: MemberSlot| {
             let boot = self.table.get(slot).boot;
@@ -211,7 +212,7 @@ impl Members {
         if cx.has_spare_outbox() {
             cx.counters.fast_pings += 1;
             cx.charge_fast_ping();
-            cx.push(self.outgoing(neighbour.slot, Message::FastPing { nonce }));
+            cx.push(self.table.outgoing(neighbour.slot, Message::FastPing { nonce }));
         }
     }
 
@@ -248,11 +249,11 @@ impl Members {
     fn ask_fast_helpers(&mut self, cx: &mut Context, target: MemberSlot, nonce: u32, budget: Span) -> bool {
         let mut helpers = [MemberSlot::NONE; HELPERS_MAX];
         let wanted = cx.params.helpers;
-        let found = self.roster.sample(&mut cx.rng, &mut helpers[..wanted], |slot| self.can_help(slot, target));
+        let found = self.roster.sample(&mut cx.rng, &mut helpers[..wanted], |slot| self.table.can_help(slot, target));
         cx.counters.fast_silences += 1;
         for helper in &helpers[..found] {
             cx.counters.ping_requests += 1;
-            cx.push(self.outgoing(*helper, Message::PingRequest { target, nonce, budget }));
+            cx.push(self.table.outgoing(*helper, Message::PingRequest { target, nonce, budget }));
         }
         found > 0
     }

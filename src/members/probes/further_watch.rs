@@ -11,8 +11,8 @@ use arrayvec::ArrayVec;
 
 use crate::bounded::MemberSlot;
 use crate::context::Context;
-use crate::members::Members;
-use crate::members::table::{Direction, neighbour};
+use crate::members::table::{Direction, Table, neighbour};
+use crate::members::zones::topology::Topology;
 use crate::wire::{RING_VERSION, ZONE_RINGS_VERSION};
 
 /// A node also probes the members that ring neighbours below protocol version 4 leave unwatched. It looks past at most
@@ -22,7 +22,13 @@ pub(crate) const OLDER_PASSED_MAX: usize = 8;
 /// The slots of the members that a node probes regularly in one direction of the ring, besides its neighbour.
 pub(in crate::members) type Watched = ArrayVec<MemberSlot, { 2 * OLDER_PASSED_MAX + 1 }>;
 
-impl Members {
+impl Table {
+    fn is_older(&self, slot: MemberSlot) -> bool {
+        self.get(slot).protocol.1 < ZONE_RINGS_VERSION
+    }
+}
+
+impl Topology<'_> {
     /// Whether this node's zone has a probe ring of its own, which omits the members that are in no large zone.
     pub(super) fn has_own_ring(&self, cx: &Context) -> bool {
         let near = self.roster.near().len();
@@ -33,7 +39,7 @@ impl Members {
     /// Returns the members that this node probes regularly in one direction of the ring, besides its neighbour `first`.
     pub(super) fn further_watched(&self, cx: &Context, first: Option<MemberSlot>, direction: Direction) -> Watched {
         let mut watched = Watched::new();
-        if self.has_own_ring(cx) || first.is_some_and(|slot| self.is_older(slot)) {
+        if self.has_own_ring(cx) || first.is_some_and(|slot| self.table.is_older(slot)) {
             self.find_further_watched(cx, first, direction, &mut watched);
         }
         watched
@@ -50,10 +56,10 @@ impl Members {
             return;
         }
         let next_in = |ring: &dyn Fn(MemberSlot) -> bool, slot: MemberSlot| {
-            neighbour(&self.table, self.table.get(slot).id, direction, |slot| self.can_watch(slot) && ring(slot))
+            neighbour(self.table, self.table.get(slot).id, direction, |slot| self.table.can_watch(slot) && ring(slot))
         };
         let watches_nobody = |slot: MemberSlot| self.table.get(slot).protocol.1 < RING_VERSION;
-        let is_near = |slot: MemberSlot| !self.is_far(slot);
+        let is_near = |slot: MemberSlot| !self.zones.is_far(slot);
         if !self.has_own_ring(cx) {
             let pairs = self.behind_older(first, |slot| next_in(&is_near, slot));
             return watched.extend(pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next));
@@ -61,7 +67,7 @@ impl Members {
         let pairs = self.behind_older(first, |slot| next_in(&|slot| self.zones.is_own(slot), slot));
         watched.extend(pairs.filter(|(older, next)| next_in(&is_near, *older) != Some(*next)).map(|(_, next)| next));
 
-        let is_there = |slot: MemberSlot| is_near(slot) || !self.is_unreachable(slot);
+        let is_there = |slot: MemberSlot| is_near(slot) || !self.zones.is_unreachable(slot);
         let first = next_in(&is_there, crate::members::table::LOCAL_SLOT);
         let pairs = self.behind_older(first, |slot| next_in(&is_there, slot));
         let unwatched = pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next);
@@ -75,13 +81,9 @@ impl Members {
         next: impl Fn(MemberSlot) -> Option<MemberSlot>,
     ) -> impl Iterator<Item = (MemberSlot, MemberSlot)> {
         let step = move |slot: MemberSlot| {
-            let after = self.is_older(slot).then(|| next(slot)).flatten()?;
+            let after = self.table.is_older(slot).then(|| next(slot)).flatten()?;
             (Some(after) != first).then_some((slot, after))
         };
         core::iter::successors(first.and_then(&step), move |(_, slot)| step(*slot)).take(OLDER_PASSED_MAX)
-    }
-
-    fn is_older(&self, slot: MemberSlot) -> bool {
-        self.table.get(slot).protocol.1 < ZONE_RINGS_VERSION
     }
 }

@@ -50,7 +50,7 @@ impl Members {
         } else {
             self.set_relay_stage(cx, index, RelayStage::LastPing, now + budget.permille(NACK_AT_PERMILLE));
         }
-        cx.push(self.outgoing(target, Message::Ping { nonce }));
+        cx.push(self.table.outgoing(target, Message::Ping { nonce }));
         Ok(())
     }
 
@@ -88,7 +88,7 @@ impl Members {
         match relay.stage {
             RelayStage::FirstPing => {
                 if let (Some(nonce), Some(_)) = (self.relays.nonce(index), self.table.at(request.target.0)) {
-                    cx.push(self.outgoing(request.target.0, Message::Ping { nonce }));
+                    cx.push(self.table.outgoing(request.target.0, Message::Ping { nonce }));
                 }
                 self.set_relay_stage(
                     cx,

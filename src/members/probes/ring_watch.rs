@@ -28,7 +28,8 @@
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::members::table::{Direction, Introduction, LOCAL_SLOT, neighbour};
+use crate::members::table::{Direction, Introduction, LOCAL_SLOT, Table, neighbour};
+use crate::members::zones::topology::Topology;
 use crate::types::{Instant, Span};
 use crate::wire::{RING_VERSION, State};
 
@@ -54,18 +55,46 @@ fn watches_ring(cx: &Context) -> bool {
     cx.params.ring_watch && cx.params.newest_protocol >= RING_VERSION
 }
 
+impl Table {
+    /// Whether a member can be this node's ring neighbour: it is alive, and its table seems to have room for this node.
+    pub(super) fn can_watch(&self, slot: MemberSlot) -> bool {
+        let member = self.get(slot);
+        slot != LOCAL_SLOT && member.state == State::Alive && member.introduction != Introduction::InVain
+    }
+}
+
+impl Topology<'_> {
+    /// Returns the neighbour that this node probes regularly.
+    fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
+        self.nearest_in_ring(cx, direction, |slot| self.table.can_watch(slot))
+    }
+
+    /// Returns the nearest member for which `wanted` holds in this node's ring: that of its zone, or of all near members.
+    pub(super) fn nearest_in_ring(
+        &self,
+        cx: &Context,
+        direction: Direction,
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> Option<MemberSlot> {
+        let has_own_ring = self.has_own_ring(cx);
+        let is_in_ring =
+            |slot: MemberSlot| if has_own_ring { self.zones.is_own(slot) } else { !self.zones.is_far(slot) };
+        neighbour(self.table, cx.me.id, direction, |slot| is_in_ring(slot) && wanted(slot))
+    }
+}
+
 impl Members {
     /// Probes the members whose turn it is in this probe interval.
     pub(crate) fn probe_next(&mut self, cx: &mut Context, unmeasured: &mut Option<MemberSlot>) {
         let random = if watches_ring(cx) {
-            let successor = self.ring_neighbour(cx, Direction::Forward);
+            let successor = self.topology().ring_neighbour(cx, Direction::Forward);
             successor.into_iter().for_each(|slot| self.probe(cx, slot));
-            for slot in self.further_watched(cx, successor, Direction::Forward) {
+            for slot in self.topology().further_watched(cx, successor, Direction::Forward) {
                 self.probe(cx, slot);
             }
-            let unmeasured = unmeasured
-                .take()
-                .filter(|slot| self.table.at(*slot).is_some() && self.can_watch(*slot) && !self.is_far(*slot));
+            let unmeasured = unmeasured.take().filter(|slot| {
+                self.table.at(*slot).is_some() && self.table.can_watch(*slot) && !self.zones.is_far(*slot)
+            });
             unmeasured.into_iter().for_each(|slot| self.probe(cx, slot));
             // A single other member is the successor, which is probed in every interval anyway.
             let has_others = self.roster.near().len() > 1;
@@ -127,8 +156,8 @@ impl Members {
     pub(crate) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now(), cx.params.probe_interval);
         let mut next = now + interval;
-        let predecessor = self.ring_neighbour(cx, Direction::Backward).filter(|_| watches_ring(cx));
-        for slot in self.further_watched(cx, predecessor, Direction::Backward) {
+        let predecessor = self.topology().ring_neighbour(cx, Direction::Backward).filter(|_| watches_ring(cx));
+        for slot in self.topology().further_watched(cx, predecessor, Direction::Backward) {
             if self.table.get(slot).heard_at + interval + self.ping_margin.get(interval) <= now {
                 self.probe(cx, slot);
             }
@@ -165,33 +194,10 @@ impl Members {
         if beyond == 0 { at } else { at + Span::nanos(grid - beyond) }
     }
 
-    /// Returns the neighbour that this node probes regularly.
-    fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
-        self.nearest_in_ring(cx, direction, |slot| self.can_watch(slot))
-    }
-
-    /// Returns the nearest member for which `wanted` holds in this node's ring: that of its zone, or of all near members.
-    pub(super) fn nearest_in_ring(
-        &self,
-        cx: &Context,
-        direction: Direction,
-        wanted: impl Fn(MemberSlot) -> bool,
-    ) -> Option<MemberSlot> {
-        let has_own_ring = self.has_own_ring(cx);
-        let is_in_ring = |slot: MemberSlot| if has_own_ring { self.zones.is_own(slot) } else { !self.is_far(slot) };
-        neighbour(&self.table, cx.me.id, direction, |slot| is_in_ring(slot) && wanted(slot))
-    }
-
-    /// Whether a member can be this node's ring neighbour: it is alive, and its table seems to have room for this node.
-    pub(super) fn can_watch(&self, slot: MemberSlot) -> bool {
-        let member = self.table.get(slot);
-        slot != LOCAL_SLOT && member.state == State::Alive && member.introduction != Introduction::InVain
-    }
-
     /// Plans the next probe interval. The present one was due at the time `due`.
     pub(crate) fn schedule_probes(&mut self, cx: &mut Context, due: Instant) {
         let now = cx.now();
-        if self.up_count() == 1 {
+        if self.roster.up_count() == 1 {
             self.health.reset();
         }
         let interval = cx.params.probe_interval * self.health.factor();
@@ -207,8 +213,8 @@ impl Members {
     pub(crate) fn watched<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = crate::types::NodeId> + 'a {
         let directions = [Direction::Forward, Direction::Backward].into_iter().filter(|_| watches_ring(cx));
         let slots = directions.flat_map(move |direction| {
-            let first = self.ring_neighbour(cx, direction);
-            first.into_iter().chain(self.further_watched(cx, first, direction))
+            let first = self.topology().ring_neighbour(cx, direction);
+            first.into_iter().chain(self.topology().further_watched(cx, first, direction))
         });
         slots.map(|slot| self.table.get(slot).id)
     }

@@ -10,30 +10,33 @@ use super::in_flight::Probe;
 use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
-use crate::members::table::{LOCAL_SLOT, first_from};
+use crate::members::table::{LOCAL_SLOT, Table, first_from};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::Route;
 use crate::members::zones::table::ZONES_MAX;
+use crate::members::zones::topology::Topology;
 use crate::types::{NodeId, Span};
 use crate::wire::State;
 
-impl Members {
+impl Table {
     /// Whether the member at `slot` can be asked to ping `target`.
     pub(in crate::members) fn can_help(&self, slot: MemberSlot, target: MemberSlot) -> bool {
-        slot != target && self.table.get(slot).state == State::Alive
+        slot != target && self.get(slot).state == State::Alive
     }
+}
 
+impl Topology<'_> {
     /// Returns the helper that has last reached the zone of `target`, if it can be asked again.
     pub(in crate::members) fn proven_helper(&self, target: MemberSlot) -> Option<MemberSlot> {
         let helper = self.zones.get(target)?.helper?;
-        let is_reached = !self.is_far(helper) || self.zones.route(helper) == Route::Direct;
-        (self.table.at(helper).is_some() && self.can_help(helper, target) && is_reached).then_some(helper)
+        let is_reached = !self.zones.is_far(helper) || self.zones.route(helper) == Route::Direct;
+        (self.table.at(helper).is_some() && self.table.can_help(helper, target) && is_reached).then_some(helper)
     }
 
     /// Returns how much longer than this node a helper may have to wait for an ack of `target`.
     pub(super) fn detour(&self, cx: &Context, helper: MemberSlot, target: MemberSlot) -> Span {
         let site = self.zones.position(helper);
-        if self.is_far(helper) {
+        if self.zones.is_far(helper) {
             // The helper's route to the target is hardly longer than the route through this node.
             self.ack_timeout(cx, helper)
         } else if site != self.zones.position(LOCAL_SLOT) && site != self.zones.position(target) {
@@ -44,43 +47,13 @@ impl Members {
         }
     }
 
-    /// Adds helpers in other zones to those already chosen for a probe which may end in an accusation.
-    pub(super) fn add_helpers_in_other_zones(&self, cx: &mut Context, probe: &Probe, helpers: &mut Helpers) {
-        let target = probe.target;
-        if !self.zones.is_any_known() || cx.params.helpers == 0 {
-            return;
-        }
-        // If the target's zone is small, the near helpers may have died together with the target.
-        let lacks_helpers = helpers.is_empty() || probe.no_helper_nacked();
-        let is_elsewhere = self.zones.position(target) != self.zones.position(LOCAL_SLOT);
-        if is_elsewhere {
-            push_new(helpers, self.proven_helper(target));
-        }
-        // Earlier probes have already found any helper that reaches the target. A helper in a distant zone would only
-        // slow the last probe before the target is declared dead. So add one only if the target's zone is near and
-        // silent.
-        let is_last = self.suspicion(target).is_in_last_probe();
-        let is_near_and_silent = !self.is_far(target) && self.silent_zone_of(target).is_some();
-        if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
-            self.add_helper_in_third_zone(cx, target, helpers);
-        }
-        if is_elsewhere && !self.is_far(target) {
-            // The members are spread over several zones, and the random helpers may all share one bad route.
-            for site in [self.zones.position(LOCAL_SLOT), self.zones.position(target), None] {
-                self.add_helper_at(cx, site, target, helpers);
-            }
-        } else if is_elsewhere && self.zones.route(target) == Route::Direct {
-            // The target may have lost its route to all of this node's zone.
-            self.add_helper_at(cx, self.zones.position(target), target, helpers);
-        }
-    }
-
     /// Adds a random helper from the zone with the index `site` (`None`: no zone), unless `helpers` already has one.
     fn add_helper_at(&self, cx: &mut Context, site: Option<usize>, target: MemberSlot, helpers: &mut Helpers) {
-        let is_there =
-            |slot: MemberSlot| slot != LOCAL_SLOT && self.zones.position(slot) == site && self.can_help(slot, target);
+        let is_there = |slot: MemberSlot| {
+            slot != LOCAL_SLOT && self.zones.position(slot) == site && self.table.can_help(slot, target)
+        };
         if !helpers.iter().copied().any(is_there) {
-            push_new(helpers, first_from(&self.table, NodeId::from_u64(cx.rng.next_u64()), is_there));
+            push_new(helpers, first_from(self.table, NodeId::from_u64(cx.rng.next_u64()), is_there));
         }
     }
 
@@ -101,7 +74,40 @@ impl Members {
         }
         if !thirds.is_empty() {
             let at = thirds[cx.rng.below(thirds.len() as u32) as usize];
-            push_new(helpers, self.random_in(&mut cx.rng, at, |slot| self.can_help(slot, target)));
+            push_new(helpers, self.random_in(&mut cx.rng, at, |slot| self.table.can_help(slot, target)));
+        }
+    }
+}
+
+impl Members {
+    /// Adds helpers in other zones to those already chosen for a probe which may end in an accusation.
+    pub(super) fn add_helpers_in_other_zones(&self, cx: &mut Context, probe: &Probe, helpers: &mut Helpers) {
+        let target = probe.target;
+        if !self.zones.is_any_known() || cx.params.helpers == 0 {
+            return;
+        }
+        // If the target's zone is small, the near helpers may have died together with the target.
+        let lacks_helpers = helpers.is_empty() || probe.no_helper_nacked();
+        let is_elsewhere = self.zones.position(target) != self.zones.position(LOCAL_SLOT);
+        if is_elsewhere {
+            push_new(helpers, self.topology().proven_helper(target));
+        }
+        // Earlier probes have already found any helper that reaches the target. A helper in a distant zone would only
+        // slow the last probe before the target is declared dead. So add one only if the target's zone is near and
+        // silent.
+        let is_last = self.suspicion(target).is_in_last_probe();
+        let is_near_and_silent = !self.zones.is_far(target) && self.silent_zone_of(target).is_some();
+        if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
+            self.topology().add_helper_in_third_zone(cx, target, helpers);
+        }
+        if is_elsewhere && !self.zones.is_far(target) {
+            // The members are spread over several zones, and the random helpers may all share one bad route.
+            for site in [self.zones.position(LOCAL_SLOT), self.zones.position(target), None] {
+                self.topology().add_helper_at(cx, site, target, helpers);
+            }
+        } else if is_elsewhere && self.zones.route(target) == Route::Direct {
+            // The target may have lost its route to all of this node's zone.
+            self.topology().add_helper_at(cx, self.zones.position(target), target, helpers);
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoin
 use crate::members::Members;
 use crate::members::updates::apply::UpdateSource;
 use crate::members::zones::repair_lottery::RepairKind;
-use crate::types::{BootId, Instant, NodeId, Phase};
+use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{BUCKETS, Claim, Listing, RawSums, RawWant, SECTION_HEADER, bucket_range};
 
 /// The maximum number of ranges of buckets that are listed in the answer to one message with sums.
@@ -135,11 +135,6 @@ pub(in crate::members) fn halves((first, last): (NodeId, NodeId)) -> [(NodeId, N
 }
 
 impl Members {
-    /// Returns the slot of a member and its boot id, which shows later whether the slot still holds the same instance.
-    pub(crate) fn peer_at(&self, slot: MemberSlot) -> (MemberSlot, BootId) {
-        (slot, self.table.get(slot).boot)
-    }
-
     /// Compares a peer's fingerprint with this node's. If a repair is needed, sends the peer the sums of all buckets.
     ///
     /// Updates that are still spreading make healthy nodes differ too. So a repair usually begins only if this node's
@@ -155,7 +150,7 @@ impl Members {
             if self.repair.witness_differs_since != [None; 2] {
                 self.forget_difference_of_witness(slot);
             }
-            cx.differences.forget(FingerprintKind::Members, || self.peer_at(slot));
+            cx.differences.forget(FingerprintKind::Members, || self.table.peer_at(slot));
         } else {
             self.on_other_fingerprint(cx, slot, theirs);
         }
@@ -165,7 +160,7 @@ impl Members {
     /// far zone. These are tracked because a group that lacks the same update agrees internally, but at least one of
     /// its members hears from such a peer outside the group.
     fn witness_differs_since(&mut self, slot: MemberSlot) -> Option<&mut Option<Instant>> {
-        let is_far = self.is_far(slot);
+        let is_far = self.zones.is_far(slot);
         let is_witness = is_far || self.probe_phase.is_predecessor(slot);
         is_witness.then(|| &mut self.repair.witness_differs_since[usize::from(is_far)])
     }
@@ -178,7 +173,7 @@ impl Members {
 
     /// Does the work of [`Self::compare_members`] if the fingerprints differ.
     fn on_other_fingerprint(&mut self, cx: &mut Context, slot: MemberSlot, theirs: u32) {
-        let (now, peer, settle) = (cx.now(), self.peer_at(slot), self.settle_time());
+        let (now, peer, settle) = (cx.now(), self.table.peer_at(slot), self.settle_time());
         // Under constant churn the fingerprint is never stable. So compare anyway if no peer has agreed for long, or if
         // the ring predecessor or a far member has differed for as long.
         let witness_since = self.witness_differs_since(slot).map_or(now, |since| *since.get_or_insert(now));
@@ -195,7 +190,7 @@ impl Members {
         // Datagrams from another zone are rare, so a difference from a member there need not last before it is
         // repaired.
         let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
-        let since = if self.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
+        let since = if self.zones.is_far(slot) { now - settle } else { self.repair.note_difference(now, fingerprints) };
         if now.since(since) < settle && !is_overdue
             || now < self.repair.not_before
             || !cx.differences.check_due(now, FingerprintKind::Members, peer, &fingerprints)
@@ -208,7 +203,7 @@ impl Members {
         self.forget_difference_of_witness(slot);
         cx.differences.note_comparison(now, FingerprintKind::Members, peer, fingerprints, settle);
         cx.counters.repairs_begun += 1;
-        cx.push(self.outgoing(slot, Message::Sums));
+        cx.push(self.table.outgoing(slot, Message::Sums));
     }
 
     /// Notes that a member has begun a new generation. If many do so at once, schedules comparisons with other members.
@@ -217,7 +212,9 @@ impl Members {
     /// all members can receive them. The comparisons find those that this node lacks.
     pub(in crate::members) fn note_new_generation(&mut self, cx: &mut Context) {
         self.repair.new_generations += 1;
-        if self.repair.new_generations > SURGE_MIN.max(self.up_count() / SURGE_SHARE) && cx.phase() == Phase::Joined {
+        if self.repair.new_generations > SURGE_MIN.max(self.roster.up_count() / SURGE_SHARE)
+            && cx.phase() == Phase::Joined
+        {
             self.compare_tables_soon(cx);
         }
     }
@@ -235,7 +232,7 @@ impl Members {
         if cx.phase() != Phase::Joined {
             return;
         }
-        if self.repair.new_generations <= self.up_count() / CALM_SHARE {
+        if self.repair.new_generations <= self.roster.up_count() / CALM_SHARE {
             let Some(left) = self.repair.calm_comparisons.checked_sub(1) else { return };
             self.repair.calm_comparisons = left;
         }
@@ -245,7 +242,7 @@ impl Members {
         let mut peer = [MemberSlot::NONE];
         if self.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1 && cx.budgets.repair.spend(now, 1) {
             cx.counters.repairs_begun += 1;
-            cx.push(self.outgoing(peer[0], Message::Sums));
+            cx.push(self.table.outgoing(peer[0], Message::Sums));
         }
     }
 
@@ -323,7 +320,7 @@ impl Members {
         match sender.slot.filter(|_| cx.budgets.eager.spend(now, 1)) {
             Some(slot) => {
                 cx.counters.profiles_wanted += self.repair.wanted_len as u64;
-                cx.push(self.outgoing(slot, Message::Want));
+                cx.push(self.table.outgoing(slot, Message::Want));
             }
             None => self.repair.wanted_len = 0,
         }
@@ -343,7 +340,7 @@ impl Members {
                 continue;
             }
             if listed.is_none_or(|c| !c.state.is_up() && c.incarnation.generation() > member.incarnation.generation()) {
-                unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| self.is_far(*slot)));
+                unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| self.zones.is_far(*slot)));
             }
             if listed.is_none_or(|c| c.incarnation < member.incarnation) {
                 self.repair.add_to_send(slot);
@@ -375,10 +372,10 @@ impl Members {
         }
         // Member listings are rate-limited, and each causes a bounded number of datagrams. So these need no limit.
         if self.repair.wanted_len > 0 {
-            cx.push(self.outgoing(slot, Message::Want));
+            cx.push(self.table.outgoing(slot, Message::Want));
         }
         if self.repair.to_send_len > 0 {
-            cx.push(self.outgoing(slot, Message::ProfileReply));
+            cx.push(self.table.outgoing(slot, Message::ProfileReply));
         }
     }
 
@@ -396,7 +393,7 @@ impl Members {
         let is_newer_generation =
             held.is_none_or(|held| claim.incarnation.generation() > table.get(held).incarnation.generation());
         let lacks_profile =
-            is_newer_generation || held.is_some_and(|held| self.is_namesake_in_generation(held, &claim));
+            is_newer_generation || held.is_some_and(|held| self.table.is_namesake_in_generation(held, &claim));
         if lacks_profile && claim.state.is_up() && claim.subject != cx.me.id {
             self.repair.add_wanted(claim.subject);
         } else if !is_newer_generation || claim.subject == cx.me.id {

@@ -58,7 +58,7 @@ impl Members {
             if greeting.due <= now {
                 greeting.due = now + interval;
                 let is_overdue = greeting.sent_at.or(greeting.since).is_none_or(|at| greeting.due > at + longest);
-                if !greeting.is_shared || is_seed && is_overdue || cx.rng.below(self.up_count()) < GREETERS {
+                if !greeting.is_shared || is_seed && is_overdue || cx.rng.below(self.roster.up_count()) < GREETERS {
                     greeting.sent_at = Some(now);
                     self.allow_more_hellos();
                     self.send_hello_to_lost(cx, greeting.addr);

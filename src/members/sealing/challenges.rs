@@ -6,10 +6,10 @@
 
 use core::net::SocketAddr;
 
-use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::context::{Context, Message, Sender};
 use crate::events::Notice;
 use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::to_stranger;
 use crate::seal::{Arrival, Dropped, KeyId, SealDrop, Verdict};
 use crate::types::{DropReason, Phase};
 use crate::wire::{
@@ -69,7 +69,7 @@ impl Members {
         let Some(sealer) = &self.sealer else { return };
         let challenge = Challenge { purpose, event_loop: cx.division.part.index(), epoch: sealer.windows.epoch() };
         let message = Message::Challenge { nonce: challenge.nonce(), key };
-        cx.push_answer(Outgoing { to, receiver: Receiver::Stranger(None), message });
+        cx.push_answer(to_stranger(to, message));
     }
 
     /// Checks that an authentic datagram has not arrived before. Returns `false` if it is a challenge or the answer to
@@ -182,7 +182,7 @@ impl Members {
         if datagram.len() >= CHALLENGE_LEN {
             return Some(sender.addr);
         }
-        let slot = self.table.find(sender.id).filter(|slot| *slot != LOCAL_SLOT)?;
+        let slot = self.table.find_other(sender.id)?;
         Some(self.table.addr(slot))
     }
 
@@ -208,7 +208,7 @@ impl Members {
         }
         if challenge.purpose == Purpose::PresentKey && self.knows_key_is_refused(datagram) {
             let message = Message::Whois { counter: datagram.header.counter };
-            cx.push_answer(Outgoing { to: sender.addr, receiver: Receiver::Stranger(None), message });
+            cx.push_answer(to_stranger(sender.addr, message));
             return Ok(());
         }
         let status = if cx.phase() == Phase::Joining { SeedStatus::Joining } else { SeedStatus::Joined };

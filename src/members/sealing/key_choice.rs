@@ -169,7 +169,9 @@ impl Members {
     /// joiner is a restarted member. Then no other member could report a key change, or be locked out by the switch.
     fn may_follow_joiner(&self, cx: &Context, sender: &Sender) -> bool {
         let has_restarted = |slot| slot != LOCAL_SLOT && sender.slot.is_none();
-        cx.phase() == Phase::Joined && self.up_count() == 1 && self.table.find(sender.id).is_some_and(has_restarted)
+        cx.phase() == Phase::Joined
+            && self.roster.up_count() == 1
+            && self.table.find(sender.id).is_some_and(has_restarted)
     }
 
     /// Handles an authentic datagram with another key: asks its sender whether it accepts this node's key, as it does
@@ -192,7 +194,7 @@ impl Members {
         // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
         let is_greeting = matches!(sections.into_iter().next(), Some(Section::Hello(raw)) if raw.get().joined);
         let is_spared = choice.stranger_accepted_at.is_some_and(|at| now.since(at) < STRANGERS_SPARED_FOR);
-        let (to, outcome) = match self.table.find(sender.id).filter(|slot| *slot != LOCAL_SLOT) {
+        let (to, outcome) = match self.table.find_other(sender.id) {
             Some(slot) => (self.table.addr(slot), Ok(())),
             None if is_greeting && !is_spared => (sender.addr, Err(DropReason::UnknownSender)),
             None => return Ok(()),
@@ -266,7 +268,8 @@ impl Members {
         if cookie.held.is_none() && (cx.phase() == Phase::Joining || self.is_unrelated(sender)) {
             return;
         }
-        let is_outnumbered = cookie.members > self.up_count() && !cookie.held.is_some_and(|held| held.state.is_up());
+        let is_outnumbered =
+            cookie.members > self.roster.up_count() && !cookie.held.is_some_and(|held| held.state.is_up());
         if sealer.choice.is_retired(key) && !is_outnumbered && !sealer.choice.was_mistaken(self, key, present) {
             return;
         }

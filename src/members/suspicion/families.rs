@@ -7,24 +7,23 @@
 
 use crate::bounded::MemberSlot;
 use crate::context::Context;
-use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::{LOCAL_SLOT, Table};
 use crate::wire::State;
 
 /// The members of an address family count as silent after so many probe intervals without a datagram from any of them.
 const SILENT_INTERVALS: u32 = 30;
 
-impl Members {
+impl Table {
     /// Whether a failed probe of `target` is no evidence: it has the other IP address family, it has never acked a ping
     /// of this node, and members of that family were heard recently.
     pub(in crate::members) fn is_beyond_family(&self, cx: &Context, target: MemberSlot) -> bool {
-        let is_v4 = |slot: MemberSlot| self.table.addr(slot).ip().to_canonical().is_ipv4();
-        let member = self.table.get(target);
+        let is_v4 = |slot: MemberSlot| self.addr(slot).ip().to_canonical().is_ipv4();
+        let member = self.get(target);
         if member.has_acked || member.state != State::Alive || is_v4(target) == is_v4(LOCAL_SLOT) {
             return false;
         }
         let patience = cx.params.probe_interval * SILENT_INTERVALS;
-        let is_heard = |slot: MemberSlot| cx.now().since(self.table.get(slot).heard_at) < patience;
-        self.table.slots().any(|slot| is_heard(slot) && is_v4(slot) == is_v4(target))
+        let is_heard = |slot: MemberSlot| cx.now().since(self.get(slot).heard_at) < patience;
+        self.slots().any(|slot| is_heard(slot) && is_v4(slot) == is_v4(target))
     }
 }

@@ -45,7 +45,7 @@ impl Members {
         let grace = lag.min(forgiven + cx.params.ack_ceiling);
         self.grace_until = self.grace_until.max(now + grace);
         cx.counters.lag_extensions += 1;
-        if cx.is_member() && self.up_count() > 1 {
+        if cx.is_member() && self.roster.up_count() > 1 {
             self.health.worsen(1);
         }
         if lag >= forgiven {

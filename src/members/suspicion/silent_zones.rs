@@ -17,7 +17,7 @@ impl Members {
     /// `None` for another large zone whose route is already known to be bad.
     pub(in crate::members) fn silent_zone_of(&self, suspect: MemberSlot) -> Option<&Zone> {
         let is_elsewhere = self.zones.position(suspect) != self.zones.position(LOCAL_SLOT);
-        let is_open = is_elsewhere && (!self.is_far(suspect) || self.zones.route(suspect) == Route::Direct);
+        let is_open = is_elsewhere && (!self.zones.is_far(suspect) || self.zones.route(suspect) == Route::Direct);
         self.zones.get(suspect).filter(|zone| is_open && zone.received_at < self.suspicion(suspect).since)
     }
 

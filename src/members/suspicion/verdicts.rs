@@ -115,7 +115,10 @@ impl Members {
         };
         suspicion.begin(since, accuser);
         self.arm_suspicion(cx, slot);
-        if accuser != cx.me.id.tag() && !self.is_far(slot) && cx.rng.below(self.up_count()) < cx.params.volunteers {
+        if accuser != cx.me.id.tag()
+            && !self.zones.is_far(slot)
+            && cx.rng.below(self.roster.up_count()) < cx.params.volunteers
+        {
             // On average, `volunteers` of the members that hear of a suspicion probe the suspect themselves. A failure
             // confirms the suspicion, and a live suspect learns of it from the ping.
             self.probe(cx, slot);
@@ -163,7 +166,7 @@ impl Members {
 
     /// Returns the number of confirmations for the minimum timeout: as configured, or fewer in a small cluster.
     fn confirmations_expected(&self, cx: &Context) -> u32 {
-        cx.params.confirmations.min(self.up_count().saturating_sub(2))
+        cx.params.confirmations.min(self.roster.up_count().saturating_sub(2))
     }
 
     /// Whether enough members have confirmed a suspicion, so that more helpers would add nothing. The last probe before
@@ -187,7 +190,7 @@ impl Members {
         let wait = if suspicion.closed_port_reports >= 2 && self.live_accuser_count(cx, slot) >= 2 {
             // Two hosts got an ICMP port unreachable, so the suspect is almost certainly dead. But ICMP can be forged,
             // so the suspect still gets one ack timeout to refute.
-            self.ack_timeout(cx, slot)
+            self.topology().ack_timeout(cx, slot)
         } else {
             // Without evidence of its own, this node lets the accusers declare the death. It acts only after the
             // longest timeout, in case they die first.
@@ -199,7 +202,7 @@ impl Members {
         // If this timer starts the last probe, it fires early enough for that probe to end with the timeout.
         let last_probe_time =
             if self.needs_last_probe(cx, slot) && self.suspicion(slot).evidence == Evidence::ProbeFailed {
-                self.ack_timeout(cx, slot) * (self.health.factor() * LAST_PROBE_TIMEOUTS)
+                self.topology().ack_timeout(cx, slot) * (self.health.factor() * LAST_PROBE_TIMEOUTS)
             } else {
                 Span::ZERO
             };
@@ -228,7 +231,8 @@ impl Members {
     /// cut off from all others would never declare them dead.
     fn may_be_cut_off(&self, cx: &Context, probe: &Probe) -> bool {
         let now = cx.now();
-        let is_detectable = cx.params.accusers > 0 && cx.params.helper_nacks && self.up_count() >= TWO_ACCUSERS_FROM;
+        let is_detectable =
+            cx.params.accusers > 0 && cx.params.helper_nacks && self.roster.up_count() >= TWO_ACCUSERS_FROM;
         is_detectable
             && probe.no_helper_nacked()
             && !probe.port_closed
@@ -261,7 +265,7 @@ impl Members {
         let suspicion = *self.suspicions.get(Some(record));
         let (slot, since) = (suspicion.slot(), suspicion.since);
         debug_assert_eq!(self.table.get(slot).suspicion, Some(record), "a timer ends with its suspicion");
-        if self.is_far(slot) && self.is_unreachable(slot) {
+        if self.zones.is_far(slot) && self.zones.is_unreachable(slot) {
             // A probe would say nothing about this member. The suspicion goes on when its zone answers again.
             cx.arm(Timer::Suspicion(record), now + self.shortest_suspicion(cx));
             return;
@@ -276,7 +280,7 @@ impl Members {
         }
         // In a small cluster, one accuser is enough. One accuser is also enough after a very long suspicion, because a
         // live suspect would have refuted it by then.
-        let needs_two = self.up_count() >= TWO_ACCUSERS_FROM && now.since(since) < self.one_accuser_wait(cx);
+        let needs_two = self.roster.up_count() >= TWO_ACCUSERS_FROM && now.since(since) < self.one_accuser_wait(cx);
         let enough = if needs_two { cx.params.accusers } else { cx.params.accusers.min(1) };
         if self.live_accuser_count(cx, slot) < enough {
             cx.counters.verdicts_put_off_by_doubt += 1;
@@ -286,7 +290,7 @@ impl Members {
             self.announce_suspicion(cx, slot, None);
             return;
         }
-        if self.is_far(slot) && !self.is_zone_heard_since(slot, now - cx.params.probe_interval * 2) {
+        if self.zones.is_far(slot) && !self.zones.is_zone_heard_since(slot, now - cx.params.probe_interval * 2) {
             // Nothing has arrived from the suspect's whole zone. So the suspect may be alive, and its zone unreachable.
             self.contact_zone_of(cx, slot);
             cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
@@ -330,7 +334,7 @@ impl Members {
         let now = cx.now();
         cx.counters.deaths_declared += 1;
         let claim = Claim { state: State::Dead, accuser: cx.me.id.tag(), ..self.table.get(slot).claim() };
-        if self.is_far(slot) && self.zones.route(slot) != Route::Direct {
+        if self.zones.is_far(slot) && self.zones.route(slot) != Route::Direct {
             return self.give_up(cx, slot, &claim);
         }
         self.apply_member_state(cx, slot, &claim, now);

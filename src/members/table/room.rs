@@ -1,6 +1,7 @@
 //! Makes room in the member table: forgets members that are down, after a time or when newcomers need their slots, and
 //! refuses newcomers if there is no room.
 
+use super::Table;
 use super::changes::MembershipChange;
 use super::forgotten::ForgottenMember;
 use crate::bounded::MemberSlot;
@@ -9,6 +10,21 @@ use crate::events::{Capacity, Event};
 use crate::members::Members;
 use crate::types::{Instant, NodeId};
 use crate::wire::Profile;
+
+impl Table {
+    /// Warns if the member that was just added has made the table nearly full.
+    pub(in crate::members) fn warn_when_filling(&self, cx: &mut Context) {
+        let (used, max) = (self.len(), self.capacity());
+        cx.warn_once(Capacity::Members, used - 1, used, max);
+    }
+
+    /// Warns if the memory for names, zones and tags has become nearly full. `before` is the number of bytes in use
+    /// before the last change.
+    pub(crate) fn warn_when_texts_fill(&self, cx: &mut Context, before: u32) {
+        let (used, max) = self.text_bytes();
+        cx.warn_once(Capacity::TextBytes, before, used, max);
+    }
+}
 
 impl Members {
     /// Adds a newcomer to the table. If there is no room, evicts members that are down, in the order in which they went
@@ -73,23 +89,10 @@ impl Members {
             Capacity::TextBytes => (table.text_bytes().0 / table.len(), table.text_bytes().1),
             Capacity::Members | Capacity::Origins => (table.len(), table.capacity()),
         };
-        let was_reported = cx.report_full(self.named(refused), capacity, (used, max));
+        let was_reported = cx.report_full(self.table.named(refused), capacity, (used, max));
         if was_reported && capacity == Capacity::Members {
             self.probe_longest_silent(cx);
         }
-    }
-
-    /// Warns if the member that was just added has made the table nearly full.
-    pub(in crate::members) fn warn_when_filling(&mut self, cx: &mut Context) {
-        let (used, max) = (self.table.len(), self.table.capacity());
-        cx.warn_once(Capacity::Members, used - 1, used, max);
-    }
-
-    /// Warns if the memory for names, zones and tags has become nearly full. `before` is the number of bytes in use
-    /// before the last change.
-    pub(crate) fn warn_when_texts_fill(&mut self, cx: &mut Context, before: u32) {
-        let (used, max) = self.table.text_bytes();
-        cx.warn_once(Capacity::TextBytes, before, used, max);
     }
 
     /// Forgets a member that is down, earlier than usual, to make room for a live member.
@@ -103,7 +106,7 @@ impl Members {
     pub(crate) fn forget(&mut self, cx: &mut Context, slot: MemberSlot) {
         let member = *self.table.get(slot);
         debug_assert!(!member.state.is_up(), "only members that are down are forgotten");
-        let forgotten = self.member_ref(cx, slot);
+        let forgotten = self.table.member_ref(cx, slot);
         self.note_forgetting(slot);
         self.forgotten.remember(ForgottenMember {
             id: member.id,
@@ -136,11 +139,6 @@ impl Members {
         self.note_departure(slot, self.table.get(slot).boot);
         self.table.remove(slot);
         self.note_changed(slot);
-        debug_assert_eq!(self.listed_count() + 1, self.table.len());
-    }
-
-    /// Returns the number of members that the roster lists as up or down.
-    pub(in crate::members) fn listed_count(&self) -> u32 {
-        self.roster.up_len() + self.roster.down_len()
+        debug_assert_eq!(self.roster.listed_count() + 1, self.table.len());
     }
 }

@@ -11,6 +11,9 @@
 use crate::bounded::{MemberSlot, NONE, boxed_slice};
 use crate::types::{Instant, Rng};
 
+/// A partition is considered possible if at least one member is down for this many that are up.
+const HALF_FROM_ONE_IN: u32 = 8;
+
 /// The slots of members that are up and of those that are down.
 #[derive(Debug)]
 pub struct Roster {
@@ -322,6 +325,21 @@ impl Roster {
             let (above, here) = (self.heap_slot((node - 1) / 2), self.heap_slot(node));
             assert!((down_since(above), above) < (down_since(here), here), "the heap is not in order at {node}");
         }
+    }
+
+    /// Returns the number of members that are up, including this node.
+    pub(crate) fn up_count(&self) -> u32 {
+        self.up_len() + 1
+    }
+
+    /// Returns the number of members that the roster lists as up or down.
+    pub(in crate::members) fn listed_count(&self) -> u32 {
+        self.up_len() + self.down_len()
+    }
+
+    /// Whether so many members are down that they may be the other half of a partitioned cluster.
+    pub(crate) fn may_be_half_of_a_cluster(&self) -> bool {
+        self.down_len() * HALF_FROM_ONE_IN >= self.up_count()
     }
 }
 

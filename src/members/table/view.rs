@@ -2,8 +2,8 @@
 
 use core::net::SocketAddr;
 
-use super::LOCAL_SLOT;
 use super::tags::Tags;
+use super::{LOCAL_SLOT, Table};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Named};
 use crate::events::MemberRef;
@@ -11,31 +11,26 @@ use crate::members::Members;
 use crate::types::{BootId, Incarnation, Name, NodeId, Span};
 use crate::wire::State;
 
-impl Members {
+impl Table {
     /// Returns a member with its name, for a notice.
     pub(crate) fn named(&self, member: NodeId) -> Named {
-        (member, self.table.find(member).and_then(|slot| Name::new(self.table.texts(slot).0)))
-    }
-
-    /// Returns the member at a slot, in the form for the embedder.
-    pub(crate) fn view(&self, slot: MemberSlot) -> MemberView<'_> {
-        MemberView { state: self.shown_state(slot), ..self.entry(slot) }
+        (member, self.find(member).and_then(|slot| Name::new(self.texts(slot).0)))
     }
 
     /// Like [`Self::view`], but with the state in the table: a member of an unreachable zone is not shown as dead.
     pub(crate) fn entry(&self, slot: MemberSlot) -> MemberView<'_> {
-        let m = self.table.get(slot);
-        let (name, zone, raw_tags) = self.table.texts(slot);
+        let m = self.get(slot);
+        let (name, zone, raw_tags) = self.texts(slot);
         MemberView {
             id: m.id,
             boot: m.boot,
             incarnation: m.incarnation,
             state: m.state,
-            addr: self.table.addr(slot),
+            addr: self.addr(slot),
             name,
             zone,
             raw_tags,
-            rtt: self.table.contact(slot).rtt.smoothed(),
+            rtt: self.contact(slot).rtt.smoothed(),
             verified: m.has_acked,
             is_self: slot == LOCAL_SLOT,
         }
@@ -43,15 +38,22 @@ impl Members {
 
     /// Returns the member at a slot, in the form that events contain.
     pub(crate) fn member_ref(&self, cx: &Context, slot: MemberSlot) -> MemberRef {
-        let m = self.table.get(slot);
-        let name = Name::accepted(self.table.name(slot));
+        let m = self.get(slot);
+        let name = Name::accepted(self.name(slot));
         MemberRef {
             id: m.id,
             name: name.unwrap_or(cx.me.name),
-            addr: self.table.addr(slot),
+            addr: self.addr(slot),
             boot: m.boot,
             incarnation: m.incarnation,
         }
+    }
+}
+
+impl Members {
+    /// Returns the member at a slot, in the form for the embedder.
+    pub(crate) fn view(&self, slot: MemberSlot) -> MemberView<'_> {
+        MemberView { state: self.topology().shown_state(slot), ..self.table.entry(slot) }
     }
 }
 

@@ -81,7 +81,7 @@ impl Members {
             // Refutations can wait for the next gossip round. One datagram then contains those of several members.
             return;
         }
-        self.has_updates_for_zones |= self.forwards_to_other_zones(cx, slot);
+        self.has_updates_for_zones |= self.topology().forwards_to_other_zones(cx, slot);
         let earlier = self.unpushed.unwrap_or(UnpushedUpdates { from, has_down_member: false });
         self.unpushed = Some(UnpushedUpdates {
             from: if earlier.from == from { from } else { None },
@@ -94,9 +94,9 @@ impl Members {
     pub(in crate::members) fn repeat_refutation(&mut self, cx: &mut Context) {
         self.announce_with_priority(cx, LOCAL_SLOT, Form::Claim, UpdatePriority::Refutation, None);
         for at in (0..self.zones.all().len()).filter(|at| self.zones.is_far_zone(*at)) {
-            let Some(slot) = self.random_in(&mut cx.rng, at, |_| true) else { continue };
+            let Some(slot) = self.topology().random_in(&mut cx.rng, at, |_| true) else { continue };
             if cx.budgets.eager.spend(cx.now(), 1) {
-                cx.push(self.outgoing(slot, Message::Gossip { continues: false }));
+                cx.push(self.table.outgoing(slot, Message::Gossip { continues: false }));
             }
         }
     }

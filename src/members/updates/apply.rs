@@ -12,6 +12,7 @@ use crate::members::Members;
 use crate::members::table::missing::Departure;
 use crate::members::table::{LOCAL_SLOT, MembershipChange, Table};
 use crate::members::zones::reach::Route;
+use crate::members::zones::topology::Topology;
 use crate::types::{Incarnation, Instant, NodeId, Phase, Span};
 use crate::wire::{Claim, Profile, RawClaim, State, VERSION, ZONE_RINGS_VERSION};
 
@@ -38,7 +39,7 @@ pub(crate) enum UpdateSource {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClusterTiming {
     /// The number of members that were up when the other values were computed.
-    members: u32,
+    pub(in crate::members) members: u32,
     /// The settle time: the time after which an update should have reached all members.
     pub(crate) settle: Span,
     /// The number of times that each member sends an update.
@@ -51,17 +52,21 @@ fn known_before(cx: &Context) -> Incarnation {
     if cx.phase() == Phase::Joining { Incarnation::new(u32::MAX / 2, 0) } else { Incarnation::default() }
 }
 
-impl Members {
-    /// Returns the settle time: the time after which an update should have reached all members. Until then, the
-    /// fingerprint in the headers does not include the update.
-    pub(crate) fn settle_time(&self) -> Span {
-        debug_assert_eq!(self.timing.members, self.up_count(), "the timing follows the size of the cluster");
-        self.timing.settle
+impl Topology<'_> {
+    /// Whether a claim of death comes from another zone than the subject's, and from a member below protocol version 4.
+    /// Such a sender declares a whole zone dead if only its own route there fails.
+    fn may_rest_on_one_route(&self, slot: MemberSlot, source: UpdateSource) -> bool {
+        let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
+        let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
+        let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
+        is_older && is_elsewhere && !self.zones.is_unreachable(slot)
     }
+}
 
+impl Members {
     /// Updates all values that depend on the number of members that are up.
     pub(in crate::members) fn update_cluster_timing(&mut self, cx: &mut Context) {
-        let members = self.up_count();
+        let members = self.roster.up_count();
         if self.timing.members != members {
             let (settle, sends) = (self.spread.time_to_all(members), self.spread.sends(members));
             self.timing = ClusterTiming { members, settle, sends };
@@ -96,7 +101,7 @@ impl Members {
             cx.counters.claims_known += 1;
             // If the other instance is the sender, `send_held_profile` replies with the profile that is held here.
             let is_from_third_member = sender != claim.subject && source != UpdateSource::Gossip { from: None };
-            if is_from_third_member && self.is_namesake_in_generation(slot, &claim) {
+            if is_from_third_member && self.table.is_namesake_in_generation(slot, &claim) {
                 self.send_held_profile_to_namesake(cx, slot, profile);
             }
         }
@@ -113,14 +118,6 @@ impl Members {
                 self.gossip.note_received(slot, limits, priority);
             }
         }
-    }
-
-    /// Whether a claim about another member matches its table entry. Always `false` for a suspicion, whose accuser may
-    /// be new.
-    pub(crate) fn equals_entry(&self, raw: &RawClaim) -> bool {
-        let Some(slot) = self.table.find(raw.subject()) else { return false };
-        let member = self.table.get(slot);
-        raw.says(member.incarnation, member.state) && member.state != State::Suspect && slot != LOCAL_SLOT
     }
 
     /// Applies a claim about a member whose profile should be known.
@@ -176,12 +173,12 @@ impl Members {
         let is_death = claim.state == State::Dead && held.0.is_up();
         let is_copy = matches!(source, UpdateSource::TableCopy { .. });
         let is_new = claim.boot == boot.short() && supersedes((claim.state, claim.incarnation), held);
-        if is_death && is_copy && is_new && self.is_unreachable(slot) {
+        if is_death && is_copy && is_new && self.zones.is_unreachable(slot) {
             // The sender has declared the whole zone dead, and this node cannot reach that zone either.
             return self.give_up(cx, slot, claim);
         }
-        let is_doubtful = is_death && self.may_rest_on_one_route(slot, source);
-        let is_left_to_zone = self.is_far(slot) && self.zones.route(slot) != Route::Detour;
+        let is_doubtful = is_death && self.topology().may_rest_on_one_route(slot, source);
+        let is_left_to_zone = self.zones.is_far(slot) && self.zones.route(slot) != Route::Detour;
         if is_death && is_copy && !is_left_to_zone {
             // The other members declared this member dead long ago, and will not confirm a new suspicion. A failed
             // probe of this node shortens the timeout, which would otherwise be the longest one.
@@ -223,15 +220,6 @@ impl Members {
             (State::Dead | State::Left, State::Alive) => (Form::Claim, UpdatePriority::Refutation),
         };
         self.announce_received(cx, slot, form, priority, source);
-    }
-
-    /// Whether a claim of death comes from another zone than the subject's, and from a member below protocol version 4.
-    /// Such a sender declares a whole zone dead if only its own route there fails.
-    fn may_rest_on_one_route(&self, slot: MemberSlot, source: UpdateSource) -> bool {
-        let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
-        let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
-        let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
-        is_older && is_elsewhere && !self.is_unreachable(slot)
     }
 
     /// Decides whether a claim that a member is dead counts only as a suspicion. If so, returns the tag of the accuser,
@@ -295,7 +283,7 @@ impl Members {
             self.changes.note(MembershipChange::Returned(before.settles_or_down_at));
         }
         self.table.set_profile(slot, profile);
-        self.warn_when_texts_fill(cx, texts_before);
+        self.table.warn_when_texts_fill(cx, texts_before);
         if profile.boot == before.boot {
             // The instance is the same, so its packet counter and round-trip time are still valid.
             let member = self.table.get_mut(slot);
@@ -365,8 +353,8 @@ impl Members {
             UpdatePriority::of(profile.claim.state, profile.claim.incarnation),
             source,
         );
-        self.warn_when_filling(cx);
-        self.warn_when_texts_fill(cx, texts_before);
+        self.table.warn_when_filling(cx);
+        self.table.warn_when_texts_fill(cx, texts_before);
     }
 
     /// Returns whether this node can accept a profile: the texts are not too long, and the member speaks this node's
@@ -398,7 +386,11 @@ impl Members {
         if state != State::Alive {
             self.apply_member_state(cx, slot, &profile.claim, now);
         }
-        debug_assert_eq!(self.listed_count() + 1, self.table.len(), "every other member is listed as up or down");
+        debug_assert_eq!(
+            self.roster.listed_count() + 1,
+            self.table.len(),
+            "every other member is listed as up or down"
+        );
     }
 
     /// Changes the state and the incarnation of a member as a claim says. The caller has checked that the claim
@@ -450,11 +442,11 @@ impl Members {
             // Most updates only raise the incarnation of a live member. This concerns no timer and causes no event.
             State::Alive if was == State::Alive => {}
             // To the program, the member stays dead until its zone answers again.
-            State::Alive if self.is_unreachable(slot) => {}
+            State::Alive if self.zones.is_unreachable(slot) => {}
             State::Alive => self.emit_about(cx, slot, Event::Refuted),
             State::Suspect => {
                 self.begin_suspicion(cx, slot, claim.accuser, since);
-                if was != State::Suspect && !self.is_unreachable(slot) {
+                if was != State::Suspect && !self.zones.is_unreachable(slot) {
                     self.emit_about(cx, slot, Event::Suspected);
                 }
             }
@@ -465,7 +457,7 @@ impl Members {
 
     /// Lists a member as up, and updates everything that depends on this.
     pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let (was_up, was_reachable) = (self.roster.is_up(slot), self.is_reachable(slot));
+        let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
@@ -482,7 +474,7 @@ impl Members {
     pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         self.table.get_mut(slot).settles_or_down_at = now;
-        let (was_up, was_reachable) = (self.roster.is_up(slot), self.is_reachable(slot));
+        let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
         self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
@@ -496,12 +488,7 @@ impl Members {
 
     /// Emits an event about the member at a slot.
     fn emit_about(&mut self, cx: &mut Context, slot: MemberSlot, event: fn(MemberRef) -> Event) {
-        let member = self.member_ref(cx, slot);
+        let member = self.table.member_ref(cx, slot);
         cx.emit(event(member));
-    }
-
-    /// Notes that the embedder should read the member at a slot again.
-    pub(crate) fn note_changed(&mut self, slot: MemberSlot) {
-        self.changed.insert(slot);
     }
 }

@@ -101,7 +101,7 @@ impl Members {
         for slot in peers.iter().chain(&bridges) {
             if cx.budgets.eager.covers(now, 1) && self.spend_on_updates(cx) && cx.budgets.eager.spend(now, 1) {
                 cx.counters.eager_sends += 1;
-                cx.push(self.outgoing(*slot, Message::Gossip { continues: false }));
+                cx.push(self.table.outgoing(*slot, Message::Gossip { continues: false }));
             } else {
                 cx.counters.eager_held += 1;
             }

@@ -40,7 +40,7 @@ impl Members {
     /// Notes that a member is suspected or has refuted, so that its claim is forwarded. The push is left to a timer that
     /// is due at once, so that all changes of the datagrams in the socket leave together.
     pub(in crate::members) fn push_fast(&mut self, cx: &mut Context, slot: MemberSlot) {
-        if cx.params.fast.is_none() || cx.phase() != Phase::Joined || self.is_far(slot) {
+        if cx.params.fast.is_none() || cx.phase() != Phase::Joined || self.zones.is_far(slot) {
             return;
         }
         let waiting = &mut self.fast_push.waiting;
@@ -59,7 +59,7 @@ impl Members {
         push.pushed = push.waiting.take();
         for slot in self.eager_peers(cx) {
             cx.counters.fast_pushes += 1;
-            cx.push(self.outgoing(slot, Message::FastClaims));
+            cx.push(self.table.outgoing(slot, Message::FastClaims));
         }
     }
 

@@ -39,7 +39,7 @@ impl Members {
         // In a mass failure, half of the datagrams may go to dead members. And with more claims, it is more likely that
         // one of them misses a member. So each claim is sent more often.
         let together = self.gossip.claims_together().map_or(1, |claims| claims.saturating_pow(2));
-        let derived = || self.spread.sends(self.up_count().saturating_mul(together));
+        let derived = || self.spread.sends(self.roster.up_count().saturating_mul(together));
         match cx.params.sends {
             Sends::Derived => [derived(); 2],
             Sends::Times(n) => [n; 2],

@@ -6,12 +6,13 @@
 use arrayvec::ArrayVec;
 
 use super::reach::{Reach, Route};
-use super::table::{Regrouped, ZONES_MAX, Zones};
+use super::table::{Regrouped, ZONES_MAX};
+use super::topology::Topology;
 use super::zone::{BRIDGES, Zone, ZoneLink};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::members::table::{LOCAL_SLOT, Roster, Table, first_from};
+use crate::members::table::{LOCAL_SLOT, first_from};
 use crate::types::{NodeId, Rng, Span};
 use crate::wire::State;
 
@@ -28,7 +29,7 @@ fn bridge_point(id: NodeId, zone: NodeId, nth: u64) -> NodeId {
 /// unresponsive members are only chosen if there are no others.
 fn choose_bridges(
     cx: &Context,
-    (zones, table, roster): (&Zones, &Table, &Roster),
+    Topology { table, roster, zones }: Topology<'_>,
     at: usize,
 ) -> ArrayVec<MemberSlot, BRIDGES> {
     let name = zones.all()[at].name;
@@ -50,16 +51,54 @@ fn choose_bridges(
     chosen
 }
 
-impl Members {
+impl Topology<'_> {
     /// Returns the members that forward this node's data within the zone at index `at`. Only far zones have any.
     pub(super) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<MemberSlot, BRIDGES> {
         if !self.zones.is_far_zone(at) {
             return ArrayVec::new_const();
         }
         let present = self.zones.current_bridges(at).cloned();
-        present.unwrap_or_else(|| choose_bridges(cx, (&self.zones, &self.table, &self.roster), at))
+        present.unwrap_or_else(|| choose_bridges(cx, *self, at))
     }
 
+    /// Whether this node forwards updates about the member at `slot` to other zones. See [`Topology::is_in_charge_of`].
+    pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: MemberSlot) -> bool {
+        self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
+    }
+
+    /// Whether this node is one of the two members of its zone that are responsible for the member at `slot`. They are
+    /// chosen by a hash of that member's id, so the whole zone agrees on them.
+    pub(super) fn is_in_charge_of(&self, cx: &Context, slot: MemberSlot) -> bool {
+        let subject = self.table.get(slot).id;
+        let is_candidate = |slot: MemberSlot| {
+            self.zones.is_own(slot) && (slot == LOCAL_SLOT && cx.is_member() || self.roster.is_up(slot))
+        };
+        (0..BRIDGES as u64)
+            .any(|nth| first_from(self.table, bridge_point(subject, subject, nth), is_candidate) == Some(LOCAL_SLOT))
+    }
+
+    /// Returns a random up member of the zone at index `at` of [`Zones::all`] that supports zones and matches `wanted`.
+    pub(in crate::members) fn random_in(
+        &self,
+        rng: &mut Rng,
+        at: usize,
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> Option<MemberSlot> {
+        let is_candidate = |slot: MemberSlot| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
+        first_from(self.table, NodeId::from_u64(rng.next_u64()), |slot| is_candidate(slot) && wanted(slot))
+    }
+
+    /// Returns a member to ask for data from the zone of the member at `slot`: a random member of that zone, or the
+    /// helper that reaches the zone if this node cannot.
+    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: MemberSlot) -> Option<MemberSlot> {
+        if self.zones.route(slot) == Route::Detour {
+            return self.proven_helper(slot);
+        }
+        self.random_in(rng, self.zones.position(slot)?, |_| true)
+    }
+}
+
+impl Members {
     /// Adds a member to its zone, or removes it if it is not up. Then updates which members are near.
     pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         self.enter_or_leave_zone(cx, slot, is_up);
@@ -126,11 +165,6 @@ impl Members {
         }
     }
 
-    /// Whether a member is far: it is in another large zone, and this node's zone is large too.
-    pub(crate) fn is_far(&self, slot: MemberSlot) -> bool {
-        self.zones.is_far(slot)
-    }
-
     /// Returns the members that forward this node's data within the other large zones (its bridges).
     pub(crate) fn bridges(&mut self, cx: &Context) -> Bridges {
         self.bridges_where(cx, |_| true)
@@ -150,45 +184,9 @@ impl Members {
             if !zones.is_far_zone(at) || !wanted(&mut zones.all_mut()[at]) {
                 continue;
             }
-            let chosen = zones.bridges(at, |zones| choose_bridges(cx, (zones, table, roster), at));
+            let chosen = zones.bridges(at, |zones| choose_bridges(cx, Topology { table, roster, zones }, at));
             all.extend(chosen.iter().copied());
         }
         all
-    }
-
-    /// Whether this node forwards updates about the member at `slot` to other zones. See [`Self::is_in_charge_of`].
-    pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: MemberSlot) -> bool {
-        self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
-    }
-
-    /// Whether this node is one of the two members of its zone that are responsible for the member at `slot`. They are
-    /// chosen by a hash of that member's id, so the whole zone agrees on them.
-    pub(super) fn is_in_charge_of(&self, cx: &Context, slot: MemberSlot) -> bool {
-        let subject = self.table.get(slot).id;
-        let is_candidate = |slot: MemberSlot| {
-            self.zones.is_own(slot) && (slot == LOCAL_SLOT && cx.is_member() || self.roster.is_up(slot))
-        };
-        (0..BRIDGES as u64)
-            .any(|nth| first_from(&self.table, bridge_point(subject, subject, nth), is_candidate) == Some(LOCAL_SLOT))
-    }
-
-    /// Returns a random up member of the zone at index `at` of [`Zones::all`] that supports zones and matches `wanted`.
-    pub(in crate::members) fn random_in(
-        &self,
-        rng: &mut Rng,
-        at: usize,
-        wanted: impl Fn(MemberSlot) -> bool,
-    ) -> Option<MemberSlot> {
-        let is_candidate = |slot: MemberSlot| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
-        first_from(&self.table, NodeId::from_u64(rng.next_u64()), |slot| is_candidate(slot) && wanted(slot))
-    }
-
-    /// Returns a member to ask for data from the zone of the member at `slot`: a random member of that zone, or the
-    /// helper that reaches the zone if this node cannot.
-    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: MemberSlot) -> Option<MemberSlot> {
-        if self.zones.route(slot) == Route::Detour {
-            return self.proven_helper(slot);
-        }
-        self.random_in(rng, self.zones.position(slot)?, |_| true)
     }
 }

@@ -9,6 +9,8 @@
 use arrayvec::ArrayVec;
 
 use super::reach::{Route, Silence};
+use super::table::Zones;
+use super::topology::Topology;
 use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Timer};
@@ -25,6 +27,44 @@ const NEAR_HELPERS: usize = 3;
 
 const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
 
+impl Zones {
+    /// Returns the time between two pings to a zone that does not answer this node.
+    fn retry_interval(&self, at: usize) -> Span {
+        (self.all()[at].link.interval / RETRIES_IN_INTERVAL).max(self.pause_between_pings(at))
+    }
+
+    /// Whether a member is in another large zone, but is probed like a local one because this node is in no large zone.
+    fn is_near_in_large_zone(&self, slot: MemberSlot) -> bool {
+        let zone = self.position(slot).filter(|at| Some(*at) != self.position(LOCAL_SLOT));
+        self.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.all()[at].is_large())
+    }
+
+    /// Whether this node or a helper has heard from a member's zone since `since`. True if the member has no zone.
+    pub(in crate::members) fn is_zone_heard_since(&self, slot: MemberSlot, since: Instant) -> bool {
+        self.get(slot).is_none_or(|zone| match zone.reach.route() {
+            Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),
+            Route::Detour => zone.heard_by_helper_at >= since,
+            Route::Unreachable { .. } => false,
+        })
+    }
+}
+
+impl Topology<'_> {
+    /// Pings the member that was last known to be alive in the zone of `silent`. If most members of a zone are dead,
+    /// random pings may miss the others. This ping does not count if it fails, but its ack shows that the zone answers.
+    fn ping_last_alive(&self, cx: &mut Context, silent: MemberSlot) {
+        let is_candidate = |slot: &MemberSlot| {
+            let is_there = self.zones.takes_part(*slot) && self.zones.position(*slot) == self.zones.position(silent);
+            is_there && self.table.get(*slot).state == State::Alive
+        };
+        // A member that has just joined or refuted is alive, even if it has sent nothing to this node.
+        let alive_at = |slot: &MemberSlot| self.table.get(*slot).heard_at.max(self.table.get(*slot).settles_at());
+        if let Some(slot) = self.roster.up().iter().copied().filter(is_candidate).max_by_key(alive_at) {
+            self.table.ping_without_probe(cx, slot);
+        }
+    }
+}
+
 impl Members {
     /// Pings the other large zones for which a ping is due, and arms the timer for the next one.
     pub(crate) fn contact_due_zones(&mut self, cx: &mut Context) {
@@ -33,7 +73,7 @@ impl Members {
             if !self.zones.is_far_zone(at) {
                 continue;
             }
-            let retry_after = self.retry_interval(at);
+            let retry_after = self.zones.retry_interval(at);
             let zone = &mut self.zones.all_mut()[at];
             if zone.contact_at <= now {
                 let is_direct = zone.reach.route() == Route::Direct;
@@ -42,11 +82,6 @@ impl Members {
             }
             cx.arm_earlier(Timer::Zones, self.zones.all()[at].contact_at);
         }
-    }
-
-    /// Returns the time between two pings to a zone that does not answer this node.
-    fn retry_interval(&self, at: usize) -> Span {
-        (self.zones.all()[at].link.interval / RETRIES_IN_INTERVAL).max(self.zones.pause_between_pings(at))
     }
 
     /// Pings a random member of another zone. If the last ping there failed, prefers members that have not been silent,
@@ -61,12 +96,12 @@ impl Members {
             // A restarted seed may found a cluster, and must be found before it reports ready. Two members ping it.
             let is_seed = |slot: &MemberSlot| self.join.targets.is_seed(self.table.addr(*slot));
             let mut seeds = self.roster.up().iter().copied().filter(is_there).filter(is_seed);
-            preferred = seeds.next().filter(|slot| self.is_in_charge_of(cx, *slot));
+            preferred = seeds.next().filter(|slot| self.topology().is_in_charge_of(cx, *slot));
         }
         if preferred.is_none() && !zone.reach.is_settled() {
-            preferred = self.random_in(&mut cx.rng, at, is_responsive);
+            preferred = self.topology().random_in(&mut cx.rng, at, is_responsive);
         }
-        if let Some(slot) = preferred.or_else(|| self.random_in(&mut cx.rng, at, |_| true)) {
+        if let Some(slot) = preferred.or_else(|| self.topology().random_in(&mut cx.rng, at, |_| true)) {
             self.contact(cx, at, slot);
             if self.zones.all()[at].reach.unreachable_since().is_some() {
                 self.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
@@ -80,7 +115,7 @@ impl Members {
         let is_accusing = self.table.get(slot).probe.is_some() && self.table.get(slot).state == State::Suspect;
         self.probe(cx, slot);
         let index = self.table.get(slot).probe.filter(|_| !is_accusing);
-        let is_far = self.is_far(slot);
+        let is_far = self.zones.is_far(slot);
         match index.and_then(|index| self.probes.get_mut(index.into())) {
             Some(probe) => probe.needs_ack = is_far,
             None => self.contact_by(cx, at, cx.now() + cx.params.probe_interval),
@@ -105,7 +140,7 @@ impl Members {
     /// member gets time for two pings before it counts as unreachable.
     pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: MemberSlot) {
         let Some(at) = self.zones.position(slot).filter(|_| self.zones.takes_part(slot)) else { return };
-        let until = cx.now() + self.retry_interval(at) + cx.params.probe_interval;
+        let until = cx.now() + self.zones.retry_interval(at) + cx.params.probe_interval;
         let zone = &mut self.zones.all_mut()[at];
         if !zone.reach.answers() && zone.awaited_newcomer(cx.now()).is_none() && cx.is_member() {
             zone.newcomer = Some((slot, until));
@@ -116,23 +151,17 @@ impl Members {
     /// Begins to check the zone of a member that has not answered a ping which this node sent for another member.
     pub(in crate::members) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: MemberSlot) {
         let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
-        if answers && cx.phase() == Phase::Joined && self.is_far(slot) && !self.zones.is_limited(slot) {
+        if answers && cx.phase() == Phase::Joined && self.zones.is_far(slot) && !self.zones.is_limited(slot) {
             self.contact_zone_of(cx, slot);
-        } else if cx.phase() == Phase::Joined && self.is_near_in_large_zone(slot) {
+        } else if cx.phase() == Phase::Joined && self.zones.is_near_in_large_zone(slot) {
             self.probe(cx, slot);
         }
-    }
-
-    /// Whether a member is in another large zone, but is probed like a local one because this node is in no large zone.
-    fn is_near_in_large_zone(&self, slot: MemberSlot) -> bool {
-        let zone = self.zones.position(slot).filter(|at| Some(*at) != self.zones.position(LOCAL_SLOT));
-        self.zones.takes_part(slot) && !self.is_far(slot) && zone.is_some_and(|at| self.zones.all()[at].is_large())
     }
 
     /// Probes two more members of the zone of `accused`, if it is another large zone and near. No member of a large
     /// zone reports the loss of a whole zone, so nodes outside the large zones must detect it themselves.
     pub(in crate::members) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: MemberSlot) {
-        if self.is_near_in_large_zone(accused) {
+        if self.zones.is_near_in_large_zone(accused) {
             self.probe_two_beside(cx, accused);
         }
     }
@@ -143,7 +172,7 @@ impl Members {
         for _ in 0..2 {
             let is_untried =
                 |slot: MemberSlot| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();
-            if let Some(slot) = self.random_in(&mut cx.rng, at, |slot| slot != accused && is_untried(slot)) {
+            if let Some(slot) = self.topology().random_in(&mut cx.rng, at, |slot| slot != accused && is_untried(slot)) {
                 self.probe(cx, slot);
             }
         }
@@ -153,7 +182,7 @@ impl Members {
     /// zone may have forgotten the death while this node was paused, or the claim came through a member below protocol
     /// version 4, and counts only as a suspicion.
     pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: MemberSlot) {
-        if self.is_unreachable(slot) {
+        if self.zones.is_unreachable(slot) {
             return;
         }
         self.probe(cx, slot);
@@ -181,14 +210,14 @@ impl Members {
         };
         let is_direct = zone.reach.route() == Route::Direct;
         let mut helpers = Helpers::new();
-        helpers.extend(self.proven_helper(probe.target));
+        helpers.extend(self.topology().proven_helper(probe.target));
         if helpers.is_empty() || zone.reach.route() != Route::Detour || !zone.reach.is_settled() {
             let mut near = [MemberSlot::NONE; NEAR_HELPERS];
             let wanted = if self.zones.is_limited(probe.target) { 1 } else { NEAR_HELPERS };
-            let is_new = |slot: MemberSlot| self.can_help(slot, probe.target) && !helpers.contains(&slot);
+            let is_new = |slot: MemberSlot| self.table.can_help(slot, probe.target) && !helpers.contains(&slot);
             let found = self.roster.sample(&mut cx.rng, &mut near[..wanted], is_new);
             helpers.extend(near[..found].iter().copied());
-            self.add_helper_in_third_zone(cx, probe.target, &mut helpers);
+            self.topology().add_helper_in_third_zone(cx, probe.target, &mut helpers);
         }
         let wait = self.request_pings(cx, index, &helpers) + probe.timeout;
         cx.arm(Timer::ProbeInFlight(index), cx.now() + wait);
@@ -196,21 +225,7 @@ impl Members {
             probe.asks_about_zone = true;
         }
         if is_direct {
-            self.ping_last_alive(cx, probe.target);
-        }
-    }
-
-    /// Pings the member that was last known to be alive in the zone of `silent`. If most members of a zone are dead,
-    /// random pings may miss the others. This ping does not count if it fails, but its ack shows that the zone answers.
-    fn ping_last_alive(&self, cx: &mut Context, silent: MemberSlot) {
-        let is_candidate = |slot: &MemberSlot| {
-            let is_there = self.zones.takes_part(*slot) && self.zones.position(*slot) == self.zones.position(silent);
-            is_there && self.table.get(*slot).state == State::Alive
-        };
-        // A member that has just joined or refuted is alive, even if it has sent nothing to this node.
-        let alive_at = |slot: &MemberSlot| self.table.get(*slot).heard_at.max(self.table.get(*slot).settles_at());
-        if let Some(slot) = self.roster.up().iter().copied().filter(is_candidate).max_by_key(alive_at) {
-            self.ping_without_probe(cx, slot);
+            self.topology().ping_last_alive(cx, probe.target);
         }
     }
 
@@ -222,7 +237,7 @@ impl Members {
             return;
         };
         self.end_probe_of(cx, slot);
-        let Some(at) = self.zones.position(slot).filter(|_| self.is_far(slot)) else { return };
+        let Some(at) = self.zones.position(slot).filter(|_| self.zones.is_far(slot)) else { return };
         let (is_bridge, pause) = (self.zones.is_bridge(slot), self.zones.pause_between_pings(at));
         self.zones.note_silent(slot, pinged_at);
         let zone = &mut self.zones.all_mut()[at];
@@ -288,7 +303,7 @@ impl Members {
     pub(in crate::members) fn note_answer_through(&mut self, cx: &mut Context, target: MemberSlot, helper: MemberSlot) {
         let Some(zone) = self.zones.get_mut(target) else { return };
         (zone.helper, zone.heard_by_helper_at) = (Some(helper), cx.now());
-        if self.zones.takes_part(target) && !self.is_far(target) {
+        if self.zones.takes_part(target) && !self.zones.is_far(target) {
             self.reset_route(cx, target);
         }
     }
@@ -320,7 +335,7 @@ impl Members {
             Route::Direct => {}
             Route::Detour => {
                 if let Some(helper) = zone.helper.filter(|slot| self.table.at(*slot).is_some()) {
-                    let (through, same_zone) = (self.member_ref(cx, helper).name, self.zones.is_own(helper));
+                    let (through, same_zone) = (self.table.member_ref(cx, helper).name, self.zones.is_own(helper));
                     cx.notify(Notice::ZoneDetour { zone: zone.name, through, same_zone });
                 }
             }
@@ -328,15 +343,6 @@ impl Members {
                 cx.notify(Notice::ZoneUnreachable { zone: zone.name, members: zone.up_count() });
             }
         }
-    }
-
-    /// Whether this node or a helper has heard from a member's zone since `since`. True if the member has no zone.
-    pub(in crate::members) fn is_zone_heard_since(&self, slot: MemberSlot, since: Instant) -> bool {
-        self.zones.get(slot).is_none_or(|zone| match zone.reach.route() {
-            Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),
-            Route::Detour => zone.heard_by_helper_at >= since,
-            Route::Unreachable { .. } => false,
-        })
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod reach;
 pub(crate) mod repair_lottery;
 mod round_trips;
 pub(crate) mod table;
+pub(crate) mod topology;
 mod unreachable;
 pub(crate) mod view;
 pub(crate) mod zone;

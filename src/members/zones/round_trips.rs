@@ -4,6 +4,8 @@
 //! configuration are meant for the node's own zone, and can be shorter than a round trip to another one. So all members
 //! of a zone share one estimate, which also learns from acks that have come too late.
 
+use super::table::Zones;
+use super::topology::Topology;
 use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
@@ -12,7 +14,7 @@ use crate::types::Span;
 /// The longest wait for an answer that the round-trip time to a zone can cause.
 const WAIT_MAX: Span = Span::secs(4);
 
-impl Members {
+impl Zones {
     /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
     /// round trip to its zone has been measured.
     pub(crate) fn far_timeout(&self, slot: MemberSlot) -> Span {
@@ -20,7 +22,7 @@ impl Members {
     }
 
     fn timeout_of_zone(&self, slot: MemberSlot) -> Span {
-        let Some(zone) = self.zones.get(slot) else { return Span::ZERO };
+        let Some(zone) = self.get(slot) else { return Span::ZERO };
         // A ping to another large zone is not repeated, so wait a quarter longer even if the round-trip time hardly
         // varies.
         let floor = zone.rtt.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
@@ -32,11 +34,21 @@ impl Members {
         if !self.is_far(slot) {
             return;
         }
-        if let Some(zone) = self.zones.get_mut(slot) {
+        if let Some(zone) = self.get_mut(slot) {
             zone.rtt.add_sample(rtt);
         }
     }
+}
 
+impl Topology<'_> {
+    /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
+        let p = &cx.params;
+        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.zones.far_timeout(slot))
+    }
+}
+
+impl Members {
     /// Handles an ack that belongs to no probe in flight. If it answers a ping to a far member that has timed out, it
     /// raises the round-trip estimate of the zone.
     pub(in crate::members) fn on_late_ack(&mut self, cx: &mut Context, slot: MemberSlot) {
@@ -44,7 +56,7 @@ impl Members {
         let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now().since(pinged_at));
         if let Some(rtt) = rtt.filter(|rtt| *rtt <= WAIT_MAX) {
             // Limit the sample, because the member may have been paused.
-            self.note_far_round_trip(slot, rtt.min(self.ack_timeout(cx, slot) * 2));
+            self.zones.note_far_round_trip(slot, rtt.min(self.topology().ack_timeout(cx, slot) * 2));
         }
     }
 }

@@ -4,6 +4,7 @@
 //! return without a refutation. But views, reads, surveys and fences use [`Members::shown_state`], in which they are
 //! dead. After `down_after`, this node *gives them up*: it marks their entries dead, without announcing that either.
 
+use super::topology::Topology;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::Event;
@@ -17,30 +18,27 @@ const DEATHS_AT_ONCE: usize = 16;
 /// The time between two such batches.
 const DEATHS_APART: Span = Span::millis(100);
 
-impl Members {
-    /// Whether a member is up according to the table, but was reported as failed because its zone cannot be reached.
-    pub(crate) fn is_unreachable(&self, slot: MemberSlot) -> bool {
-        self.zones.is_unreachable(slot)
-    }
-
+impl Topology<'_> {
     /// Returns the state of a member as the program sees it: members of an unreachable zone are dead.
     pub(crate) fn shown_state(&self, slot: MemberSlot) -> State {
-        if self.is_unreachable(slot) { State::Dead } else { self.table.get(slot).state }
+        if self.zones.is_unreachable(slot) { State::Dead } else { self.table.get(slot).state }
     }
 
     /// Whether another member is up, and not in an unreachable zone.
     pub(crate) fn is_reachable(&self, slot: MemberSlot) -> bool {
-        self.roster.is_up(slot) && !self.is_unreachable(slot)
+        self.roster.is_up(slot) && !self.zones.is_unreachable(slot)
     }
 
     /// Returns the number of members that are up and not in an unreachable zone, including this node.
     pub(crate) fn reachable_count(&self) -> u32 {
-        self.up_count() - self.zones.unreachable_len()
+        self.roster.up_count() - self.zones.unreachable_len()
     }
+}
 
+impl Members {
     /// Reports a member as failed or as back, because the route to its zone has changed. Returns the change.
     pub(crate) fn report_reach(&mut self, cx: &mut Context, slot: MemberSlot) -> MembershipChange {
-        let (member, is_back) = (self.member_ref(cx, slot), self.is_unreachable(slot));
+        let (member, is_back) = (self.table.member_ref(cx, slot), self.zones.is_unreachable(slot));
         self.zones.set_unreachable(slot, !is_back);
         self.note_presence(cx, slot, !is_back);
         self.note_changed(slot);
@@ -64,7 +62,7 @@ impl Members {
         for _ in 0..DEATHS_AT_ONCE {
             let since = |slot: MemberSlot| self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
             let is_lost = |slot: &MemberSlot| {
-                self.is_unreachable(*slot) && since(*slot).is_some_and(|at| now.since(at) >= down_after)
+                self.zones.is_unreachable(*slot) && since(*slot).is_some_and(|at| now.since(at) >= down_after)
             };
             let Some(slot) = self.roster.up().iter().copied().find(is_lost) else { return };
             self.give_up(cx, slot, &Claim { state: State::Dead, ..self.table.get(slot).claim() });

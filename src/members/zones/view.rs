@@ -1,6 +1,8 @@
 //! Shows a zone to the program that embeds the node.
 
 use super::reach::Route;
+use super::table::Zones;
+use super::topology::Topology;
 use super::zone::{BRIDGES, ZoneTraffic};
 use crate::bounded::MemberSlot;
 use crate::context::Context;
@@ -32,10 +34,10 @@ pub struct ZoneView<'a> {
     pub traffic: ZoneTraffic,
 }
 
-impl Members {
+impl Zones {
     /// Returns the traffic with non-members and members without a zone: the total minus the traffic of all zones.
     fn traffic_outside(&self, cx: &Context) -> ZoneTraffic {
-        let (counters, zones) = (&cx.counters, self.zones.traffic());
+        let (counters, zones) = (&cx.counters, self.traffic());
         ZoneTraffic {
             sent_datagrams: counters.datagrams_sent - zones.sent_datagrams,
             sent_bytes: counters.bytes_sent - zones.sent_bytes,
@@ -43,9 +45,11 @@ impl Members {
             received_bytes: counters.bytes_received - zones.received_bytes,
         }
     }
+}
 
+impl Topology<'_> {
     /// Counts the members of a zone by state, or with `None` those that are in no zone. The other fields stay empty.
-    fn count_zone<'a>(&'a self, name: Option<&'a str>) -> ZoneView<'a> {
+    fn count_zone<'a>(&self, name: Option<&'a str>) -> ZoneView<'a> {
         let mut view = ZoneView {
             name: name.unwrap_or_default(),
             alive: 0,
@@ -59,7 +63,7 @@ impl Members {
         };
         for slot in self.table.slots().filter(|slot| self.zones.get(*slot).map(|zone| zone.name.as_str()) == name) {
             let count = match self.table.get(slot).state {
-                State::Alive | State::Suspect if self.is_unreachable(slot) => &mut view.unreachable,
+                State::Alive | State::Suspect if self.zones.is_unreachable(slot) => &mut view.unreachable,
                 State::Alive => &mut view.alive,
                 State::Suspect => &mut view.suspect,
                 State::Dead => &mut view.dead,
@@ -69,22 +73,24 @@ impl Members {
         }
         view
     }
+}
 
+impl Members {
     /// Returns all zones, and at the end the members that are in no zone, if there are any.
     pub(crate) fn zone_views<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = ZoneView<'a>> {
         let zones = self.zones.all();
         let id = |slot: MemberSlot| self.table.at(slot).map(|member| member.id);
         let all = zones.iter().enumerate().map(move |(at, zone)| {
-            let bridges = self.bridges_to(cx, at);
+            let bridges = self.topology().bridges_to(cx, at);
             ZoneView {
                 unreachable_since: zone.reach.unreachable_since(),
                 through: zone.helper.filter(|_| zone.reach.route() == Route::Detour).and_then(id),
                 bridges: core::array::from_fn(|nth| bridges.get(nth).copied().and_then(id)),
                 traffic: zone.traffic,
-                ..self.count_zone(Some(zone.name.as_str()))
+                ..self.topology().count_zone(Some(zone.name.as_str()))
             }
         });
-        let outside = ZoneView { traffic: self.traffic_outside(cx), ..self.count_zone(None) };
+        let outside = ZoneView { traffic: self.zones.traffic_outside(cx), ..self.topology().count_zone(None) };
         let has_members = outside.alive + outside.suspect + outside.dead > 0;
         all.chain(has_members.then_some(outside))
     }

@@ -1,0 +1,99 @@
+//! Shorthands for the other components: each method passes a call on to one field of [`Members`].
+
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Message, Named, Outgoing, Receiver, Sender};
+use crate::events::MemberRef;
+use crate::members::Members;
+use crate::members::table::MemberView;
+use crate::types::{BootId, NodeId, Rng, Span};
+use crate::wire::{RawClaim, State};
+
+impl Members {
+    pub(crate) fn outgoing(&self, slot: MemberSlot, message: Message) -> Outgoing {
+        self.table.outgoing(slot, message)
+    }
+
+    pub(crate) fn resolve(&self, receiver: Receiver) -> (Option<MemberSlot>, Option<BootId>) {
+        self.table.resolve(receiver)
+    }
+
+    pub(crate) fn peer_at(&self, slot: MemberSlot) -> (MemberSlot, BootId) {
+        self.table.peer_at(slot)
+    }
+
+    pub(crate) fn present_slot(&self, sender: &Sender) -> Option<MemberSlot> {
+        self.table.present_slot(sender)
+    }
+
+    pub(crate) fn is_member(&self, sender: &Sender) -> bool {
+        self.table.is_member(sender)
+    }
+
+    pub(crate) fn is_other_up(&self, slot: MemberSlot) -> bool {
+        self.table.is_other_up(slot)
+    }
+
+    pub(crate) fn travel_time(&self, slot: MemberSlot) -> Option<Span> {
+        self.table.travel_time(slot)
+    }
+
+    pub(crate) fn equals_entry(&self, raw: &RawClaim) -> bool {
+        self.table.equals_entry(raw)
+    }
+
+    pub(crate) fn named(&self, member: NodeId) -> Named {
+        self.table.named(member)
+    }
+
+    pub(crate) fn entry(&self, slot: MemberSlot) -> MemberView<'_> {
+        self.table.entry(slot)
+    }
+
+    pub(crate) fn member_ref(&self, cx: &Context, slot: MemberSlot) -> MemberRef {
+        self.table.member_ref(cx, slot)
+    }
+
+    pub(crate) fn warn_when_texts_fill(&self, cx: &mut Context, before: u32) {
+        self.table.warn_when_texts_fill(cx, before)
+    }
+
+    pub(crate) fn up_count(&self) -> u32 {
+        self.roster.up_count()
+    }
+
+    pub(crate) fn may_be_half_of_a_cluster(&self) -> bool {
+        self.roster.may_be_half_of_a_cluster()
+    }
+
+    pub(crate) fn is_far(&self, slot: MemberSlot) -> bool {
+        self.zones.is_far(slot)
+    }
+
+    pub(crate) fn is_unreachable(&self, slot: MemberSlot) -> bool {
+        self.zones.is_unreachable(slot)
+    }
+
+    pub(crate) fn far_timeout(&self, slot: MemberSlot) -> Span {
+        self.zones.far_timeout(slot)
+    }
+
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
+        self.topology().ack_timeout(cx, slot)
+    }
+
+    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: MemberSlot) -> Option<MemberSlot> {
+        self.topology().random_in_zone_of(rng, slot)
+    }
+
+    pub(crate) fn shown_state(&self, slot: MemberSlot) -> State {
+        self.topology().shown_state(slot)
+    }
+
+    pub(crate) fn is_reachable(&self, slot: MemberSlot) -> bool {
+        self.topology().is_reachable(slot)
+    }
+
+    pub(crate) fn reachable_count(&self) -> u32 {
+        self.topology().reachable_count()
+    }
+}
