@@ -22,6 +22,8 @@ mod repair;
 mod sealing;
 pub(crate) mod suspicion;
 pub(crate) mod table;
+#[cfg(test)]
+mod tests;
 pub(crate) mod updates;
 pub(crate) mod zones;
 

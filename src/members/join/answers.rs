@@ -50,8 +50,7 @@ impl Members {
     /// answer comes from a join target, or from a member that searches for a lost one.
     pub(crate) fn note_cookie(&mut self, cx: &mut Context, sender: Sender, cookie: Cookie) -> bool {
         let (now, id) = (cx.now(), sender.id);
-        if self.reachability.note_cookie(sender, &cookie) {
-            self.conclude_reachability(cx, false);
+        if self.reachability.on_cookie(cx, &self.table, sender, &cookie) {
             return false;
         }
         if self.join.walk().is_some_and(|walk| walk.next_nonce == Some(cookie.nonce)) {

@@ -15,9 +15,8 @@ use arrayvec::ArrayVec;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender};
 use crate::events::Notice;
-use crate::members::Members;
 use crate::members::probes::nonce;
-use crate::members::table::{LOCAL_SLOT, to_stranger};
+use crate::members::table::{LOCAL_SLOT, Roster, Table, to_stranger};
 use crate::types::{BootId, Instant, Phase, Span};
 use crate::wire::{Cookie, NackReason, State};
 
@@ -89,11 +88,23 @@ impl ReachabilityChecks {
         self.is_doubtful |= !is_same(advertised, seen);
     }
 
+    /// Ends a running check that has timed out. Otherwise begins a check if no ping has arrived for long, or if the
+    /// address may be wrong. Called once in each probe interval.
+    pub(super) fn review(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
+        let (now, interval) = (cx.now(), cx.params.probe_interval);
+        if !self.asked.is_empty() {
+            self.conclude(cx, table, now.since(self.began_at) >= interval);
+        } else if self.is_doubtful || now.since(self.pinged_at) >= interval * SILENT_INTERVALS {
+            self.ask(cx, table, roster);
+        }
+    }
+
     /// Handles the answer to a hello. Returns `false` if the hello was not sent to check this node's address.
-    pub(crate) fn note_cookie(&mut self, sender: Sender, cookie: &Cookie) -> bool {
+    pub(crate) fn on_cookie(&mut self, cx: &mut Context, table: &Table, sender: Sender, cookie: &Cookie) -> bool {
         let asked = self.asked.iter_mut().find(|asked| asked.hello_nonce == cookie.nonce && asked.boot == sender.boot);
         let Some(asked) = asked else { return false };
         asked.observed = Some(cookie.observed);
+        self.conclude(cx, table, false);
         true
     }
 
@@ -105,60 +116,37 @@ impl ReachabilityChecks {
         let all = seen.clone().all(|other| is_same(first, other));
         all.then(|| (first, 1 + seen.count() as u32))
     }
-}
-
-/// Whether two addresses are the same, even if one is an IPv4-mapped IPv6 address, or has an IPv6 scope.
-fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
-    (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
-}
-
-impl Members {
-    /// Ends a running check that has timed out. Otherwise begins a check if no ping has arrived for long, or if the
-    /// address may be wrong. Called once in each probe interval.
-    pub(crate) fn review_reachability(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        let interval = cx.params.probe_interval;
-        if !self.reachability.asked.is_empty() {
-            self.conclude_reachability(cx, now.since(self.reachability.began_at) >= interval);
-        } else if self.reachability.is_doubtful || now.since(self.reachability.pinged_at) >= interval * SILENT_INTERVALS
-        {
-            self.check_reachability(cx);
-        }
-    }
 
     /// Checks whether this node's address is reachable, because other members suspect this node, or have declared it
     /// dead. If a member has pinged it lately, its address is right and no check is needed.
-    pub(in crate::members) fn check_after_suspicion(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        if now.since(self.reachability.pinged_at) >= cx.params.probe_interval {
-            self.check_reachability(cx);
+    pub(in crate::members) fn on_suspicion(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
+        if cx.now().since(self.pinged_at) >= cx.params.probe_interval {
+            self.ask(cx, table, roster);
         }
     }
 
     /// Asks a few members whether they reach this node, and at which address they see it.
-    fn check_reachability(&mut self, cx: &mut Context) {
+    fn ask(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
         let now = cx.now();
-        let may_begin =
-            cx.phase() == Phase::Joined && now >= self.reachability.not_before && self.reachability.asked.is_empty();
+        let may_begin = cx.phase() == Phase::Joined && now >= self.not_before && self.asked.is_empty();
         if !may_begin {
             return;
         }
         let mut members = [MemberSlot::NONE; ASKED_MAX];
-        let table = &self.table;
-        let found = self.roster.sample(&mut cx.rng, &mut members, |slot| table.get(slot).state == State::Alive);
+        let found = roster.sample(&mut cx.rng, &mut members, |slot| table.get(slot).state == State::Alive);
         if found == 0 || !cx.budgets.repair.spend(now, found as u32) {
             return;
         }
-        self.reachability.is_doubtful = false;
-        self.reachability.began_at = now;
-        self.reachability.not_before = now + cx.params.probe_interval * SILENT_INTERVALS;
+        self.is_doubtful = false;
+        self.began_at = now;
+        self.not_before = now + cx.params.probe_interval * SILENT_INTERVALS;
         for (index, slot) in members[..found].iter().enumerate() {
             let hello_nonce = cx.rng.next_u64().max(1);
-            let (to, boot) = (self.table.addr(*slot), self.table.get(*slot).boot);
-            self.reachability.asked.push(AskedMember { boot, hello_nonce, observed: None, reaches: None });
+            let (to, boot) = (table.addr(*slot), table.get(*slot).boot);
+            self.asked.push(AskedMember { boot, hello_nonce, observed: None, reaches: None });
             cx.push(to_stranger(to, Message::Hello { nonce: hello_nonce }));
             let budget = cx.params.ack_ceiling;
-            cx.push(self.table.outgoing(
+            cx.push(table.outgoing(
                 *slot,
                 Message::PingRequest { target: LOCAL_SLOT, nonce: nonce::self_ping(index as u32), budget },
             ));
@@ -166,9 +154,10 @@ impl Members {
     }
 
     /// Handles the answer of a member that was asked to ping this node.
-    pub(in crate::members) fn on_reachability_answer(
+    pub(in crate::members) fn on_answer(
         &mut self,
         cx: &mut Context,
+        table: &Table,
         sender: Sender,
         index: u32,
         answer: Result<(), NackReason>,
@@ -179,49 +168,99 @@ impl Members {
             // The member does not know this instance yet, and has sent no ping.
             Err(NackReason::Unknown) => return,
         };
-        match self.reachability.asked.get_mut(index as usize).filter(|asked| asked.boot == sender.boot) {
+        match self.asked.get_mut(index as usize).filter(|asked| asked.boot == sender.boot) {
             Some(asked) => asked.reaches = Some(reaches),
             None => {
                 cx.counters.late_answers += 1;
                 return;
             }
         }
-        self.conclude_reachability(cx, false);
+        self.conclude(cx, table, false);
     }
 
     /// Ends the check of this node's address if a member has reached this node, if all asked members have answered, or
     /// if the time for the check is over (`is_over`).
-    pub(in crate::members) fn conclude_reachability(&mut self, cx: &mut Context, is_over: bool) {
-        debug_assert!(!self.reachability.asked.is_empty(), "a check is running");
+    fn conclude(&mut self, cx: &mut Context, table: &Table, is_over: bool) {
+        debug_assert!(!self.asked.is_empty(), "a check is running");
         let now = cx.now();
-        let asked = &self.reachability.asked;
+        let asked = &self.asked;
         let is_reached = asked.iter().any(|asked| asked.reaches == Some(true));
         let is_complete = asked.iter().all(|asked| asked.reaches.is_some() && asked.observed.is_some());
         if !is_reached && !is_complete && !is_over {
             return;
         }
         let is_unreached = asked.iter().any(|asked| asked.reaches == Some(false));
-        let seen = self.reachability.observed_addr();
-        self.reachability.asked.clear();
+        let seen = self.observed_addr();
+        self.asked.clear();
         if is_reached || !is_unreached {
             // Either a member has reached this node, or no member has reported a failure, perhaps because this node is
             // cut off. Neither shows that the address is wrong.
-            self.reachability.failed_checks = 0;
+            self.failed_checks = 0;
             return;
         }
-        let failed = self.reachability.failed_checks.min(DOUBLINGS_MAX);
-        self.reachability.failed_checks += 1;
-        let addr = self.table.addr(LOCAL_SLOT);
+        let failed = self.failed_checks.min(DOUBLINGS_MAX);
+        self.failed_checks += 1;
+        let addr = table.addr(LOCAL_SLOT);
         let elsewhere = seen.is_some_and(|(seen, _)| !is_same(seen, addr));
         let pause: Span = cx.params.probe_interval * (SILENT_INTERVALS << failed);
-        self.reachability.not_before = now + pause;
+        self.not_before = now + pause;
         if failed == 0 && !elsewhere {
             // The pings may have been lost. Check once more before anything is reported.
-            self.reachability.not_before = now + cx.params.probe_interval;
-            self.reachability.is_doubtful = true;
+            self.not_before = now + cx.params.probe_interval;
+            self.is_doubtful = true;
             return;
         }
         let (seen, members) = seen.map_or((None, 0), |(seen, members)| (Some(seen), members));
         cx.notify(Notice::Unreachable { addr, seen, members });
+    }
+}
+
+/// Whether two addresses are the same, even if one is an IPv4-mapped IPv6 address, or has an IPv6 scope.
+fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
+    (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Fixture, addr, at, cookie};
+    use crate::wire::SeedStatus;
+
+    /// Lets one member answer a running check. Returns whether the operator is told.
+    fn answer(checks: &mut ReachabilityChecks, fx: &mut Fixture, ping: Result<(), NackReason>, seen: u32) -> bool {
+        let sender = fx.sender(1);
+        let cookie = Cookie { observed: addr(seen), ..cookie(checks.asked[0].hello_nonce, SeedStatus::Joined) };
+        assert!(checks.on_cookie(&mut fx.cx, &fx.table, sender, &cookie));
+        checks.on_answer(&mut fx.cx, &fx.table, sender, 0, ping);
+        fx.cx.notices.pop().is_some()
+    }
+
+    #[test]
+    fn a_check_begins_after_ten_silent_intervals() {
+        let (mut fx, mut checks) = (Fixture::new(Phase::Joined, 5), ReachabilityChecks::new(at(0)));
+        let due = at(0) + fx.cx.params.probe_interval * SILENT_INTERVALS;
+        for (now, messages) in [(due - Span::nanos(1), 0), (due, 2 * ASKED_MAX)] {
+            fx.set_now(now);
+            checks.review(&mut fx.cx, &fx.table, &fx.roster);
+            assert_eq!(fx.sent().len(), messages);
+        }
+    }
+
+    #[test]
+    fn a_failure_is_reported_if_it_repeats_or_has_a_cause() {
+        let cases = [
+            (Ok(()), 7, &[false][..], "the ping has arrived"),
+            (Err(NackReason::Unknown), 7, &[false], "the member has sent no ping"),
+            (Err(NackReason::Silent), 7, &[true], "the member sees another address"),
+            (Err(NackReason::Silent), 0, &[false, true], "the first ping may have been lost"),
+        ];
+        for (ping, seen, reports, why) in cases {
+            let (mut fx, mut checks) = (Fixture::new(Phase::Joined, 1), ReachabilityChecks::new(at(0)));
+            for is_reported in reports {
+                fx.set_now(fx.cx.now() + fx.cx.params.probe_interval);
+                checks.on_suspicion(&mut fx.cx, &fx.table, &fx.roster);
+                assert_eq!(answer(&mut checks, &mut fx, ping, seen), *is_reported, "{why}");
+            }
+        }
     }
 }

@@ -254,7 +254,7 @@ impl Members {
         match nonce::decode(nonce) {
             Nonce::Probe(index, step) => self.on_probe_ack(cx, slot, index, step, nonce),
             Nonce::Relay(index) => self.on_relay_ack(cx, slot, index, nonce),
-            Nonce::SelfPing(index) => self.on_reachability_answer(cx, sender, index, Ok(())),
+            Nonce::SelfPing(index) => self.reachability.on_answer(cx, &self.table, sender, index, Ok(())),
             Nonce::PaddedPing(number) => self.on_path_ack(cx, slot, number),
             Nonce::Fast => self.on_fast_ack(cx, slot, nonce),
         }
@@ -326,7 +326,7 @@ impl Members {
         let (Some(slot), Some(reason)) = (sender.slot, raw.reason()) else { return };
         let index = match nonce::decode(nonce) {
             Nonce::Probe(index, ProbeStep::Helpers) => index,
-            Nonce::SelfPing(index) => return self.on_reachability_answer(cx, sender, index, Err(reason)),
+            Nonce::SelfPing(index) => return self.reachability.on_answer(cx, &self.table, sender, index, Err(reason)),
             Nonce::Fast => return self.on_fast_nack(cx, nonce, reason),
             Nonce::Probe(_, ProbeStep::Direct(_)) | Nonce::Relay(_) | Nonce::PaddedPing(_) => return,
         };

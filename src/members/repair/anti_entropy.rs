@@ -261,7 +261,7 @@ impl Members {
     /// each range in full before the next. Then no difference is left out for ever.
     pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
         let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
-        let room = listing_room(self.datagram_max(cx, slot) - self.seal_len());
+        let room = listing_room(self.paths.datagram_max(cx, &self.table, slot) - self.seal_len());
         let mut ranges = self.ranges_that_differ(raw, room);
         if ranges.len() > 1 {
             let start = cx.rng.below(ranges.len() as u32);

@@ -415,7 +415,7 @@ impl Members {
                 }
                 self.raise_incarnation(cx, above, claim.state);
                 cx.emit(Event::SelfRefuted { incarnation: above });
-                self.check_after_suspicion(cx);
+                self.reachability.on_suspicion(cx, &self.table, &self.roster);
             }
             State::Left => {
                 // This node was removed although it is alive. `Left` is final for a generation, so this node begins a

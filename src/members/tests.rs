@@ -1,0 +1,96 @@
+//! A context and a member table for the unit tests of the mechanisms, which need no node.
+
+use core::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::bounded::MemberSlot;
+use crate::config::{Config, Params};
+use crate::context::{Context, Me, NodeAccess, Outgoing, Sender};
+use crate::members::table::{LOCAL_SLOT, Roster, Table};
+use crate::members::zones::table::Zones;
+use crate::members::zones::topology::Topology;
+use crate::types::{BootId, ClusterKey, Incarnation, Instant, Name, NodeId, Phase, Rng, Span};
+use crate::wire::{Claim, Cookie, Profile, SeedStatus, State};
+
+/// Returns the time `ms` milliseconds after the start.
+pub fn at(ms: u64) -> Instant {
+    Instant::ZERO + Span::millis(ms)
+}
+
+/// Returns the address of the node with the number `n`.
+pub fn addr(n: u32) -> SocketAddr {
+    ([127, 0, 0, 1], 1_000 + n as u16).into()
+}
+
+/// Returns the id of the node with the number `n`.
+pub fn id(n: u32) -> NodeId {
+    NodeId::from_u64(u64::from(n) + 1)
+}
+
+/// Returns the boot id of the node with the number `n`.
+pub fn boot(n: u32) -> BootId {
+    BootId::from_u64(u64::from(n) + 1)
+}
+
+/// Returns the answer of a node that is alone and does not know this node.
+pub fn cookie(nonce: u64, status: SeedStatus) -> Cookie {
+    Cookie { nonce, cookie: 0, uptime_ms: 0, status, held: None, members: 1, end: 0, observed: addr(0) }
+}
+
+/// The inputs of a mechanism. This node has the number 0, and each member is in the slot with its number.
+pub struct Fixture {
+    pub cx: Context,
+    pub table: Table,
+    pub roster: Roster,
+    pub zones: Zones,
+    access: NodeAccess,
+}
+
+impl Fixture {
+    /// Creates a node with the default parameters that knows `others` live members.
+    pub fn new(phase: Phase, others: u32) -> Self {
+        let params = Arc::new(Params::try_from(Config::default()).expect("the defaults agree"));
+        let slots = params.limits.members as usize;
+        let (mut table, mut roster) = (Table::new(&params.limits), Roster::new(slots));
+        for n in 0..=others {
+            let (incarnation, state) = (Incarnation::new(1, 0), State::Alive);
+            let claim = Claim { subject: id(n), incarnation, state, accuser: 0, boot: boot(n).short() };
+            let profile =
+                Profile { claim, boot: boot(n), addr: addr(n), protocol: (1, 4), name: "n", zone: "", tags: &[] };
+            let slot = table.insert(&profile).expect("the table has room");
+            if slot != LOCAL_SLOT {
+                roster.set_up(slot, |_| Instant::ZERO);
+            }
+        }
+        let (name, cluster) = (Name::new("n").expect("a name"), ClusterKey::from_label(""));
+        let me = Me { name, started_at: at(0), id: id(0), boot: boot(0), cluster, counter: 0, also_accepted: None };
+        let (mut cx, access, mut phase_access) = Context::new(params, me, Rng::from_seed(1), (1, 2));
+        cx.set_phase(&mut phase_access, phase);
+        Self { cx, table, roster, zones: Zones::new(slots), access }
+    }
+
+    pub fn set_now(&mut self, now: Instant) {
+        self.cx.set_now(&self.access, now);
+    }
+
+    /// Marks the member with the number `n` as dead since now.
+    pub fn kill(&mut self, n: u32) {
+        let member = self.table.get_mut(MemberSlot::new(n));
+        (member.state, member.settles_or_down_at) = (State::Dead, self.cx.now());
+        self.roster.set_down(MemberSlot::new(n), |slot| self.table.get(slot).settles_or_down_at);
+    }
+
+    /// Returns the node with the number `n` as the sender of a datagram.
+    pub fn sender(&self, n: u32) -> Sender {
+        Sender { addr: addr(n), id: id(n), boot: boot(n), slot: self.table.find(id(n)) }
+    }
+
+    /// Empties the outbox, and returns its messages.
+    pub fn sent(&mut self) -> Vec<Outgoing> {
+        core::iter::from_fn(|| self.cx.next_outgoing()).collect()
+    }
+
+    pub fn topology(&self) -> Topology<'_> {
+        Topology { table: &self.table, roster: &self.roster, zones: &self.zones }
+    }
+}
