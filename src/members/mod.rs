@@ -25,6 +25,7 @@ pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 pub(crate) mod updates;
+mod whois;
 pub(crate) mod zones;
 
 pub(crate) use table::LOCAL_SLOT;
@@ -41,7 +42,6 @@ use join::applicants::Refusals;
 use join::progress::Joining;
 use join::recall::Recall;
 use join::targets::JoinTargets;
-use join::unopened::Unopened;
 use leave::absences::Absences;
 use leave::farewell::Farewell;
 use paths::length_search::Paths;
@@ -54,6 +54,7 @@ use probes::relays::Relays;
 use repair::anti_entropy::Repair;
 use repair::greetings::Greetings;
 use sealing::Sealer;
+use sealing::unopened::Unopened;
 use suspicion::health::Health;
 use suspicion::records::Suspicions;
 use table::missing::MissingMembers;

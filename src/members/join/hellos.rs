@@ -5,15 +5,15 @@
 
 use core::net::SocketAddr;
 
-use super::progress::{BACKOFF_MAX, JoinStep};
-use super::targets::{LeadsBack, TargetKind};
-use super::unopened::answers_unreadably;
+use super::progress::JoinStep;
+use super::targets::{BACKOFF_MAX, LeadsBack, TargetKind};
 use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Notice};
 use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, to_stranger};
+use crate::members::whois::refuse_hello;
 use crate::types::{Incarnation, NodeId, Phase, Span};
-use crate::wire::{Binding, Cookie, Datagram, Held, Hello, OVERHEAD, RawWhois, SECTION_HEADER, Section, SeedStatus};
+use crate::wire::{Binding, Cookie, Datagram, Held, Hello, Section, SeedStatus};
 
 /// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
 pub(super) const EAGER_ROUNDS: u32 = 10;
@@ -113,7 +113,6 @@ impl Members {
     /// A hello is answered with this node's own label. The joiner cannot verify the answer, but sees the other label,
     /// and reports that its own is probably wrong.
     pub(crate) fn on_other_cluster(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
-        const ANSWER: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
         let header = &datagram.header;
         match cx.phase() {
             Phase::Joining => {
@@ -127,16 +126,8 @@ impl Members {
                     cx.notify(Notice::OtherCluster { at: from });
                 }
             }
-            // The answer does not introduce this node, so it gets no answer itself. Two nodes thus never loop.
-            Phase::Joined
-                if header.intro.is_some()
-                    && header.receiver.is_none()
-                    && datagram.len() >= ANSWER + self.seal_len() =>
-            {
-                if cx.admit_stranger(from) {
-                    let message = Message::Whois { counter: header.counter };
-                    cx.push_answer(to_stranger(from, message));
-                }
+            Phase::Joined if header.intro.is_some() && header.receiver.is_none() => {
+                refuse_hello(cx, from, datagram, self.seal_len())
             }
             Phase::Idle | Phase::Joined | Phase::Leaving | Phase::Left => {}
         }
@@ -192,7 +183,7 @@ impl Members {
         let long_enough = waited >= cx.params.cold_start_wait;
         let (mut joiners, mut silent, mut translated, mut is_smallest, mut any_member) = (0, 0, 0, true, false);
         for target in others {
-            if answers_unreadably(cx, target) {
+            if target.answers_unreadably(cx) {
                 return false;
             }
             match target.answer.filter(|(_, at, _)| now.since(*at) <= answers_count_for) {
@@ -303,6 +294,19 @@ impl Members {
         if (elsewhere || self.refusals.was_refused) && cx.phase() == Phase::Joined {
             cx.push(to_stranger(addr, Message::Introduction));
         }
+    }
+
+    /// Schedules an early repeat of the unanswered hello to `to`, which has sent a replay check (a challenge) instead
+    /// of an answer.
+    pub(in crate::members) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
+        if !self.join.targets.awaits_cookie_from(to) || !matches!(self.join.step, JoinStep::Hellos { .. }) {
+            return;
+        }
+        if cx.phase() == Phase::Joined {
+            self.allow_more_hellos();
+            self.want_again(to);
+        }
+        cx.arm_earlier(Timer::Join, cx.now() + cx.params.hello_interval);
     }
 }
 

@@ -9,8 +9,9 @@ use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::members::Members;
 use crate::members::probes::nonce::FOR_UPDATES;
 use crate::members::table::{Introduction, to_stranger};
+use crate::members::whois::send_whois;
 use crate::types::Phase;
-use crate::wire::{Datagram, OVERHEAD, Profile, RawWhois, SECTION_HEADER};
+use crate::wire::{Datagram, Profile, SECTION_HEADER};
 
 /// The number of earlier instances of its own name that a node remembers.
 const PREDECESSORS_MAX: usize = 4;
@@ -58,19 +59,6 @@ impl Predecessors {
 }
 
 impl Members {
-    /// Sends a whois, which asks the sender to introduce itself, because this node cannot verify its datagram.
-    ///
-    /// To prevent amplification, the whois is not longer than the datagram, apart from a seal. A datagram that names no
-    /// receiver gets no whois, because it may be a whois itself.
-    pub(in crate::members) fn send_whois(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
-        const WHOIS: usize = OVERHEAD + SECTION_HEADER + size_of::<RawWhois>();
-        let askable = datagram.header.receiver.is_some() && datagram.unsealed_len() >= WHOIS;
-        if cx.phase() == Phase::Joined && askable && cx.admit_stranger(from) {
-            let message = Message::Whois { counter: datagram.header.counter };
-            cx.push_answer(to_stranger(from, message));
-        }
-    }
-
     /// Handles a whois: a member cannot verify this node's datagrams, and asks for an introduction.
     pub(crate) fn on_whois(&mut self, cx: &mut Context, sender: Sender, counter: u32) {
         let Some(slot) = sender.slot else { return };
@@ -80,7 +68,7 @@ impl Members {
             cx.counters.late_answers += 1;
             return;
         }
-        if self.is_asking_about_key(sender.id) {
+        if self.sealer.as_ref().is_some_and(|sealer| sealer.is_asking_about_key(sender.id)) {
             // The member cannot decrypt this node's datagrams. Its whois does not mean that its table is full.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
         }
@@ -147,7 +135,7 @@ impl Members {
                 self.introduce_to(cx, slot);
             }
         } else if !is_related || datagram.len() < self.overhead() + SECTION_HEADER + profile {
-            self.send_whois(cx, from, datagram);
+            send_whois(cx, from, datagram);
         } else if cx.admit_stranger(from) {
             cx.push_answer(to_stranger(from, Message::Introduction));
         }

@@ -17,6 +17,5 @@ mod seeds;
 mod seeds_first;
 pub(crate) mod seniority;
 pub(crate) mod targets;
-pub(crate) mod unopened;
 mod walk;
 pub(crate) mod walk_progress;

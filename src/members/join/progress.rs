@@ -9,7 +9,10 @@ use super::seniority::Seniority;
 use super::targets::JoinTargets;
 use super::walk_progress::MemberListWalk;
 use crate::config::Params;
-use crate::types::{BootId, Incarnation, Instant};
+use crate::context::Context;
+use crate::events::Notice;
+use crate::types::{BootId, Incarnation, Instant, Phase};
+use crate::wire::Cookie;
 
 /// The data for joining, for letting others join, and for resolving name conflicts.
 #[derive(Debug)]
@@ -82,6 +85,14 @@ impl Joining {
             contest: None,
         }
     }
+
+    /// Emits a notice if a member already knows this node's boot id before its first join: the boot id was reused.
+    pub(in crate::members) fn look_for_reused_boot_id(&self, cx: &mut Context, cookie: &Cookie) {
+        let (boot, is_new) = (cx.me.boot, self.known_from == cx.me.started_at);
+        if is_new && cx.phase() == Phase::Joining && cookie.held.is_some_and(|held| held.boot == boot) {
+            cx.notify(Notice::UnsafeBootId { boot, reused: true });
+        }
+    }
 }
 
 /// The present step of joining. A node that is a member already takes the same steps to find the other half of a
@@ -104,6 +115,3 @@ impl JoinStep {
     /// The first step of joining, while this node knows of no other joining node.
     pub const HELLOS: Self = Self::Hellos { other_joiner_since: None };
 }
-
-/// The longest interval between two rounds of hellos, as a multiple of the first one.
-pub(super) const BACKOFF_MAX: u32 = 50;

@@ -3,9 +3,8 @@
 use core::net::SocketAddr;
 
 use super::hellos::{DOUBLINGS_MAX, EAGER_ROUNDS};
-use super::progress::{BACKOFF_MAX, JoinStep};
-use super::targets::{JoinTarget, TargetKind};
-use super::unopened::answers_unreadably;
+use super::progress::JoinStep;
+use super::targets::{BACKOFF_MAX, JoinTarget, TargetKind};
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
@@ -50,7 +49,7 @@ impl Members {
         let now = cx.now();
         let patience = cx.params.cold_start_wait;
         self.join.targets.retain(|target| {
-            target.kind != TargetKind::Seed || answers_unreadably(cx, target) || !target.is_silent(now, patience)
+            target.kind != TargetKind::Seed || target.answers_unreadably(cx) || !target.is_silent(now, patience)
         });
         if cx.phase() == Phase::Joining {
             self.send_hellos_soon(cx);

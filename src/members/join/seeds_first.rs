@@ -4,8 +4,7 @@
 //! its snapshot still lists the former members. So a joining node ignores both while it waits for its seeds. If these
 //! lead to a cluster that has nothing in common with the snapshot, the node forgets the former members.
 
-use super::progress::BACKOFF_MAX;
-use super::targets::{JoinTarget, TargetKind};
+use super::targets::{BACKOFF_MAX, JoinTarget, TargetKind};
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::Phase;

@@ -5,6 +5,7 @@
 use core::net::SocketAddr;
 
 use crate::bounded::{MemberSlot, boxed_slice};
+use crate::context::Context;
 use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::SeedStatus;
 
@@ -16,6 +17,12 @@ const LED_BACK_PAUSE: Span = Span::secs(60);
 /// The number of entries that seeds cannot take. Without them, a node whose list of seeds is full could neither settle a
 /// conflict of names, nor greet a lost member.
 const SPARE: usize = 4;
+
+/// The longest interval between two rounds of hellos, as a multiple of the first one.
+pub(super) const BACKOFF_MAX: u32 = 50;
+/// After an answer with an unknown key, this node founds no cluster for this many times `hello_interval`. That covers
+/// several more hellos at the longest backoff.
+const UNOPENED_COUNTS: u32 = 4 * BACKOFF_MAX;
 
 /// The reason why this node sends hellos to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +105,11 @@ impl JoinTarget {
     pub fn is_silent(&self, now: Instant, patience: Span) -> bool {
         let is_old = |at: Instant| now.since(at) > patience;
         is_old(self.named_at) && self.answer.is_none_or(|(_, at, _)| is_old(at))
+    }
+
+    /// Whether the address has recently sent an answer that this node could not open.
+    pub(super) fn answers_unreadably(&self, cx: &Context) -> bool {
+        self.unopened_at.is_some_and(|at| cx.now().since(at) <= cx.params.hello_interval * UNOPENED_COUNTS)
     }
 }
 
@@ -296,6 +308,18 @@ impl JoinTargets {
         let next = behind.iter().position(is_seed).map(|at| before.len() + at);
         self.last_seed = next.or_else(|| before.iter().position(is_seed))?;
         self.targets[self.last_seed].as_mut()
+    }
+
+    /// Notes that a datagram with an unknown key or no seal came from `from`. Returns `false` if that is no join
+    /// target.
+    pub(in crate::members) fn note_unopened(&mut self, cx: &Context, from: SocketAddr) -> bool {
+        let target = self.iter_mut().find(|target| target.addr == from);
+        target.map(|target| target.unopened_at = Some(cx.now())).is_some()
+    }
+
+    /// Whether a hello to a join target at this address is unanswered.
+    pub(in crate::members) fn awaits_cookie_from(&self, addr: SocketAddr) -> bool {
+        self.iter().any(|target| target.addr == addr && target.nonce != 0)
     }
 }
 

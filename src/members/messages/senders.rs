@@ -6,6 +6,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
+use crate::members::whois::send_whois;
 use crate::types::{DropReason, Phase};
 use crate::wire::{Datagram, Sections, State};
 
@@ -52,15 +53,15 @@ impl Members {
         let Some(member) = slot.map(|slot| self.table.get(slot)) else {
             if cx.phase() == Phase::Joining && self.sealer.is_some() && header.receiver.is_none() {
                 // This is a whois from a member that lacks the key of this node's hellos.
-                self.note_unopened(cx, from);
+                self.join.targets.note_unopened(cx, from);
             }
-            self.send_whois(cx, from, datagram);
+            send_whois(cx, from, datagram);
             return Err(DropReason::UnknownSender);
         };
         if member.boot.tag() != header.boot_tag {
             // The member table holds another instance of the sender. The datagram is from an earlier instance, or from
             // a new one that wrongly assumes that this node knows it.
-            self.send_whois(cx, from, datagram);
+            send_whois(cx, from, datagram);
             if let Some(slot) = slot.filter(|_| header.receiver.is_none()) {
                 // A whois from another instance: the member may have restarted with an empty table.
                 self.greet_successor(cx, slot);

@@ -6,12 +6,11 @@
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender};
-use crate::events::Notice;
-use crate::members::Members;
-use crate::members::table::to_stranger;
-use crate::seal::{Arrival, Dropped, KeyId, SealDrop, Verdict};
-use crate::types::{DropReason, Phase};
+use crate::members::table::{Table, to_stranger};
+use crate::seal::{Arrival, Dropped, KeyId, SealDrop, Verdict, Windows};
+use crate::types::{BootId, DropReason, Phase};
 use crate::wire::{
     Cookie, Datagram, OVERHEAD_INTRO, OVERHEAD_SEALED, RawHello, SECTION_HEADER, Section, Sections, SeedStatus,
 };
@@ -41,8 +40,8 @@ pub(super) enum Purpose {
 
 /// The content of the nonce of a challenge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Challenge {
-    purpose: Purpose,
+pub(super) struct Challenge {
+    pub purpose: Purpose,
     /// The event loop that has sent the challenge. Each has replay windows of its own.
     event_loop: u8,
     /// A counter that rises when a sender's replay window is discarded, as it stood when the challenge was sent.
@@ -61,104 +60,118 @@ impl Challenge {
         let purpose = *[Purpose::Freshness, Purpose::PresentKey, Purpose::OtherKey].get((head >> 5) as usize % 4)?;
         (head >> 7 == MARK).then_some(Self { purpose, event_loop: head as u8 % 32, epoch: nonce % (1 << EPOCH_BITS) })
     }
+
+    /// Answers with a cookie, or with a whois if the question is about a key that this node refuses. Returns whether
+    /// the challenge may have taken the place of the answer to a hello.
+    pub(super) fn answer(
+        self,
+        cx: &mut Context,
+        sender: &Sender,
+        counter: u32,
+        is_key_refused: bool,
+    ) -> Result<bool, DropReason> {
+        if !cx.admit_ping_of_stranger(sender.addr) {
+            return Err(DropReason::OverBudget);
+        }
+        if self.purpose == Purpose::PresentKey && is_key_refused {
+            cx.push_answer(to_stranger(sender.addr, Message::Whois { counter }));
+            return Ok(false);
+        }
+        let status = if cx.phase() == Phase::Joining { SeedStatus::Joining } else { SeedStatus::Joined };
+        cx.answer(*sender, Message::Cookie { nonce: self.nonce(), asker: sender.id, status })?;
+        Ok(self.purpose != Purpose::OtherKey)
+    }
 }
 
-impl Members {
-    /// Sends a challenge. It is sealed with `key`, or like all other datagrams if that is `None`.
-    pub(super) fn challenge(&mut self, cx: &mut Context, to: SocketAddr, purpose: Purpose, key: Option<KeyId>) {
-        let Some(sealer) = &self.sealer else { return };
-        let challenge = Challenge { purpose, event_loop: cx.division.part.index(), epoch: sealer.windows.epoch() };
-        let message = Message::Challenge { nonce: challenge.nonce(), key };
-        cx.push_answer(to_stranger(to, message));
+/// The kind of an authentic datagram that is no replay.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Checked {
+    /// An ordinary datagram. `cookie` is its first section, if that answers a hello of this instance.
+    Fresh { cookie: Option<Cookie> },
+    /// A challenge. It must be answered even if it may be a replay. Otherwise two nodes could challenge each other for
+    /// ever.
+    Challenge { challenge: Challenge, may_be_replay: bool },
+    /// The answer to a challenge of this event loop.
+    Answer { purpose: Purpose, cookie: Cookie },
+}
+
+/// The replay windows of all senders, and the challenges that renew them.
+#[derive(Debug)]
+pub(super) struct ReplayGuard {
+    windows: Windows,
+}
+
+impl ReplayGuard {
+    pub(super) fn new(members: usize) -> Self {
+        Self { windows: Windows::new(members) }
     }
 
-    /// Checks that an authentic datagram has not arrived before. Returns `false` if it is a challenge or the answer to
-    /// one, which this function handles itself.
-    pub(super) fn check_freshness(
+    /// Notes that the instance `boot` was removed from `slot`, or replaced there by a newer instance.
+    pub(super) fn note_departure(&mut self, slot: MemberSlot, boot: BootId) {
+        self.windows.on_departure(slot, boot);
+    }
+
+    /// Sends a challenge. It is sealed with `key`, or like all other datagrams if that is `None`.
+    pub(super) fn challenge(&self, cx: &mut Context, to: SocketAddr, purpose: Purpose, key: Option<KeyId>) {
+        let challenge = Challenge { purpose, event_loop: cx.division.part.index(), epoch: self.windows.epoch() };
+        cx.push_answer(to_stranger(to, Message::Challenge { nonce: challenge.nonce(), key }));
+    }
+
+    /// Checks that an authentic datagram has not arrived before. Challenges its sender if the windows cannot tell.
+    pub(super) fn check(
         &mut self,
         cx: &mut Context,
+        table: &Table,
         datagram: &Datagram<'_>,
-        (sender, counter): (&Sender, u64),
+        sender: &Sender,
+        counter: u64,
         sections: Sections<'_>,
-    ) -> Result<bool, Dropped> {
+    ) -> Result<Checked, Dropped> {
         let arrival = Arrival {
-            slot: sender.slot.or_else(|| self.table.find(sender.id)),
+            slot: sender.slot.or_else(|| table.find(sender.id)),
             is_present: sender.slot.is_some(),
             boot: sender.boot,
             counter,
             bound_at: datagram.header.receiver.map(|_| cx.now()),
         };
         // Hellos, cookies and all datagrams of strangers introduce their sender.
-        if datagram.header.intro.is_some() {
-            return self.check_introduced(cx, datagram, (sender, &arrival), sections);
-        }
-        let verdict = self.consult_windows(cx, datagram, &arrival);
-        self.heed(cx, verdict, datagram, sender).map(|()| true)
-    }
-
-    /// Checks a datagram against the replay windows, unless it was addressed to another event loop, which has checked
-    /// it. A forwarded datagram may be queued behind many later ones, and would seem too old here.
-    fn consult_windows(&mut self, cx: &Context, datagram: &Datagram<'_>, arrival: &Arrival) -> Verdict {
-        match &mut self.sealer {
-            Some(sealer) if datagram.event_loop() == cx.division.part.index() => sealer.windows.accept(arrival),
-            Some(_) | None => Verdict::New,
-        }
-    }
-
-    fn heed(
-        &mut self,
-        cx: &mut Context,
-        verdict: Verdict,
-        datagram: &Datagram<'_>,
-        sender: &Sender,
-    ) -> Result<(), Dropped> {
-        match verdict {
-            Verdict::New => return Ok(()),
-            Verdict::Repeated => {}
-            Verdict::Unknown => self.challenge_sender(cx, datagram, sender),
-        }
-        Err(SealDrop::Replayed.into())
-    }
-
-    /// Does the work of [`Self::check_freshness`] for a datagram that introduces its sender.
-    fn check_introduced(
-        &mut self,
-        cx: &mut Context,
-        datagram: &Datagram<'_>,
-        (sender, arrival): (&Sender, &Arrival),
-        sections: Sections<'_>,
-    ) -> Result<bool, Dropped> {
-        let first = sections.into_iter().next();
+        let is_introduced = datagram.header.intro.is_some();
+        let first = if is_introduced { sections.into_iter().next() } else { None };
         let cookie = match first {
             Some(Section::Cookie(raw)) if arrival.bound_at.is_some() => raw.get(),
             _ => None,
         };
-        let answered = cookie.and_then(|cookie| Some((Challenge::read(cookie.nonce)?, cookie)));
-        if let Some((challenge, cookie)) = answered {
+        if let Some((challenge, cookie)) = cookie.and_then(|cookie| Some((Challenge::read(cookie.nonce)?, cookie))) {
             if challenge.event_loop != cx.division.part.index() {
                 cx.pass_to_all();
-            } else if self.sealer.as_ref().is_some_and(|sealer| challenge.epoch <= sealer.windows.epoch()) {
-                return self.on_answer(cx, datagram, (sender, arrival), challenge, &cookie).map(|()| false);
+            } else if challenge.epoch <= self.windows.epoch() {
+                let is_new = self.windows.accept_answer(&arrival, challenge.epoch);
+                return if is_new {
+                    Ok(Checked::Answer { purpose: challenge.purpose, cookie })
+                } else {
+                    Err(SealDrop::Replayed.into())
+                };
             }
         }
-        let verdict = self.consult_windows(cx, datagram, arrival);
+        // A datagram for another event loop was checked there. It may be queued behind many later ones, and would seem
+        // too old here.
+        let is_for_this_loop = datagram.event_loop() == cx.division.part.index();
+        let verdict = if is_for_this_loop { self.windows.accept(&arrival) } else { Verdict::New };
         if let (Some(Section::Hello(raw)), Verdict::New | Verdict::Unknown) = (first, verdict) {
-            // Answer even if the challenge may be a replay. Otherwise two nodes could challenge each other for ever.
             if let Some(challenge) = Challenge::read(raw.get().nonce) {
-                self.answer_challenge(cx, datagram, sender, challenge)?;
-                return if verdict == Verdict::New { Ok(false) } else { Err(SealDrop::Replayed.into()) };
+                return Ok(Checked::Challenge { challenge, may_be_replay: verdict != Verdict::New });
             }
         }
-        self.heed(cx, verdict, datagram, sender)?;
-        if self.may_be_stale(cx, sender, arrival, sections) {
-            self.challenge_sender(cx, datagram, sender);
-            return Err(DropReason::UnknownSender.into());
-        }
-        if let Some(cookie) = cookie {
-            self.look_for_reused_boot_id(cx, &cookie);
-            self.sealer.iter_mut().for_each(|sealer| sealer.choice.note_accepted(sender));
-        }
-        Ok(true)
+        let reason = match verdict {
+            Verdict::New if is_introduced && self.may_be_stale(cx, sender, &arrival, sections) => {
+                DropReason::UnknownSender.into()
+            }
+            Verdict::New => return Ok(Checked::Fresh { cookie }),
+            Verdict::Repeated => return Err(SealDrop::Replayed.into()),
+            Verdict::Unknown => SealDrop::Replayed.into(),
+        };
+        self.challenge_sender(cx, table, datagram, sender);
+        Err(reason)
     }
 
     /// Whether a datagram may be a harmful replay of one sent to another node, or to an earlier instance of this one. A
@@ -170,80 +183,44 @@ impl Members {
             has_profile || cx.phase() == Phase::Joining || sender.id == cx.me.id
         };
         let is_running = || {
-            let bound_at = self.sealer.as_ref().and_then(|sealer| sealer.windows.bound_at(arrival));
+            let bound_at = self.windows.bound_at(arrival);
             bound_at.is_some_and(|at| cx.now().since(at) <= cx.params.hello_interval * RUNNING_FOR)
         };
         arrival.bound_at.is_none() && !arrival.is_present && has_effect() && !is_running()
     }
 
-    /// Returns the address to challenge. The source address may be spoofed, so it is used only if the challenge is not
-    /// longer than the datagram. Otherwise the address in the member table is used.
-    fn address_to_challenge(&self, datagram: &Datagram<'_>, sender: &Sender) -> Option<SocketAddr> {
-        if datagram.len() >= CHALLENGE_LEN {
-            return Some(sender.addr);
-        }
-        let slot = self.table.find_other(sender.id)?;
-        Some(self.table.addr(slot))
-    }
-
-    fn challenge_sender(&mut self, cx: &mut Context, datagram: &Datagram<'_>, sender: &Sender) {
-        let Some(to) = self.address_to_challenge(datagram, sender) else { return };
+    /// Challenges the sender of a datagram. The source address may be spoofed, so it is used only if the challenge is
+    /// not longer than the datagram. Otherwise the address in the member table is used.
+    fn challenge_sender(&self, cx: &mut Context, table: &Table, datagram: &Datagram<'_>, sender: &Sender) {
+        let listed = || table.find_other(sender.id).map(|slot| table.addr(slot));
+        let Some(to) = (datagram.len() >= CHALLENGE_LEN).then_some(sender.addr).or_else(listed) else { return };
         // Replay checks (challenges) of members use the budget for acks, so that a flood of hellos does not delay them.
         let is_admitted = if sender.slot.is_some() { cx.admit_ping_of_stranger(to) } else { cx.admit_stranger(to) };
         if is_admitted {
             self.challenge(cx, to, Purpose::Freshness, None);
         }
     }
+}
 
-    /// Answers a challenge with a cookie, or with a whois if this node refuses the key in question.
-    fn answer_challenge(
-        &mut self,
-        cx: &mut Context,
-        datagram: &Datagram<'_>,
-        sender: &Sender,
-        challenge: Challenge,
-    ) -> Result<(), DropReason> {
-        if !cx.admit_ping_of_stranger(sender.addr) {
-            return Err(DropReason::OverBudget);
-        }
-        if challenge.purpose == Purpose::PresentKey && self.knows_key_is_refused(datagram) {
-            let message = Message::Whois { counter: datagram.header.counter };
-            cx.push_answer(to_stranger(sender.addr, message));
-            return Ok(());
-        }
-        let status = if cx.phase() == Phase::Joining { SeedStatus::Joining } else { SeedStatus::Joined };
-        cx.answer(*sender, Message::Cookie { nonce: challenge.nonce(), asker: sender.id, status })?;
-        if challenge.purpose != Purpose::OtherKey {
-            self.repeat_hello(cx, sender.addr);
-        }
-        Ok(())
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::Fixture;
 
-    /// Handles the answer to a challenge of this event loop.
-    fn on_answer(
-        &mut self,
-        cx: &mut Context,
-        datagram: &Datagram<'_>,
-        (sender, arrival): (&Sender, &Arrival),
-        challenge: Challenge,
-        cookie: &Cookie,
-    ) -> Result<(), Dropped> {
-        if !self.sealer.as_mut().is_some_and(|sealer| sealer.windows.accept_answer(arrival, challenge.epoch)) {
-            return Err(SealDrop::Replayed.into());
-        }
-        match challenge.purpose {
-            Purpose::Freshness => self.repeat_hello(cx, sender.addr),
-            Purpose::PresentKey => self.on_present_key_accepted(cx, sender),
-            Purpose::OtherKey => self.on_other_key_accepted(cx, datagram, sender, cookie),
-        }
-        Ok(())
-    }
-
-    /// Emits a notice if a member already knows this node's boot id before its first join: the boot id was reused.
-    fn look_for_reused_boot_id(&mut self, cx: &mut Context, cookie: &Cookie) {
-        let (boot, is_new) = (cx.me.boot, self.join.known_from == cx.me.started_at);
-        if is_new && cx.phase() == Phase::Joining && cookie.held.is_some_and(|held| held.boot == boot) {
-            cx.notify(Notice::UnsafeBootId { boot, reused: true });
+    #[test]
+    fn only_the_question_about_the_present_key_is_refused() {
+        let cases = [
+            (Purpose::Freshness, true, false, true),
+            (Purpose::PresentKey, false, false, true),
+            (Purpose::PresentKey, true, true, false),
+            (Purpose::OtherKey, true, false, false),
+        ];
+        for (purpose, is_key_refused, is_whois, repeats_hello) in cases {
+            let (mut fx, challenge) = (Fixture::new(Phase::Joined, 1), Challenge { purpose, event_loop: 31, epoch: 7 });
+            assert_eq!((Challenge::read(challenge.nonce()), Challenge::read(7)), (Some(challenge), None));
+            let sender = fx.sender(1);
+            assert_eq!(challenge.answer(&mut fx.cx, &sender, 0, is_key_refused), Ok(repeats_hello), "{purpose:?}");
+            assert_eq!(matches!(fx.sent()[0].message, Message::Whois { .. }), is_whois, "{purpose:?}");
         }
     }
 }

@@ -11,16 +11,14 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
-use super::challenges::Purpose;
 use crate::context::{Context, Sender};
-use crate::events::Notice;
-use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::Table;
+use crate::members::zones::topology::Topology;
 use crate::seal::{KeyId, Sealing};
-use crate::types::{DropReason, Instant, NodeId, Phase, Span};
-use crate::wire::{Cookie, Datagram, Section, Sections, SeedStatus, State};
+use crate::types::{Instant, NodeId, Phase, Span};
+use crate::wire::{Cookie, SeedStatus, State};
 
-/// The minimum time between two [`Purpose::PresentKey`] challenges to members that are up, or to lost peers.
+/// The minimum time between two challenges about the present key to members that are up, or to lost peers.
 const ASK_EVERY: Span = Span::secs(1);
 /// How long this node stops asking non-members whether they accept its key, once one has done so. The question
 /// replaces the answer to a hello, and so delays a join.
@@ -28,11 +26,44 @@ const STRANGERS_SPARED_FOR: Span = Span::secs(60);
 /// The number of members whose keys a node remembers after it has switched to another member's key.
 const HEARD_MAX: usize = 16;
 
+/// A node that is asked whether it accepts this node's key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Peer {
+    pub id: NodeId,
+    pub addr: SocketAddr,
+}
+
+/// Another key of this node, and the address to challenge with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Trial {
+    pub key: KeyId,
+    pub to: SocketAddr,
+}
+
+/// A challenge that asks whether a peer accepts this node's key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeyQuestion {
+    pub to: SocketAddr,
+    /// Whether the datagram that has caused the question must get no other answer.
+    pub is_only_answer: bool,
+}
+
+/// The answer to a [`Trial`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeyAnswer<'a> {
+    pub sender: &'a Sender,
+    /// The key with which the answer is sealed.
+    pub key: KeyId,
+    pub cookie: &'a Cookie,
+    /// Whether the sender is neither a seed, nor has the name of a current or former member.
+    pub is_unrelated: bool,
+}
+
 /// The state of the search for a key that the other members accept.
 #[derive(Debug, Default)]
 pub(super) struct KeyChoice {
     /// The key that this node has switched to in place of the configured one, because the other members use it.
-    pub adopted: Option<KeyId>,
+    adopted: Option<KeyId>,
     /// A bitmap of the *retired* key ids: keys that this node has stopped sealing with, or has removed.
     retired: [u64; 4],
     /// The key that this node encrypted with before it last switched to another member's key.
@@ -40,7 +71,7 @@ pub(super) struct KeyChoice {
     /// The members most recently heard since this node switched keys, each with its key, oldest first.
     heard: ArrayVec<(NodeId, Option<KeyId>), HEARD_MAX>,
     /// The last peer that was asked whether it accepts this node's key, until it has accepted it.
-    asked: Option<(NodeId, SocketAddr)>,
+    asked: Option<Peer>,
     /// When a peer was last asked whether it accepts this node's key.
     asked_at: Option<Instant>,
     /// When that was last a peer with which this node has no working exchange: a silent member, or a stranger.
@@ -48,9 +79,9 @@ pub(super) struct KeyChoice {
     /// When a non-member has last accepted this node's key.
     stranger_accepted_at: Option<Instant>,
     /// The key to try in the next probe interval, and the address to challenge with it.
-    untried: Option<(KeyId, SocketAddr)>,
+    untried: Option<Trial>,
     /// The last key that was tried, and the address that was challenged.
-    tried: Option<(KeyId, SocketAddr)>,
+    tried: Option<Trial>,
     /// When a key was last tried.
     tried_at: Option<Instant>,
 }
@@ -84,7 +115,7 @@ impl KeyChoice {
     ///
     /// Members that are up may seal with another key for long, and cause a question at each opportunity. So lost peers
     /// have turns of their own.
-    fn try_ask(&mut self, now: Instant, peer: (NodeId, SocketAddr), is_lost: bool) -> bool {
+    pub(super) fn try_ask(&mut self, now: Instant, peer: Peer, is_lost: bool) -> bool {
         let last = if is_lost { self.lost_asked_at } else { self.asked_at };
         if last.is_some_and(|at| now.since(at) < ASK_EVERY) {
             return false;
@@ -99,14 +130,14 @@ impl KeyChoice {
     /// Cancels the key search for a peer that has accepted this node's key. An earlier whois from it then only meant
     /// that it did not know this node.
     pub(super) fn note_accepted(&mut self, sender: &Sender) {
-        self.asked.take_if(|(id, _)| *id == sender.id);
-        self.untried.take_if(|(_, to)| *to == sender.addr);
-        self.tried.take_if(|(_, to)| *to == sender.addr);
+        self.asked.take_if(|peer| peer.id == sender.id);
+        self.untried.take_if(|trial| trial.to == sender.addr);
+        self.tried.take_if(|trial| trial.to == sender.addr);
     }
 
     /// Whether this node switched from `key` to `present`, although more reachable members still encrypt with `key`.
-    fn was_mistaken(&self, members: &Members, key: KeyId, present: Option<KeyId>) -> bool {
-        let is_up = |id: NodeId| members.table.find(id).is_some_and(|slot| members.is_reachable(slot));
+    fn was_mistaken(&self, topology: Topology<'_>, key: KeyId, present: Option<KeyId>) -> bool {
+        let is_up = |id: NodeId| topology.table.find(id).is_some_and(|slot| topology.is_reachable(slot));
         let count = |key: Option<KeyId>| self.heard.iter().filter(|(id, used)| *used == key && is_up(*id)).count();
         self.former == Some(key) && count(Some(key)) > count(present)
     }
@@ -128,171 +159,171 @@ impl KeyChoice {
         }
         *self = Self { retired: self.retired, ..Self::default() };
     }
-}
 
-impl Members {
+    /// Returns the key that this node has switched to in place of the configured one.
+    pub(super) const fn adopted(&self) -> Option<KeyId> {
+        self.adopted
+    }
+
+    /// Takes over a choice that an earlier instance or another event loop has made.
+    pub(super) const fn follow(&mut self, adopted: Option<KeyId>) {
+        self.adopted = adopted;
+    }
+
     /// Whether the peer `id` was asked if it accepts this node's key, and has not accepted it. A whois then means no.
-    pub(in crate::members) fn is_asking_about_key(&self, id: NodeId) -> bool {
-        self.sealer.as_ref().and_then(|sealer| sealer.choice.asked).is_some_and(|(asked, _)| asked == id)
+    pub(super) fn is_asking(&self, id: NodeId) -> bool {
+        self.asked.is_some_and(|peer| peer.id == id)
     }
 
-    /// Asks a silent member whether it accepts this node's key. It may have restarted with another key, and would then
-    /// never send first.
-    pub(in crate::members) fn ask_about_key(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
-        let Some(sealer) = self.sealer.as_mut().filter(|sealer| sealer.settings.keys().ids().count() > 1) else {
-            return;
-        };
-        if sealer.choice.try_ask(cx.now(), (id, addr), true) {
-            self.challenge(cx, addr, Purpose::PresentKey, None);
-        }
-    }
-
-    /// Returns the key that this node has switched to in place of the configured one, because other members use it.
-    pub(crate) fn adopted_key(&self) -> Option<KeyId> {
-        self.sealer.as_ref().and_then(|sealer| sealer.choice.adopted)
-    }
-
-    /// Seals with the key that the first event loop has adopted.
-    #[cfg(any(feature = "net", feature = "sim"))]
-    pub(crate) fn follow_key(&mut self, adopted: Option<KeyId>) {
-        if let Some(sealer) = &mut self.sealer {
-            sealer.choice.adopted = adopted;
-        }
-    }
-
-    /// Whether this event loop chooses the key: it is the first loop, and the node is joining or a member.
-    fn chooses_key(&self, cx: &Context) -> bool {
-        matches!(cx.phase(), Phase::Joining | Phase::Joined) && !cx.division.only_rumors
-    }
-
-    /// Whether this node may switch to the key of a joining node: only if this node is the last member up, and the
-    /// joiner is a restarted member. Then no other member could report a key change, or be locked out by the switch.
-    fn may_follow_joiner(&self, cx: &Context, sender: &Sender) -> bool {
-        let has_restarted = |slot| slot != LOCAL_SLOT && sender.slot.is_none();
-        cx.phase() == Phase::Joined
-            && self.roster.up_count() == 1
-            && self.table.find(sender.id).is_some_and(has_restarted)
-    }
-
-    /// Handles an authentic datagram with another key: asks its sender whether it accepts this node's key, as it does
-    /// during an orderly key rotation. Returns an error if the datagram must get no other answer.
+    /// Handles an authentic datagram with another key. Returns the question whether its sender accepts this node's key,
+    /// as it does during an orderly key rotation. `is_greeting` says whether the datagram is the hello of a member.
     pub(super) fn on_other_key(
         &mut self,
-        cx: &mut Context,
+        cx: &Context,
+        topology: Topology<'_>,
         sender: &Sender,
-        key: Option<KeyId>,
-        sections: Sections<'_>,
-    ) -> Result<(), DropReason> {
-        let follows = self.may_follow_joiner(cx, sender);
+        key: KeyId,
+        is_greeting: bool,
+    ) -> Option<KeyQuestion> {
+        let (now, table) = (cx.now(), topology.table);
         // A joining node sends hellos anyway.
-        let (now, chooses) = (cx.now(), self.chooses_key(cx) && cx.phase() == Phase::Joined);
-        let Some(sealer) = self.sealer.as_mut().filter(|_| chooses) else { return Ok(()) };
-        let choice = &mut sealer.choice;
-        if let Some(key) = key.filter(|key| follows && !choice.is_retired(*key)) {
-            choice.untried = Some((key, sender.addr));
+        if !chooses_key(cx) || cx.phase() != Phase::Joined {
+            return None;
         }
-        // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
-        let is_greeting = matches!(sections.into_iter().next(), Some(Section::Hello(raw)) if raw.get().joined);
-        let is_spared = choice.stranger_accepted_at.is_some_and(|at| now.since(at) < STRANGERS_SPARED_FOR);
-        let (to, outcome) = match self.table.find_other(sender.id) {
-            Some(slot) => (self.table.addr(slot), Ok(())),
-            None if is_greeting && !is_spared => (sender.addr, Err(DropReason::UnknownSender)),
-            None => return Ok(()),
+        if may_follow_joiner(cx, topology, sender) && !self.is_retired(key) {
+            self.untried = Some(Trial { key, to: sender.addr });
+        }
+        let is_spared = self.stranger_accepted_at.is_some_and(|at| now.since(at) < STRANGERS_SPARED_FOR);
+        let question = match table.find_other(sender.id) {
+            Some(slot) => KeyQuestion { to: table.addr(slot), is_only_answer: false },
+            // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
+            None if is_greeting && !is_spared => KeyQuestion { to: sender.addr, is_only_answer: true },
+            None => return None,
         };
-        let is_lost = sender.slot.is_none_or(|slot| self.table.get(slot).state != State::Alive);
-        if !choice.try_ask(now, (sender.id, to), is_lost) {
-            return Ok(());
-        }
-        self.challenge(cx, to, Purpose::PresentKey, None);
-        outcome
+        let is_lost = sender.slot.is_none_or(|slot| table.get(slot).state != State::Alive);
+        self.try_ask(now, Peer { id: sender.id, addr: question.to }, is_lost).then_some(question)
     }
 
     /// Notes that a peer accepts the datagrams of this node as they are sealed now.
-    pub(super) fn on_present_key_accepted(&mut self, cx: &Context, sender: &Sender) {
-        let Some(sealer) = &mut self.sealer else { return };
-        sealer.choice.note_accepted(sender);
+    pub(super) fn on_present_key_accepted(&mut self, now: Instant, sender: &Sender) {
+        self.note_accepted(sender);
         if sender.slot.is_none() {
-            sealer.choice.stranger_accepted_at = Some(cx.now());
+            self.stranger_accepted_at = Some(now);
         }
     }
 
-    /// Notes the key in the header of a whois that may refuse a hello of this node. The header is not authenticated.
-    pub(crate) fn on_hello_refused(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
-        let (now, chooses) = (cx.now(), self.chooses_key(cx));
-        let is_awaited = self.awaits_cookie_from(from);
-        let (Some(key), Some(sealer), true) = (datagram.sealed_by(), &mut self.sealer, chooses) else { return };
-        let to = match sealer.choice.asked.zip(sealer.choice.asked_at) {
-            Some(((id, to), at)) if id == datagram.header.sender && now.since(at) <= ASK_EVERY * 2 => to,
-            Some(_) | None if is_awaited => from,
-            Some(_) | None => return,
+    /// Notes the key in the unauthenticated header of a whois, which may refuse a challenge or a hello of this node.
+    /// `is_awaited` says whether a hello to the sender's address is unanswered. Returns whether to try the key at once.
+    pub(super) fn on_refusal(&mut self, cx: &Context, table: &Table, from: Peer, key: KeyId, is_awaited: bool) -> bool {
+        let now = cx.now();
+        let to = match self.asked.zip(self.asked_at) {
+            Some(_) | None if !chooses_key(cx) => return false,
+            Some((peer, at)) if peer.id == from.id && now.since(at) <= ASK_EVERY * 2 => peer.addr,
+            Some(_) | None if is_awaited => from.addr,
+            Some(_) | None => return false,
         };
-        sealer.choice.untried = Some((key, to));
+        self.untried = Some(Trial { key, to });
         // A node that was cut off probes rarely. So challenge a member at once, unless a key was just tried.
-        let table = &self.table;
-        let is_member = table.find(datagram.header.sender).is_some_and(|slot| table.addr(slot) == to);
-        if is_member && sealer.choice.tried_at.is_none_or(|at| now.since(at) >= ASK_EVERY) {
-            self.try_other_key(cx);
-        }
+        let is_member = table.find(from.id).is_some_and(|slot| table.addr(slot) == to);
+        is_member && self.tried_at.is_none_or(|at| now.since(at) >= ASK_EVERY)
     }
 
-    /// Tests the key named by the peer that last refused this node's key. Runs once per probe interval and round of
-    /// hellos, so forged refusals cause little traffic.
-    pub(crate) fn try_other_key(&mut self, cx: &mut Context) {
-        let Some(sealer) = &mut self.sealer else { return };
-        if let Some((key, to)) = sealer.choice.untried.take() {
-            (sealer.choice.tried, sealer.choice.tried_at) = (Some((key, to)), Some(cx.now()));
-            self.challenge(cx, to, Purpose::OtherKey, Some(key));
-        }
+    /// Returns the key that is to be tried now, if there is one.
+    pub(super) fn begin_trial(&mut self, now: Instant) -> Option<Trial> {
+        let trial = self.untried.take()?;
+        (self.tried, self.tried_at) = (Some(trial), Some(now));
+        Some(trial)
     }
 
-    /// Adopts the key that was tried, because a member has answered with it.
+    /// Whether to switch from the key `present` to `key`, because a node has answered a challenge with it.
     ///
     /// A member that lacks the new key must not make the others return to the old one. So a retired key is adopted only
     /// to revert a mistaken adoption, or from a larger partition that does not count this node as up.
-    pub(super) fn on_other_key_accepted(
-        &mut self,
-        cx: &mut Context,
-        datagram: &Datagram<'_>,
-        sender: &Sender,
-        cookie: &Cookie,
-    ) {
-        let (present, chooses) = (self.sender_key_id(), self.chooses_key(cx));
-        let is_witness = cookie.status != SeedStatus::Joining || self.may_follow_joiner(cx, sender);
-        let (Some(key), Some(sealer)) = (datagram.sealed_by(), &self.sealer) else { return };
-        let was_tried = sealer.choice.tried.is_some_and(|(tried, _)| tried == key);
-        if !chooses || !was_tried || present == Some(key) || !is_witness {
-            return;
+    pub(super) fn may_adopt(
+        &self,
+        cx: &Context,
+        topology: Topology<'_>,
+        answer: &KeyAnswer<'_>,
+        present: Option<KeyId>,
+    ) -> bool {
+        let KeyAnswer { sender, key, cookie, is_unrelated } = *answer;
+        let is_witness = cookie.status != SeedStatus::Joining || may_follow_joiner(cx, topology, sender);
+        let was_tried = self.tried.is_some_and(|trial| trial.key == key);
+        if !chooses_key(cx) || !was_tried || present == Some(key) || !is_witness {
+            return false;
         }
         // A node that has never been a member has missed no key change: it is misconfigured, which a notice reports.
         // And an unknown node at a lost member's address may belong to another cluster with the same keys.
-        if cookie.held.is_none() && (cx.phase() == Phase::Joining || self.is_unrelated(sender)) {
-            return;
+        if cookie.held.is_none() && (cx.phase() == Phase::Joining || is_unrelated) {
+            return false;
         }
         let is_outnumbered =
-            cookie.members > self.roster.up_count() && !cookie.held.is_some_and(|held| held.state.is_up());
-        if sealer.choice.is_retired(key) && !is_outnumbered && !sealer.choice.was_mistaken(self, key, present) {
-            return;
-        }
-        let Some(sealer) = &mut self.sealer else { return };
-        sealer.choice.former = present;
-        sealer.choice.heard.clear();
-        sealer.choice.note_heard(sender.id, Some(key));
+            cookie.members > topology.roster.up_count() && !cookie.held.is_some_and(|held| held.state.is_up());
+        !self.is_retired(key) || is_outnumbered || self.was_mistaken(topology, key, present)
+    }
+
+    /// Switches from the key `present` to the key of an answer, and retires the former.
+    pub(super) fn adopt(&mut self, answer: &KeyAnswer<'_>, present: Option<KeyId>, configured: Option<KeyId>) {
+        debug_assert_ne!(present, Some(answer.key), "only another key is adopted");
+        self.former = present;
+        self.heard.clear();
+        self.note_heard(answer.sender.id, Some(answer.key));
         if let Some(present) = present {
-            sealer.choice.set_retired(present, true);
+            self.set_retired(present, true);
         }
-        let is_configured = sealer.settings.sender_key().is_some_and(|configured| configured.id() == key);
-        sealer.choice.adopted = (!is_configured).then_some(key);
-        cx.notify(Notice::KeyAdopted { at: sender.addr, key });
-        self.repeat_hello(cx, sender.addr);
-        if let Some(slot) = sender.slot {
-            self.probe(cx, slot);
+        self.adopted = (configured != Some(answer.key)).then_some(answer.key);
+    }
+}
+
+/// Whether this event loop chooses the key: it is the first loop, and the node is joining or a member.
+fn chooses_key(cx: &Context) -> bool {
+    matches!(cx.phase(), Phase::Joining | Phase::Joined) && !cx.division.only_rumors
+}
+
+/// Whether this node may switch to the key of a joining node: only if this node is the last member up, and the joiner
+/// is a restarted member. Then no other member could report a key change, or be locked out by the switch.
+fn may_follow_joiner(cx: &Context, topology: Topology<'_>, sender: &Sender) -> bool {
+    let has_restarted = sender.slot.is_none() && topology.table.find_other(sender.id).is_some();
+    cx.phase() == Phase::Joined && topology.roster.up_count() == 1 && has_restarted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Fixture, addr, at, cookie, id};
+
+    fn key(id: u8) -> KeyId {
+        KeyId::new(id).expect("an id")
+    }
+
+    #[test]
+    fn lost_peers_are_asked_in_turns_of_their_own() {
+        let (mut choice, peer) = (KeyChoice::default(), Peer { id: id(1), addr: addr(1) });
+        let turns =
+            [(0, false, true), (999, false, false), (999, true, true), (1_998, true, false), (1_999, false, true)];
+        for (ms, is_lost, is_asked) in turns {
+            assert_eq!(choice.try_ask(at(ms), peer, is_lost), is_asked, "at {ms} ms");
         }
     }
 
-    /// Whether this node has switched to another member's key, and the datagram uses a different key. This node then
-    /// refuses challenges with the datagram's key. So a whole group that missed a key change follows the first of its
-    /// members that switches.
-    pub(super) fn knows_key_is_refused(&self, datagram: &Datagram<'_>) -> bool {
-        self.adopted_key().is_some_and(|key| Some(key) != datagram.sealed_by())
+    #[test]
+    fn a_key_is_adopted_only_from_a_witness() {
+        let (fx, alone) = (Fixture::new(Phase::Joined, 2), cookie(0, SeedStatus::Joined));
+        let cases = [
+            (2, alone, false, false, true, "a member has answered with the key that was tried"),
+            (3, alone, false, false, false, "the key was not tried"),
+            (2, cookie(0, SeedStatus::Joining), false, false, false, "a joiner has seen no change of keys"),
+            (2, alone, true, false, false, "the sender may belong to another cluster"),
+            (2, Cookie { members: 3, ..alone }, false, true, false, "the key is retired"),
+            (2, Cookie { members: 4, ..alone }, false, true, true, "a larger partition uses the retired key"),
+        ];
+        for (answered, cookie, is_unrelated, is_retired, adopts, why) in cases {
+            let mut choice = KeyChoice::default();
+            choice.set_retired(key(2), is_retired);
+            assert!(choice.on_refusal(&fx.cx, &fx.table, Peer { id: id(1), addr: addr(1) }, key(2), true));
+            assert_eq!(choice.begin_trial(at(0)), Some(Trial { key: key(2), to: addr(1) }));
+            let answer = KeyAnswer { sender: &fx.sender(1), key: key(answered), cookie: &cookie, is_unrelated };
+            assert_eq!(choice.may_adopt(&fx.cx, fx.topology(), &answer, Some(key(1))), adopts, "{why}");
+        }
     }
 }

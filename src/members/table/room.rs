@@ -8,6 +8,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::{Capacity, Event};
 use crate::members::Members;
+use crate::members::zones::topology::Topology;
 use crate::types::{Instant, NodeId};
 use crate::wire::Profile;
 
@@ -107,7 +108,7 @@ impl Members {
         let member = *self.table.get(slot);
         debug_assert!(!member.state.is_up(), "only members that are down are forgotten");
         let forgotten = self.table.member_ref(cx, slot);
-        self.note_forgetting(slot);
+        self.unopened.note_forgetting(Topology { table: &self.table, roster: &self.roster, zones: &self.zones }, slot);
         self.forgotten.remember(ForgottenMember {
             id: member.id,
             boot: member.boot,
@@ -136,7 +137,9 @@ impl Members {
         self.changes.note(MembershipChange::Forgotten(id));
         self.arm_forget(cx);
         self.past_instances.remember(self.table.get(slot).boot);
-        self.note_departure(slot, self.table.get(slot).boot);
+        if let Some(sealer) = &mut self.sealer {
+            sealer.note_departure(slot, self.table.get(slot).boot);
+        }
         self.table.remove(slot);
         self.note_changed(slot);
         debug_assert_eq!(self.roster.listed_count() + 1, self.table.len());

@@ -293,7 +293,9 @@ impl Members {
             self.table.contact_mut(slot).rtt = rtt;
         } else {
             self.past_instances.remember(before.boot);
-            self.note_departure(slot, before.boot);
+            if let Some(sealer) = &mut self.sealer {
+                sealer.note_departure(slot, before.boot);
+            }
         }
         self.note_changed(slot);
         self.complete_entry(cx, slot, profile);

@@ -104,7 +104,9 @@ impl Members {
         if let Some(slot) = preferred.or_else(|| self.topology().random_in(&mut cx.rng, at, |_| true)) {
             self.contact(cx, at, slot);
             if self.zones.all()[at].reach.unreachable_since().is_some() {
-                self.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
+                if let Some(sealer) = &mut self.sealer {
+                    sealer.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
+                }
             }
         }
     }

@@ -1,0 +1,237 @@
+//! Connects sealing to the rest of [`Members`]. Each method also covers a node that has no keys.
+
+use core::net::SocketAddr;
+
+use super::challenges::{Checked, Purpose};
+use super::key_choice::{KeyAnswer, Peer};
+use super::sealer::authenticate;
+use super::unopened::LockedOut;
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Message, Sender};
+use crate::events::Notice;
+use crate::members::Members;
+use crate::members::whois::{refuse_hello, send_whois};
+use crate::members::zones::topology::Topology;
+use crate::seal::{Dropped, Key, KeyId, SealDrop, Sealing};
+use crate::types::{DropReason, Phase};
+use crate::wire::{Binding, CheckExtension, Cookie, Datagram, OVERHEAD_INTRO, OVERHEAD_SEALED, Sections};
+
+impl Members {
+    /// Returns the checked sections of an authentic datagram. A sealed one is decrypted into `room`, and must not have
+    /// arrived before. Returns `None` for a challenge or its answer, which need no further work.
+    pub(crate) fn open<'a>(
+        &mut self,
+        cx: &mut Context,
+        datagram: &Datagram<'a>,
+        (sender, counter, binding): (&Sender, u64, &Binding),
+        room: &'a mut [u8],
+        check_extension: impl CheckExtension,
+    ) -> Result<Option<Sections<'a>>, Dropped> {
+        let key = datagram.sealed_by();
+        let body = authenticate(self.sealer.as_deref(), datagram, binding, room);
+        // Checksum and tag cover all 64 bits of the packet counter, but the header has only the lower half. For a
+        // sender's first datagram, the upper half is assumed to be 0. If that is wrong, the sender must introduce
+        // itself.
+        if matches!(body, Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)))
+            && sender.slot.is_some_and(|slot| self.table.get(slot).counter == 0)
+            && (datagram.header.intro.is_none() || key.is_none())
+        {
+            send_whois(cx, sender.addr, datagram);
+            return Err(DropReason::UnknownSender.into());
+        }
+        let sections = Sections::check_all(body?, check_extension)?;
+        let (Some(key), Some(sealer)) = (key, &mut self.sealer) else { return Ok(Some(sections)) };
+        match sealer.check(cx, &self.table, datagram, sender, counter, sections)? {
+            Checked::Fresh { cookie } => {
+                if let Some(cookie) = cookie {
+                    self.join.look_for_reused_boot_id(cx, &cookie);
+                }
+                sealer.note_key(
+                    cx,
+                    Topology { table: &self.table, roster: &self.roster, zones: &self.zones },
+                    sender,
+                    key,
+                    sections,
+                )?;
+                return Ok(Some(sections));
+            }
+            Checked::Challenge { challenge, may_be_replay } => {
+                // A node that has adopted a key refuses all others. So a whole group that missed a key change follows
+                // the first of its members that switches.
+                let is_key_refused = sealer.choice().adopted().is_some_and(|adopted| adopted != key);
+                if challenge.answer(cx, sender, datagram.header.counter, is_key_refused)? {
+                    self.repeat_hello(cx, sender.addr);
+                }
+                if may_be_replay {
+                    return Err(SealDrop::Replayed.into());
+                }
+            }
+            Checked::Answer { purpose: Purpose::Freshness, .. } => self.repeat_hello(cx, sender.addr),
+            Checked::Answer { purpose: Purpose::PresentKey, .. } => {}
+            Checked::Answer { purpose: Purpose::OtherKey, cookie } => {
+                self.on_other_key_accepted(cx, sender, key, &cookie)
+            }
+        }
+        Ok(None)
+    }
+
+    /// Handles the answer to a challenge with another key. If this node adopts the key, it contacts the sender again.
+    fn on_other_key_accepted(&mut self, cx: &mut Context, sender: &Sender, key: KeyId, cookie: &Cookie) {
+        let answer = KeyAnswer { sender, key, cookie, is_unrelated: self.is_unrelated(sender) };
+        let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
+        if self.sealer.as_mut().is_some_and(|sealer| sealer.adopt_key(cx, topology, &answer)) {
+            self.repeat_hello(cx, sender.addr);
+            if let Some(slot) = sender.slot {
+                self.probe(cx, slot);
+            }
+        }
+    }
+
+    /// Verifies a datagram and returns its sections, without the replay check and without updating any state.
+    pub(in crate::members) fn read_sections<'a>(
+        &self,
+        datagram: &Datagram<'a>,
+        binding: &Binding,
+        room: &'a mut [u8],
+    ) -> Option<Sections<'a>> {
+        Sections::check(authenticate(self.sealer.as_deref(), datagram, binding, room).ok()?).ok()
+    }
+
+    /// Handles a datagram of this cluster that has an unknown key, or lacks a required seal. A member answers the hello
+    /// of a joining node, so that this node learns that the cluster exists.
+    pub(crate) fn on_unopened(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        datagram: &Datagram<'_>,
+        reason: SealDrop,
+    ) {
+        let (header, key) = (&datagram.header, datagram.sealed_by());
+        let is_hello = header.intro.is_some() && header.receiver.is_none();
+        if let (Phase::Joined, Some(key)) = (cx.phase(), key) {
+            // If this node has stopped using the key, it is the sender that has missed the change of keys.
+            if !self.sealer.as_ref().is_some_and(|sealer| sealer.choice().is_retired(key)) {
+                let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
+                self.unopened.look_for_lockout(cx, topology, &self.forgotten, from, header, key);
+            }
+        }
+        let is_member = |slot: MemberSlot| self.table.get(slot).boot.tag() == header.boot_tag;
+        let is_reported = match cx.phase() {
+            // A hello of another joining node does not prove that the cluster exists, so look at answers only.
+            Phase::Joining => !is_hello && self.join.targets.note_unopened(cx, from),
+            Phase::Joined => is_hello || self.table.find(header.sender).is_some_and(is_member),
+            Phase::Idle | Phase::Leaving | Phase::Left => false,
+        };
+        if is_reported {
+            self.unopened.report(cx, from, key, reason);
+        }
+        if cx.phase() == Phase::Joined && is_hello {
+            refuse_hello(cx, from, datagram, self.seal_len());
+        }
+    }
+
+    /// Returns the lockout, if this node has missed a change of keys.
+    pub(crate) fn lockout(&self, cx: &Context) -> Option<LockedOut> {
+        self.unopened.lockout(cx, self.topology())
+    }
+
+    /// Notes the key in the header of a whois that may refuse a hello of this node.
+    pub(crate) fn on_hello_refused(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
+        let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.sealer) else { return };
+        let peer = Peer { id: datagram.header.sender, addr: from };
+        sealer.on_refusal(cx, &self.table, peer, key, self.join.targets.awaits_cookie_from(from));
+    }
+
+    /// Tests the key named by the peer that last refused this node's key. Runs once per probe interval and round of
+    /// hellos, so forged refusals cause little traffic.
+    pub(crate) fn try_other_key(&mut self, cx: &mut Context) {
+        if let Some(sealer) = &mut self.sealer {
+            sealer.try_other_key(cx);
+        }
+    }
+
+    /// Replaces the keys of this node.
+    pub(crate) fn set_sealing(&mut self, cx: &mut Context, sealing: Sealing) {
+        let Some(sealer) = &mut self.sealer else { return };
+        self.unopened.on_settings(&sealing);
+        sealer.set_settings(sealing, cx.phase() == Phase::Joined);
+        if cx.phase() == Phase::Joining {
+            self.send_hellos_soon(cx);
+        }
+    }
+
+    /// Makes a restored node seal with the key with which it sealed before its restart, if it still has that key.
+    pub(crate) fn resume_key(&mut self, key: Option<KeyId>) {
+        if let Some(sealer) = &mut self.sealer {
+            sealer.resume_key(key);
+        }
+    }
+
+    /// Seals with the key that the first event loop has adopted.
+    #[cfg(any(feature = "net", feature = "sim"))]
+    pub(crate) fn follow_key(&mut self, adopted: Option<KeyId>) {
+        if let Some(sealer) = &mut self.sealer {
+            sealer.follow_key(adopted);
+        }
+    }
+
+    /// Returns the key that this node has switched to in place of the configured one, because other members use it.
+    pub(crate) fn adopted_key(&self) -> Option<KeyId> {
+        self.sealer.as_ref()?.choice().adopted()
+    }
+
+    /// Returns the key with which a message is sealed, or `None` if it is sent unsealed.
+    pub(crate) fn key_for(&self, message: Message) -> Option<&Key> {
+        self.sealer.as_ref()?.key_for(message)
+    }
+
+    /// Returns the id of the key with which this node seals.
+    pub(crate) fn sender_key_id(&self) -> Option<KeyId> {
+        self.sealer.as_ref()?.sender_key().map(Key::id)
+    }
+
+    /// Returns the number of bytes by which the seal reduces the room for sections in a datagram.
+    pub(in crate::members) fn seal_len(&self) -> usize {
+        if self.sender_key_id().is_some() { OVERHEAD_SEALED } else { 0 }
+    }
+
+    /// Takes the buffer into which datagrams are decrypted. It is empty if this node has no keys.
+    pub(crate) fn take_plaintext_buffer(&mut self) -> Box<[u8]> {
+        self.sealer.as_mut().map(|sealer| sealer.swap_room(Box::default())).unwrap_or_default()
+    }
+
+    /// Puts the buffer of [`Self::take_plaintext_buffer`] back.
+    pub(crate) fn return_plaintext_buffer(&mut self, room: Box<[u8]>) {
+        if let Some(sealer) = &mut self.sealer {
+            sealer.swap_room(room);
+        }
+    }
+
+    /// Whether this node accepts only sealed datagrams.
+    pub(crate) fn demands_seals(&self) -> bool {
+        self.sealer.as_ref().is_some_and(|sealer| !sealer.settings.accepts_unsealed())
+    }
+
+    /// Emits a notice if this node has keys and its boot id does not look random. The boot id is part of the cipher's
+    /// nonce.
+    pub(crate) fn check_boot_id(&mut self, cx: &mut Context) {
+        if self.sealer.is_some() && !cx.me.boot.looks_random() {
+            cx.notify(Notice::UnsafeBootId { boot: cx.me.boot, reused: false });
+        }
+    }
+
+    /// Returns the bytes of a datagram besides its sections, with the long header that introduces the sender.
+    pub(crate) fn overhead(&self) -> usize {
+        OVERHEAD_INTRO + self.seal_len()
+    }
+
+    /// Returns the reason to drop a datagram that has an unknown key or lacks a required seal, or else `None`.
+    pub(crate) fn refuses_seal(&self, datagram: &Datagram<'_>) -> Option<SealDrop> {
+        match (datagram.sealed_by(), &self.sealer) {
+            (None, None) => None,
+            (None, Some(sealer)) => (!sealer.settings.accepts_unsealed()).then_some(SealDrop::Unsealed),
+            (Some(id), Some(sealer)) if sealer.settings.keys().get(id).is_some() => None,
+            (Some(_), _) => Some(SealDrop::UnknownKey),
+        }
+    }
+}
