@@ -96,4 +96,8 @@ impl Members {
     pub(crate) fn reachable_count(&self) -> u32 {
         self.topology().reachable_count()
     }
+
+    pub(crate) fn has_unlisted_absences(&self, cx: &Context) -> bool {
+        self.absences.has_unlisted(cx)
+    }
 }

@@ -3,15 +3,13 @@
 //! A leaving node sends a leave message (its *farewell*) to a few peers, until enough have acked it or three gossip
 //! intervals are over. Then it stops. The peers spread the update about its departure (M7 in `docs/rules.md`).
 
+use arrayvec::ArrayVec;
+
 use crate::bounded::MemberSlot;
 use crate::config::FANOUT_MAX;
-use crate::context::{Context, Message, Sender, Timer};
-use crate::events::Event;
-use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
-use crate::members::updates::queue::Form;
-use crate::types::{DropReason, Phase, Refusal};
-use crate::wire::{Claim, RawLeave, State};
+use crate::context::Message;
+use crate::members::table::Roster;
+use crate::types::Rng;
 
 /// The maximum number of gossip intervals during which a leaving node sends its leave message.
 const ROUNDS_MAX: u32 = 3;
@@ -26,113 +24,81 @@ pub(crate) struct Farewell {
     /// The number of gossip intervals in which the leave message was sent.
     rounds: u32,
     /// The slots of the peers that have acked the leave message.
-    acked: arrayvec::ArrayVec<MemberSlot, PEERS_MAX>,
+    acked: ArrayVec<MemberSlot, PEERS_MAX>,
 }
 
-impl Members {
-    /// Begins to leave the cluster. A node that is not a member stops at once.
-    pub(crate) fn on_leave_command(&mut self, cx: &mut Context) -> Result<(), Refusal> {
-        let now = cx.now();
-        match cx.phase() {
-            Phase::Joined => {}
-            Phase::Idle | Phase::Joining => {
-                // No member knows this node, so there is nobody to send a leave message to.
-                self.stop_after_leaving(cx);
-                return Ok(());
-            }
-            Phase::Leaving if self.admission.rejoins_after_leaving() => {
-                // This node is already leaving, because the others have no room for it. The command cancels the rejoin.
-                self.admission.leave_for_good();
-                if cx.is_armed(Timer::Admission) {
-                    // The node has finished leaving, and this timer would have begun to join again.
-                    self.stop_after_leaving(cx);
-                }
-                return Ok(());
-            }
-            Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
-        }
-        self.set_phase(cx, Phase::Leaving);
-        for timer in [Timer::Probe, Timer::Predecessor, Timer::Reconnect, Timer::Join] {
-            cx.disarm(timer);
-        }
-        self.remove_from_fingerprint(now, LOCAL_SLOT);
-        self.table.get_mut(LOCAL_SLOT).state = State::Left;
-        self.update_fingerprint(cx, LOCAL_SLOT);
-        self.note_changed(LOCAL_SLOT);
-        self.announce(cx, LOCAL_SLOT, Form::Claim, None);
-        self.farewell = Farewell { nonce: cx.rng.next_u32(), ..Farewell::default() };
-        self.on_leave_timer(cx);
-        Ok(())
+impl Farewell {
+    /// Begins a farewell whose leave messages have this nonce.
+    pub(super) fn new(nonce: u32) -> Self {
+        Self { nonce, ..Self::default() }
     }
 
-    /// Sends the leave message to a few peers, until enough have acked it or the time is over.
-    pub(crate) fn on_leave_timer(&mut self, cx: &mut Context) {
-        debug_assert!(cx.phase() == Phase::Leaving && self.farewell.rounds <= ROUNDS_MAX);
-        let now = cx.now();
-        let enough = cx.params.fanout.min(self.roster.up().len());
-        if self.farewell.acked.len() >= enough || self.farewell.rounds == ROUNDS_MAX {
-            self.stop_after_leaving(cx);
-            return;
-        }
-        self.farewell.rounds += 1;
-        let mut peers = [MemberSlot::NONE; PEERS_MAX];
-        let wanted = (2 * cx.params.fanout).min(PEERS_MAX);
-        let acked = &self.farewell.acked;
-        let found = self.roster.sample(&mut cx.rng, &mut peers[..wanted], |slot| !acked.contains(&slot));
-        let nonce = self.farewell.nonce;
-        for slot in &peers[..found] {
-            cx.push(self.table.outgoing(*slot, Message::Leave { nonce }));
-        }
-        cx.arm(Timer::Leave, now + cx.params.gossip_interval);
+    /// Returns the leave message.
+    pub(super) const fn message(&self) -> Message {
+        Message::Leave { nonce: self.nonce }
     }
 
-    /// Handles an ack. Returns whether it belongs to this node's leave message.
-    pub(in crate::members) fn on_leave_ack(&mut self, cx: &mut Context, slot: MemberSlot, nonce: u32) -> bool {
-        cx.phase() == Phase::Leaving && self.note_farewell_ack(cx, slot, nonce)
+    /// Returns the number of peers that have acked.
+    pub(super) fn told(&self) -> u32 {
+        self.acked.len() as u32
     }
 
-    /// Notes an ack of this node's leave message, and stops if there are enough. Returns `false` if the ack belongs to
-    /// another message.
-    fn note_farewell_ack(&mut self, cx: &mut Context, slot: MemberSlot, nonce: u32) -> bool {
-        let is_own = nonce == self.farewell.nonce;
-        if is_own && !self.farewell.acked.contains(&slot) && !self.farewell.acked.is_full() {
-            self.farewell.acked.push(slot);
+    /// Whether `fanout` peers have acked, or as many as are up.
+    pub(super) fn has_enough_acks(&self, roster: &Roster, fanout: usize) -> bool {
+        self.acked.len() >= fanout.min(roster.up().len())
+    }
+
+    /// Returns the peers that get the leave message in this gossip interval, or `None` if the farewell is over.
+    pub(super) fn next_round(
+        &mut self,
+        rng: &mut Rng,
+        roster: &Roster,
+        fanout: usize,
+    ) -> Option<ArrayVec<MemberSlot, PEERS_MAX>> {
+        debug_assert!(self.rounds <= ROUNDS_MAX);
+        if self.has_enough_acks(roster, fanout) || self.rounds == ROUNDS_MAX {
+            return None;
         }
-        if is_own && self.farewell.acked.len() >= cx.params.fanout.min(self.roster.up().len()) {
-            self.stop_after_leaving(cx);
+        self.rounds += 1;
+        let mut peers = ArrayVec::from([MemberSlot::NONE; PEERS_MAX]);
+        let found = roster.sample(rng, &mut peers[..(2 * fanout).min(PEERS_MAX)], |slot| !self.acked.contains(&slot));
+        peers.truncate(found);
+        Some(peers)
+    }
+
+    /// Notes an ack. Returns `false` if it belongs to another message.
+    pub(super) fn note_ack(&mut self, slot: MemberSlot, nonce: u32) -> bool {
+        let is_own = nonce == self.nonce;
+        if is_own && !self.acked.contains(&slot) && !self.acked.is_full() {
+            self.acked.push(slot);
         }
         is_own
     }
+}
 
-    /// Finishes leaving. The node then stops, or joins again if it has left because there was no slot for it.
-    fn stop_after_leaving(&mut self, cx: &mut Context) {
-        if self.admission.rejoins_after_leaving() {
-            // When this timer fires, `Node::on_admission_timer` begins to join again. This function cannot do so,
-            // because joining also changes the components besides `Members`.
-            let now = cx.now();
-            cx.arm(Timer::Admission, now);
-            return;
-        }
-        self.set_phase(cx, Phase::Left);
-        cx.disarm_all();
-        cx.emit(Event::LeaveDone { told: self.farewell.acked.len() as u32 });
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::Fixture;
+    use crate::types::Phase;
 
-    /// Handles the leave message of another member.
-    pub(crate) fn on_leave(&mut self, cx: &mut Context, sender: Sender, raw: &RawLeave) -> Result<(), DropReason> {
-        let now = cx.now();
-        let Some(slot) = sender.slot else { return Err(DropReason::UnknownSender) };
-        let member = self.table.get(slot);
-        // The checksum has shown that the leave message comes from the known instance of the sender, and is meant for
-        // this instance of this node (rule R3 in `docs/rules.md`). A leave message from another generation of the
-        // sender changes nothing, and is only acked.
-        if raw.incarnation().generation() == member.incarnation.generation() && member.state != State::Left {
-            let claim =
-                Claim { state: State::Left, incarnation: raw.incarnation().max(member.incarnation), ..member.claim() };
-            cx.counters.claims_news += 1;
-            self.apply_member_state(cx, slot, &claim, now);
-            self.announce(cx, slot, Form::Claim, None);
+    #[test]
+    fn the_farewell_ends_with_enough_acks_or_after_three_rounds() {
+        let cases = [
+            (0, &[][..], 0, "nobody is up"),
+            (1, &[(1, 7)], 0, "the only peer has acked"),
+            (5, &[(1, 7), (2, 7)], 0, "a fanout of peers has acked"),
+            (5, &[(1, 7), (1, 7)], ROUNDS_MAX, "a peer counts once"),
+            (5, &[(1, 7), (2, 8)], ROUNDS_MAX, "one ack is for another message"),
+        ];
+        for (others, acks, rounds, why) in cases {
+            let (mut fx, mut farewell) = (Fixture::new(Phase::Leaving, others), Farewell::new(7));
+            for &(n, nonce) in acks {
+                assert_eq!(farewell.note_ack(MemberSlot::new(n), nonce), nonce == 7, "{why}");
+            }
+            let all: Vec<_> = core::iter::from_fn(|| farewell.next_round(&mut fx.cx.rng, &fx.roster, 2)).collect();
+            assert_eq!(all.len() as u32, rounds, "{why}");
+            assert!(all.iter().all(|peers| peers.len() == 4 && !peers.contains(&MemberSlot::new(1))), "{why}");
         }
-        cx.answer(sender, Message::Ack { nonce: raw.nonce.get() })
     }
 }

@@ -4,7 +4,7 @@
 
 use super::in_flight::{Probe, ProbeStage};
 use super::nonce;
-use super::nonce::{Nonce, ProbeStep};
+use super::nonce::ProbeStep;
 use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
@@ -14,7 +14,7 @@ use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
 use crate::members::zones::topology::Topology;
 use crate::types::{DropReason, Phase, Span};
-use crate::wire::{NackReason, RawNack, RawPingRequest, State};
+use crate::wire::{NackReason, RawPingRequest, State};
 
 impl Table {
     /// Sends one ping, whose loss has no consequence.
@@ -219,49 +219,36 @@ impl Members {
         self.accuse(cx, &probe);
     }
 
-    /// Answers a ping.
-    pub(crate) fn on_ping(&mut self, cx: &mut Context, sender: Sender, nonce: u32) -> Result<(), DropReason> {
+    /// Answers a ping. Returns whether it belongs to fast suspicion, and whether the ack was queued.
+    pub(crate) fn take_ping(&mut self, cx: &mut Context, sender: Sender, nonce: u32) -> (bool, Result<(), DropReason>) {
         if cx.phase() == Phase::Joining && self.admission.gave_up() {
             // This node has left because the cluster was full, but the sender missed its leave message. An ack would
             // make the sender keep it as a member, although all others have removed it.
-            return Err(DropReason::NotRunning);
+            return (false, Err(DropReason::NotRunning));
         }
         if let Some(slot) = sender.slot {
             // A node only pings members in its own table, so the sender knows this node.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
             if nonce::is_fast(nonce) {
                 self.note_fast_ping(cx);
-                return cx.answer(sender, Message::FastAck { nonce });
+                return (true, cx.answer(sender, Message::FastAck { nonce }));
             }
             self.note_ping(cx, slot);
         } else if !cx.admit_ping_of_stranger(sender.addr) {
-            return Err(DropReason::OverBudget);
+            return (false, Err(DropReason::OverBudget));
         }
-        cx.answer(sender, Message::Ack { nonce })
-    }
-
-    /// Handles an ack. Its nonce shows which ping, ping request or leave message it answers.
-    pub(crate) fn on_ack(&mut self, cx: &mut Context, sender: Sender, nonce: u32) {
-        let Some(slot) = sender.slot else { return };
-        self.note_answer_from(cx, slot);
-        if self.on_leave_ack(cx, slot, nonce) {
-            return;
-        }
-        if nonce == nonce::FOR_UPDATES {
-            // The ping with this nonce was sent only to fetch updates, which have arrived with this ack.
-            return;
-        }
-        match nonce::decode(nonce) {
-            Nonce::Probe(index, step) => self.on_probe_ack(cx, slot, index, step, nonce),
-            Nonce::Relay(index) => self.on_relay_ack(cx, slot, index, nonce),
-            Nonce::SelfPing(index) => self.reachability.on_answer(cx, &self.table, sender, index, Ok(())),
-            Nonce::PaddedPing(number) => self.on_path_ack(cx, slot, number),
-            Nonce::Fast => self.on_fast_ack(cx, slot, nonce),
-        }
+        (false, cx.answer(sender, Message::Ack { nonce }))
     }
 
     /// Ends a probe whose target has answered, directly or through a helper.
-    fn on_probe_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, step: ProbeStep, nonce: u32) {
+    pub(in crate::members) fn on_probe_ack(
+        &mut self,
+        cx: &mut Context,
+        slot: MemberSlot,
+        index: u32,
+        step: ProbeStep,
+        nonce: u32,
+    ) {
         let now = cx.now();
         let Some(probe) = self.probes.get(index).filter(|_| self.probes.nonce(index, step) == Some(nonce)) else {
             self.on_late_ack(cx, slot);
@@ -318,26 +305,6 @@ impl Members {
             self.table.contact_mut(slot).rtt.add_sample(rtt);
         }
         self.note_changed(slot);
-    }
-
-    /// Handles the nack of a helper, or of a member that was asked to ping this node itself.
-    pub(crate) fn on_nack(&mut self, cx: &mut Context, sender: Sender, raw: &RawNack) {
-        let nonce = raw.nonce.get();
-        let (Some(slot), Some(reason)) = (sender.slot, raw.reason()) else { return };
-        let index = match nonce::decode(nonce) {
-            Nonce::Probe(index, ProbeStep::Helpers) => index,
-            Nonce::SelfPing(index) => return self.reachability.on_answer(cx, &self.table, sender, index, Err(reason)),
-            Nonce::Fast => return self.on_fast_nack(cx, nonce, reason),
-            Nonce::Probe(_, ProbeStep::Direct(_)) | Nonce::Relay(_) | Nonce::PaddedPing(_) => return,
-        };
-        if self.probes.nonce(index, ProbeStep::Helpers) != Some(nonce) {
-            cx.counters.late_answers += 1;
-            return;
-        }
-        let Some(probe) = self.probes.get_mut(index) else { return };
-        if probe.note_nack(slot, reason) {
-            self.end_early_if_port_closed(cx, index);
-        }
     }
 
     /// Fails a probe early if this host has received an ICMP port unreachable, and every helper has sent a nack.
@@ -432,6 +399,25 @@ impl Members {
         if probe.stage == ProbeStage::Direct {
             self.send_indirect_probes(cx, index);
         } else {
+            self.end_early_if_port_closed(cx, index);
+        }
+    }
+
+    /// Handles the nack of a helper of the probe at `index`.
+    pub(in crate::members) fn on_probe_nack(
+        &mut self,
+        cx: &mut Context,
+        slot: MemberSlot,
+        index: u32,
+        nonce: u32,
+        reason: NackReason,
+    ) {
+        if self.probes.nonce(index, ProbeStep::Helpers) != Some(nonce) {
+            cx.counters.late_answers += 1;
+            return;
+        }
+        let Some(probe) = self.probes.get_mut(index) else { return };
+        if probe.note_nack(slot, reason) {
             self.end_early_if_port_closed(cx, index);
         }
     }

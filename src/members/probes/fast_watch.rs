@@ -130,7 +130,6 @@ impl Members {
     /// Notes a fast ping of another member. This node's own pings leave together with the ack if they are due soon. That
     /// saves a wake-up and a system call, which cost far more than the datagrams.
     pub(super) fn note_fast_ping(&mut self, cx: &mut Context) {
-        self.fast_watch.is_in_datagram = true;
         if cx.phase() == Phase::Joined && cx.params.fast.is_some_and(|params| self.may_ping_neighbours(cx, params)) {
             cx.arm_earlier(Timer::FastWatch, cx.now());
         }
@@ -288,8 +287,7 @@ impl Members {
     }
 
     /// Handles the ack to a fast ping, or the ack of a helper that has reached a silent neighbour.
-    pub(super) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
-        self.fast_watch.is_in_datagram = true;
+    pub(in crate::members) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
         let now = cx.now();
         let Some(params) = cx.params.fast else { return };
         let is_answered = |neighbour: &Neighbour| match neighbour.stage {
@@ -310,7 +308,7 @@ impl Members {
 
     /// Handles the nack of a helper. It shows that this node's network works, and that the neighbour is silent
     /// towards a second member.
-    pub(super) fn on_fast_nack(&mut self, cx: &mut Context, nonce: u32, reason: NackReason) {
+    pub(in crate::members) fn on_fast_nack(&mut self, cx: &mut Context, nonce: u32, reason: NackReason) {
         let Some(params) = cx.params.fast else { return };
         let is_silent = |neighbour: &Neighbour| {
             let member = self.table.get(neighbour.slot);

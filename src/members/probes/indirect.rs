@@ -65,7 +65,7 @@ impl Members {
     }
 
     /// Handles an ack of a target that this node has pinged for another member: sends an ack to that member.
-    pub(super) fn on_relay_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, nonce: u32) {
+    pub(in crate::members) fn on_relay_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, nonce: u32) {
         let now = cx.now();
         let Some(relay) =
             self.relays.get(index).filter(|r| r.request.target.0 == slot && self.relays.has_nonce(index, nonce))

@@ -99,7 +99,7 @@ impl Members {
     /// Forgets a member that is down, earlier than usual, to make room for a live member.
     fn evict(&mut self, cx: &mut Context, slot: MemberSlot) {
         cx.counters.down_evicted += 1;
-        self.note_displaced(cx, slot);
+        self.absences.note_displaced(cx, &self.table, slot);
         self.forget(cx, slot);
     }
 

@@ -128,7 +128,7 @@ impl Members {
             None => {
                 cx.counters.claims_unknown_subject += 1;
                 if claim.state == State::Left {
-                    self.end_absence_of_name(claim.subject, None);
+                    self.absences.note_left(claim.subject, None);
                     self.missing.learn(cx.now(), Departure::left(claim.subject, claim.incarnation));
                 }
                 self.want_profile(cx, claim, source);
@@ -277,7 +277,7 @@ impl Members {
         self.remove_from_fingerprint(now, slot);
         let texts_before = self.table.text_bytes().0;
         if profile.boot != before.boot && profile.addr != self.table.addr(slot) {
-            self.note_displaced(cx, slot);
+            self.absences.note_displaced(cx, &self.table, slot);
         }
         if before.state == State::Dead && profile.claim.state.is_up() {
             self.changes.note(MembershipChange::Returned(before.settles_or_down_at));
@@ -421,7 +421,7 @@ impl Members {
                 self.greet_gone_member(cx, slot);
             }
             if claim.state == State::Left {
-                self.end_absence_of_name(claim.subject, Some(boot));
+                self.absences.note_left(claim.subject, Some(boot));
             }
         } else if !was.is_up() {
             self.changes.note(MembershipChange::Returned(was_since));
@@ -467,7 +467,9 @@ impl Members {
         self.update_zone(cx, slot, true);
         self.note_presence(cx, slot, was_reachable);
         self.changes.note(MembershipChange::Up { slot, was_up });
-        self.end_absences(slot);
+        if let Some(since) = self.absences.note_return(&self.table, slot) {
+            self.changes.note(MembershipChange::Returned(since));
+        }
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
         self.arm_forget(cx);
     }
