@@ -6,7 +6,7 @@ use crate::events::MemberRef;
 use crate::members::Members;
 use crate::members::table::MemberView;
 use crate::types::{BootId, NodeId, Rng, Span};
-use crate::wire::{RawClaim, State};
+use crate::wire::{RawClaim, State, Writer};
 
 impl Members {
     pub(crate) fn outgoing(&self, slot: MemberSlot, message: Message) -> Outgoing {
@@ -99,5 +99,13 @@ impl Members {
 
     pub(crate) fn has_unlisted_absences(&self, cx: &Context) -> bool {
         self.absences.has_unlisted(cx)
+    }
+
+    pub(crate) fn begin_listing(&mut self, cx: &mut Context) {
+        self.exchange.begin_listing(cx)
+    }
+
+    pub(crate) fn write_wants(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
+        self.exchange.write_wants(cx, writer)
     }
 }

@@ -53,6 +53,8 @@ use probes::ping_margin::PingMargin;
 use probes::relays::Relays;
 use repair::anti_entropy::Repair;
 use repair::greetings::Greetings;
+use repair::listings::ProfileExchange;
+use repair::reconnect::Reconnect;
 use sealing::Sealer;
 use sealing::unopened::Unopened;
 use suspicion::health::Health;
@@ -64,7 +66,6 @@ use updates::eager_push::PushGraph;
 use updates::fast_push::FastPush;
 use updates::queue::UpdateQueue;
 use updates::spread::Spread;
-use zones::repair_lottery::RepairLottery;
 use zones::table::Zones;
 use zones::topology::Topology;
 
@@ -94,8 +95,7 @@ pub(crate) struct Members {
     pub unpushed: Option<UnpushedUpdates>,
     /// Whether any new update that was not pushed yet must also be forwarded to other zones.
     pub has_updates_for_zones: bool,
-    /// The number of attempts so far to reach a dead member, a forgotten member or a seed again.
-    pub reconnect_attempts: u32,
+    reconnect: Reconnect,
     /// The time until which this node declares no member dead, because its own timers fired late.
     pub grace_until: Instant,
     /// The time until which received datagrams may be stale, because they were queued during a long pause of this node.
@@ -122,6 +122,7 @@ pub(crate) struct Members {
     /// The length of the longest datagram that is known to reach each member.
     pub paths: Paths,
     pub repair: Repair,
+    pub exchange: ProfileExchange,
     pub join: Joining,
     pub unopened: Unopened,
     pub reachability: ReachabilityChecks,
@@ -142,7 +143,6 @@ pub(crate) struct Members {
     pub graph: PushGraph,
     /// The limit on datagrams that are sent only to spread claims, for example that a member is dead.
     claims_budget: TokenBucket,
-    lottery: RepairLottery,
     pub fast_watch: FastWatch,
     fast_push: FastPush,
     phase_access: PhaseAccess,
@@ -188,6 +188,7 @@ impl Members {
             farewell: Farewell::default(),
             paths: Paths::new(members, params.max_datagram),
             repair: Repair::new(now),
+            exchange: ProfileExchange::new(),
             changes: Changes::default(),
             unpushed: None,
             has_updates_for_zones: false,
@@ -199,7 +200,7 @@ impl Members {
             probe_phase: ProbePhase::ALONE,
             ping_margin: PingMargin::UNMEASURED,
             heard_anybody_at: now,
-            reconnect_attempts: 0,
+            reconnect: Reconnect::default(),
             admission: Admission::default(),
             refusals: Refusals::new(params),
             changed: SlotSet::new(members),
@@ -211,7 +212,6 @@ impl Members {
                 params.claims_per_second,
                 CLAIMS_BURST.saturating_mul(params.fanout as u32),
             ),
-            lottery: RepairLottery::new(),
             fast_watch: FastWatch::default(),
             fast_push: FastPush::new(),
             phase_access,
@@ -264,7 +264,7 @@ impl Members {
             + JoinTargets::memory_bytes(limits.seeds as usize)
             + Absences::memory_bytes(limits)
             + MissingMembers::MEMORY_BYTES
-            + Repair::memory_bytes()
+            + ProfileExchange::MEMORY_BYTES
             + Refusals::memory_bytes(params)
             + PushGraph::memory_bytes()
             + Sealer::memory_bytes(params)

@@ -308,6 +308,28 @@ impl Members {
         }
         cx.arm_earlier(Timer::Join, cx.now() + cx.params.hello_interval);
     }
+
+    /// Begins frequent hellos to all seeds and to the addresses of these lost members, and to no others.
+    pub(in crate::members) fn want_seeds_and(&mut self, cx: &mut Context, lost: &[SocketAddr]) {
+        for addr in lost {
+            self.join.targets.add(*addr, TargetKind::Lost);
+        }
+        for target in self.join.targets.iter_mut() {
+            target.wanted =
+                !target.leads_back_directly() && (target.kind == TargetKind::Seed || lost.contains(&target.addr));
+        }
+        self.join.hello_rounds = 0;
+        self.send_hellos_to_wanted(cx);
+    }
+
+    /// Makes the address of a lost member a join target, and sends it a hello. Returns `false` if there is no room.
+    pub(in crate::members) fn send_hello_to_lost(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
+        let found = self.join.targets.add(addr, TargetKind::Lost).is_some();
+        if found {
+            self.send_hello(cx, addr);
+        }
+        found
+    }
 }
 
 impl Hello {

@@ -109,9 +109,7 @@ impl Members {
         if cookie.members <= 1 && self.last_addr(sender.id) == Some(addr) && !cookie.held.is_some_and(is_namesake) {
             return true;
         }
-        if let Some(greeting) = self.greetings.at(addr) {
-            greeting.since = None;
-        }
+        self.greetings.note_other_cluster(addr);
         false
     }
 
@@ -131,7 +129,7 @@ impl Members {
     /// even a forgotten one. The introduction then only answers a datagram for that instance. If the names match, sends a hello to check further.
     fn refuses_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) -> bool {
         if let Some(slot) = self.table.find(id).filter(|slot| *slot != LOCAL_SLOT && self.table.addr(*slot) == addr) {
-            self.greet_successor(cx, slot);
+            self.greetings.greet_successor(cx, &self.table, &self.join.targets, slot);
         }
         self.last_addr(id) == Some(addr) || self.table.has_addr(addr)
     }

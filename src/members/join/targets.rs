@@ -6,6 +6,7 @@ use core::net::SocketAddr;
 
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::context::Context;
+use crate::members::table::{Roster, Table};
 use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::SeedStatus;
 
@@ -85,7 +86,7 @@ pub struct JoinTarget {
     /// Whether the operator was told that a datagram with the label of another cluster has come from the address.
     pub other_cluster: bool,
     /// A cache of the slot of the member with this address.
-    pub member: Option<MemberSlot>,
+    member: Option<MemberSlot>,
 }
 
 impl JoinTarget {
@@ -320,6 +321,21 @@ impl JoinTargets {
     /// Whether a hello to a join target at this address is unanswered.
     pub(in crate::members) fn awaits_cookie_from(&self, addr: SocketAddr) -> bool {
         self.iter().any(|target| target.addr == addr && target.nonce != 0)
+    }
+
+    /// Returns the address of the [next seed](Self::next_seed), unless a member that is up has it.
+    pub(in crate::members) fn next_missing_seed(
+        &mut self,
+        now: Instant,
+        table: &Table,
+        roster: &Roster,
+    ) -> Option<SocketAddr> {
+        let target = self.next_seed(now)?;
+        let addr = target.addr;
+        let has_addr = |slot: &MemberSlot| roster.is_up(*slot) && table.addr(*slot) == addr;
+        // Try the cached slot first. All members are searched only if the seed is new or has moved.
+        target.member = target.member.filter(has_addr).or_else(|| roster.up().iter().copied().find(has_addr));
+        target.member.is_none().then_some(addr)
     }
 }
 

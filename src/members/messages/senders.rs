@@ -64,7 +64,7 @@ impl Members {
             send_whois(cx, from, datagram);
             if let Some(slot) = slot.filter(|_| header.receiver.is_none()) {
                 // A whois from another instance: the member may have restarted with an empty table.
-                self.greet_successor(cx, slot);
+                self.greetings.greet_successor(cx, &self.table, &self.join.targets, slot);
             }
             return Err(DropReason::SenderOtherLife);
         }

@@ -5,13 +5,12 @@ use crate::context::{Context, Message, Outgoing};
 use crate::members::Members;
 use crate::members::join::applicants::NOT_ADMITTED;
 use crate::members::join::walk_progress::MEMBER_LIST_END;
-use crate::members::repair::anti_entropy::{halves, listing_room};
+use crate::members::repair::listings::{fits_listing, halves, listing_room};
 use crate::members::table::{Introduction, LOCAL_SLOT};
 use crate::members::updates::queue::UpdatePriority;
 use crate::types::{BootId, Incarnation, NodeId, Phase, Span};
 use crate::wire::{
-    Claim, Cookie, Held, Kind, RawClaim, RawCookie, RawListing, RawPing, RawPingRequest, RawWant, SeedStatus, State,
-    Writer,
+    Claim, Cookie, Held, Kind, RawClaim, RawCookie, RawListing, RawPing, RawPingRequest, SeedStatus, State, Writer,
 };
 
 /// One in this many pings carries this node's profile, if the receiver keeps asking who this node is and so seems to
@@ -121,7 +120,7 @@ impl Members {
         let now = cx.now();
         let requested_last = last;
         let room = listing_room(writer.datagram_len() - self.seal_len());
-        while !self.fits_listing((first, last), room) {
+        while !fits_listing(&self.table, (first, last), room) {
             [(_, last), _] = halves((first, last));
         }
         cx.put(writer, Kind::Listing, &RawListing::new(first, last));
@@ -157,34 +156,6 @@ impl Members {
     pub(crate) fn write_held_profile(&mut self, cx: &mut Context, slot: MemberSlot, writer: &mut Writer<'_>) {
         if self.table.at(slot).is_some() && self.table.profile(slot, self.claim_to_send(slot, 0)).write(writer) {
             cx.counters.sent_one(Kind::Profiles);
-        }
-    }
-
-    /// Writes requests for the profiles that this node lacks.
-    pub(crate) fn write_wants(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
-        for i in 0..self.repair.wanted_len {
-            let want = RawWant::new(self.repair.profiles_wanted[i]);
-            cx.put(writer, Kind::Want, &want);
-        }
-        self.repair.wanted_len = 0;
-    }
-
-    /// Writes the profiles that the receiver has requested. If some do not fit, the message is queued again for them.
-    pub(crate) fn write_profile_reply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
-        while self.repair.to_send_len > 0 {
-            let slot = self.repair.profiles_to_send[self.repair.to_send_len - 1];
-            if self.table.at(slot).is_some() {
-                let claim = self.claim_to_send(slot, 0);
-                if !self.table.profile(slot, claim).write(writer) {
-                    break;
-                }
-                cx.counters.sent_one(Kind::Profiles);
-            }
-            self.repair.to_send_len -= 1;
-        }
-        if self.repair.to_send_len > 0 {
-            let queued = cx.push_answer(*outgoing);
-            cx.counters.budget_held += u64::from(!queued);
         }
     }
 }

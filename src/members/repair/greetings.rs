@@ -7,35 +7,40 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
-use crate::types::{Instant, NodeId, Span};
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Timer};
+use crate::members::join::targets::JoinTargets;
+use crate::members::table::Table;
+use crate::types::{Instant, NodeId, Phase, Span};
 
 /// The maximum number of members that get frequent hellos just after they died or left. Others get only the regular
 /// reconnection attempts.
 const GREETINGS_MAX: usize = 4;
 /// The interval between two hellos to a member that has gone is the time since it went, divided by this number.
 const AGE_PART: u32 = 16;
+/// About this many members send a hello to an address in each round, so that a large cluster does not flood it.
+const GREETERS: u32 = 3;
 
 /// The address of a member that has gone, and the times of the hellos to it.
 #[derive(Clone, Copy, Debug)]
-pub struct Greeting {
+struct Greeting {
     /// The id of the member.
-    pub id: NodeId,
+    id: NodeId,
     /// The last address of the member.
-    pub addr: SocketAddr,
+    addr: SocketAddr,
     /// The time at which the member has gone. `None` once a node of another cluster has answered at the address.
-    pub since: Option<Instant>,
+    since: Option<Instant>,
     /// The time of the next hello.
-    pub due: Instant,
+    due: Instant,
     /// The time of the last hello, if there was one.
-    pub sent_at: Option<Instant>,
+    sent_at: Option<Instant>,
     /// Whether all members know that the member is down. Each of them then sends only a share of the hellos to it.
-    pub is_shared: bool,
+    is_shared: bool,
 }
 
 impl Greeting {
     /// Returns the time until the next hello, which is between `shortest` and `longest`.
-    #[must_use]
-    pub fn interval(&self, now: Instant, (shortest, longest): (Span, Span)) -> Span {
+    fn interval(&self, now: Instant, (shortest, longest): (Span, Span)) -> Span {
         self.since.map_or(longest, |since| (now.since(since) / AGE_PART).max(shortest).min(longest))
     }
 }
@@ -45,29 +50,127 @@ impl Greeting {
 pub struct Greetings(ArrayVec<Greeting, GREETINGS_MAX>);
 
 impl Greetings {
-    /// Schedules hellos to a member that has gone, in place of any entry with the same member or address. A full list
-    /// evicts the oldest entry that is not for a seed, or else the oldest of all.
-    pub fn begin(&mut self, new: Greeting, is_seed: impl Fn(SocketAddr) -> bool) {
-        self.end(new.id, new.addr);
-        if self.0.is_full() {
-            self.0.remove(self.0.iter().position(|old| !is_seed(old.addr)).unwrap_or(0));
+    /// Begins to send hellos to the address of a member that has just died or left, in case it restarts.
+    pub(in crate::members) fn greet_gone(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        targets: &JoinTargets,
+        slot: MemberSlot,
+    ) {
+        self.begin(cx, table, targets, slot, true);
+    }
+
+    /// Begins to send hellos to a member that is up, because another instance with its name has sent a datagram.
+    pub(in crate::members) fn greet_successor(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        targets: &JoinTargets,
+        slot: MemberSlot,
+    ) {
+        if table.is_other_up(slot) && !self.has(table.addr(slot)) {
+            self.begin(cx, table, targets, slot, false);
         }
-        self.0.push(new);
+    }
+
+    /// Schedules hellos to a member, in place of any entry with the same member or address. A full list evicts the
+    /// oldest entry that is not for a seed, or else the oldest of all.
+    fn begin(&mut self, cx: &mut Context, table: &Table, targets: &JoinTargets, slot: MemberSlot, is_shared: bool) {
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        let (now, id, addr) = (cx.now(), table.get(slot).id, table.addr(slot));
+        self.end(id, addr);
+        if self.0.is_full() {
+            self.0.remove(self.0.iter().position(|old| !targets.is_seed(old.addr)).unwrap_or(0));
+        }
+        debug_assert!(!self.has(addr), "each address is listed once");
+        let due = if is_shared { now + cx.params.hello_interval } else { now };
+        self.0.push(Greeting { id, addr, since: Some(now), due, sent_at: None, is_shared });
+        cx.arm_earlier(Timer::Greet, due);
     }
 
     /// Stops the hellos to a member that had gone, and to an address.
-    pub fn end(&mut self, id: NodeId, addr: SocketAddr) {
+    pub(in crate::members) fn end(&mut self, id: NodeId, addr: SocketAddr) {
         self.0.retain(|old| old.id != id && old.addr != addr);
     }
 
-    /// Returns the schedule of hellos to an address.
-    pub fn at(&mut self, addr: SocketAddr) -> Option<&mut Greeting> {
-        self.0.iter_mut().find(|greeting| greeting.addr == addr)
+    /// Backs off to the longest interval for an address, because a node of another cluster has answered there.
+    pub(in crate::members) fn note_other_cluster(&mut self, addr: SocketAddr) {
+        if let Some(greeting) = self.0.iter_mut().find(|greeting| greeting.addr == addr) {
+            greeting.since = None;
+        }
     }
 
-    /// Returns a copy of all greetings, the oldest first.
-    #[must_use]
-    pub fn all(&self) -> ArrayVec<Greeting, GREETINGS_MAX> {
-        self.0.clone()
+    /// Returns the addresses, the oldest first.
+    pub(super) fn addrs(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
+        self.0.iter().map(|greeting| greeting.addr).collect()
+    }
+
+    /// Returns the addresses at which no other cluster has answered, the oldest first.
+    pub(super) fn promising(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
+        self.0.iter().filter(|greeting| greeting.since.is_some()).map(|greeting| greeting.addr).collect()
+    }
+
+    fn has(&self, addr: SocketAddr) -> bool {
+        self.0.iter().any(|greeting| greeting.addr == addr)
+    }
+
+    /// Whether an address got a hello within the last `revive_interval`, so that it needs no other hello.
+    pub(super) fn was_greeted(&self, cx: &Context, addr: SocketAddr) -> bool {
+        let is_recent = |at: Instant| cx.now().since(at) <= cx.params.revive_interval;
+        self.0.iter().any(|greeting| greeting.addr == addr && greeting.sent_at.is_some_and(is_recent))
+    }
+
+    /// Returns whether an address gets a hello now, and plans its next turn. `up` members share the hellos. At the
+    /// longest backoff, only seeds and the latest address stay in the list.
+    pub(super) fn take_turn(&mut self, cx: &mut Context, addr: SocketAddr, is_seed: bool, up: u32) -> bool {
+        let Some(nth) = self.0.iter().position(|greeting| greeting.addr == addr) else { return false };
+        let (now, longest, is_latest) = (cx.now(), cx.params.revive_interval, nth + 1 == self.0.len());
+        let greeting = &mut self.0[nth];
+        let interval = greeting.interval(now, (cx.params.hello_interval, longest));
+        if cx.phase() != Phase::Joined || interval == longest && !is_seed && !is_latest {
+            self.0.remove(nth);
+            return false;
+        }
+        let mut sends = false;
+        if greeting.due <= now {
+            greeting.due = now + interval;
+            let is_overdue = greeting.sent_at.or(greeting.since).is_none_or(|at| greeting.due > at + longest);
+            sends = !greeting.is_shared || is_seed && is_overdue || cx.rng.below(up) < GREETERS;
+        }
+        if sends {
+            greeting.sent_at = Some(now);
+        }
+        cx.arm_earlier(Timer::Greet, greeting.due);
+        sends
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::join::targets::TargetKind;
+    use crate::members::tests::{Fixture, addr, at};
+
+    #[test]
+    fn only_seeds_and_the_latest_member_are_greeted_for_ever() {
+        let (mut fx, mut greetings, mut targets) =
+            (Fixture::new(Phase::Joined, 5), Greetings::default(), JoinTargets::new(1));
+        targets.add(addr(1), TargetKind::Seed);
+        (1..=5).for_each(|n| greetings.greet_gone(&mut fx.cx, &fx.table, &targets, MemberSlot::new(n)));
+        let (first, longest) = (fx.cx.params.hello_interval, fx.cx.params.revive_interval * AGE_PART);
+        let cases = [
+            (first.saturating_sub(Span::nanos(1)), &[][..], "the first hello is not due"),
+            (first, &[1, 3, 4, 5], "the full list has kept its seed"),
+            (longest, &[1, 5], "the backoff has reached its maximum"),
+        ];
+        for (after, greeted, why) in cases {
+            fx.set_now(at(0) + after);
+            let mut all = greetings.addrs();
+            all.retain(|to| greetings.take_turn(&mut fx.cx, *to, targets.is_seed(*to), 1));
+            assert!(all.into_iter().eq(greeted.iter().copied().map(addr)), "{why}");
+        }
     }
 }

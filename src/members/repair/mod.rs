@@ -1,6 +1,8 @@
 //! Repairs what gossip has missed: differences between member tables, and lost contact.
 
 pub(crate) mod anti_entropy;
+mod connect;
 pub(crate) mod greetings;
-mod reconnect;
+pub(crate) mod listings;
+pub(crate) mod reconnect;
 mod settling;

@@ -6,7 +6,7 @@ use super::precedence::supersedes;
 use super::queue::{Form, UpdatePriority};
 use super::spread::Spread;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Timer};
+use crate::context::{Context, Message, Outgoing, Receiver, Timer};
 use crate::events::{Capacity, Event, MemberRef};
 use crate::members::Members;
 use crate::members::table::missing::Departure;
@@ -60,6 +60,20 @@ impl Topology<'_> {
         let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
         let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
         is_older && is_elsewhere && !self.zones.is_unreachable(slot)
+    }
+}
+
+/// Tells a forgotten member that it is dead at the incarnation `floor`, after a profile has claimed that it is up
+/// at that incarnation or a lower one.
+///
+/// The profile may be outdated, or may come from the other half of a partitioned cluster. The member may also have
+/// restarted, and joined through a seed that did not remember its generation. Only the member itself can show
+/// that it is alive. It then announces a higher incarnation, and all members accept it again.
+fn send_death_notice(cx: &mut Context, profile: &Profile<'_>, floor: Incarnation) {
+    let now = cx.now();
+    if cx.phase() == Phase::Joined && cx.budgets.repair.spend(now, 1) {
+        let message = Message::DeathNotice { subject: profile.claim.subject, at: floor };
+        cx.push(Outgoing { to: profile.addr, receiver: Receiver::Stranger(Some(profile.boot)), message });
     }
 }
 
@@ -147,7 +161,7 @@ impl Members {
         let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
         let is_new = floor.is_none_or(|floor| claim.incarnation > floor);
         if sender.is_some() && claim.state.is_up() && is_new && cx.phase() == Phase::Joined {
-            self.repair.want_unknown(claim.subject);
+            self.exchange.want_unknown(claim.subject);
         }
     }
 
@@ -322,7 +336,7 @@ impl Members {
         let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
         if let Some(floor) = floor.filter(|floor| claim.incarnation <= *floor && !direct) {
             cx.counters.claims_below_floor += 1;
-            self.send_death_notice(cx, profile, floor);
+            send_death_notice(cx, profile, floor);
             return;
         }
         if !self.accept_profile(cx, profile) {
@@ -382,7 +396,7 @@ impl Members {
             self.table.get_mut(slot).state = State::Alive;
             self.list_up(cx, slot);
             self.update_fingerprint(cx, slot);
-            self.note_new_generation(cx);
+            self.repair.note_new_generation(cx, &self.roster, self.settle_time());
             self.emit_about(cx, slot, Event::Up);
         }
         if state != State::Alive {
@@ -418,7 +432,7 @@ impl Members {
             self.list_down(cx, slot);
             cx.arm_earlier(Timer::Reconnect, now + cx.params.revive_interval);
             if was.is_up() {
-                self.greet_gone_member(cx, slot);
+                self.greetings.greet_gone(cx, &self.table, &self.join.targets, slot);
             }
             if claim.state == State::Left {
                 self.absences.note_left(claim.subject, Some(boot));

@@ -1,0 +1,158 @@
+//! Connects the repair of the member table to the rest of [`Members`].
+
+use core::net::SocketAddr;
+
+use super::anti_entropy::Witness;
+use super::listings::{answer_sums, listing_room};
+use super::reconnect::{Lost, Reconnect};
+use crate::bounded::MemberSlot;
+use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
+use crate::members::Members;
+use crate::members::join::targets::TargetKind;
+use crate::members::updates::apply::UpdateSource;
+use crate::types::Phase;
+use crate::wire::{Claim, Listing, RawSums, RawWant, State, Writer};
+
+impl Members {
+    /// Handles a peer's bucket sums. Answers with listings of the buckets that differ.
+    pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
+        if let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) {
+            let room = listing_room(self.paths.datagram_max(cx, &self.table, slot) - self.seal_len());
+            answer_sums(cx, &self.table, &self.fingerprint, sender, raw, room);
+        }
+    }
+
+    /// Requests the profiles that a listing has shown to be missing here, and sends those that its sender lacks.
+    pub(crate) fn answer_listing(&mut self, cx: &mut Context, slot: MemberSlot, listing: &Listing<'_>) {
+        if let Some(slot) = self.exchange.find_profiles_to_send(&self.table, &self.zones, listing) {
+            self.probe_to_accuse(cx, slot);
+        }
+        self.exchange.answer_listing(cx, &self.table, slot);
+    }
+
+    /// Applies a claim of a listing, or notes that the profile of its subject is needed.
+    pub(crate) fn apply_listed_claim(&mut self, cx: &mut Context, claim: Claim, source: UpdateSource) {
+        let table = &self.table;
+        let held = table.find(claim.subject);
+        let is_newer_generation =
+            held.is_none_or(|held| claim.incarnation.generation() > table.get(held).incarnation.generation());
+        let lacks_profile =
+            is_newer_generation || held.is_some_and(|held| self.table.is_namesake_in_generation(held, &claim));
+        if lacks_profile && claim.state.is_up() && claim.subject != cx.me.id {
+            self.exchange.add_wanted(claim.subject);
+        } else if !is_newer_generation || claim.subject == cx.me.id {
+            let before = cx.counters.claims_news;
+            self.apply_claim(cx, &claim, source);
+            cx.counters.repaired += cx.counters.claims_news - before;
+        }
+    }
+
+    /// See `ProfileExchange::ask_for_unknown`.
+    pub(crate) fn ask_for_unknown(&mut self, cx: &mut Context, sender: Sender) {
+        self.exchange.ask_for_unknown(cx, &self.table, sender)
+    }
+
+    /// See `ProfileExchange::on_want`.
+    pub(crate) fn on_want(&mut self, cx: &mut Context, sender: Sender, wants: &[RawWant]) {
+        self.exchange.on_want(cx, &self.table, sender, wants)
+    }
+
+    /// See `ProfileExchange::write_profile_reply`.
+    pub(crate) fn write_profile_reply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+        self.exchange.write_profile_reply(cx, &self.table, &self.suspicions, outgoing, writer)
+    }
+
+    /// Returns the sums of all buckets of the member table.
+    pub(crate) fn sums(&self) -> RawSums {
+        RawSums { sums: core::array::from_fn(|bucket| self.fingerprint.bucket(bucket).into()) }
+    }
+
+    /// Compares a peer's fingerprint with this node's. If a repair is needed, sends the peer the sums of all buckets.
+    pub(crate) fn compare_members(&mut self, cx: &mut Context, slot: MemberSlot, theirs: u32) {
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        let witness = || Witness::at(&self.zones, &self.probe_phase, slot);
+        if self.fingerprint.root() as u32 == theirs {
+            self.repair.note_agreement(cx.now(), witness);
+            cx.differences.forget(FingerprintKind::Members, || self.table.peer_at(slot));
+            return;
+        }
+        let (witness, settle) = (witness(), self.settle_time());
+        let fingerprints = FingerprintPair::from_32_bits(self.fingerprint.root(), theirs);
+        if self.repair.is_due(cx.now(), settle, self.fingerprint.stable_since(), fingerprints, witness) {
+            let peer = self.table.peer_at(slot);
+            if self.repair.try_begin(cx, &self.zones, settle, peer, fingerprints, witness) {
+                cx.push(self.table.outgoing(slot, Message::Sums));
+            }
+        }
+    }
+
+    /// See `Repair::compare_tables_soon`.
+    pub(crate) fn compare_tables_soon(&mut self, cx: &mut Context) {
+        self.repair.compare_tables_soon(cx, self.settle_time())
+    }
+
+    /// See `Repair::on_catch_up_timer`.
+    pub(crate) fn on_catch_up_timer(&mut self, cx: &mut Context) {
+        self.repair.on_catch_up_timer(cx, &self.table, &self.roster, self.settle_time())
+    }
+
+    /// Sends the due hellos to members that have gone.
+    pub(crate) fn on_greet_timer(&mut self, cx: &mut Context) {
+        for addr in self.greetings.addrs() {
+            if self.greetings.take_turn(cx, addr, self.join.targets.is_seed(addr), self.roster.up_count()) {
+                self.allow_more_hellos();
+                self.send_hello_to_lost(cx, addr);
+            }
+        }
+    }
+
+    /// Sends hellos at the shortest interval to all seeds and to the members that have just gone, until a member that
+    /// is up has answered at each address, or for a few rounds.
+    pub(crate) fn greet_all(&mut self, cx: &mut Context) {
+        self.want_seeds_and(cx, &self.greetings.promising());
+    }
+
+    /// Tries to reach one missing node: a dead member, a forgotten member or a seed.
+    pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context) {
+        self.allow_more_hellos();
+        let tried = self.reconnect.next_order().into_iter().any(|lost| self.try_to_reach(cx, lost));
+        let has_room = self.table.missing_capacity(0).is_none() || self.roster.down_len() > 0;
+        cx.counters.revivals_tried += u64::from(tried);
+        let pause = Reconnect::pause(&mut cx.rng, cx.params.revive_interval, tried && has_room);
+        cx.arm(Timer::Reconnect, cx.now() + pause);
+    }
+
+    /// Tries to reach the next missing node of one kind. Returns whether there was one.
+    fn try_to_reach(&mut self, cx: &mut Context, lost: Lost) -> bool {
+        match lost {
+            Lost::Dead => {
+                let is_dead = |slot: &MemberSlot| self.table.get(*slot).state == State::Dead;
+                let down = self.roster.down_len();
+                let Some(slot) = (0..down).find_map(|_| self.roster.next_down().filter(is_dead)) else { return false };
+                self.probe(cx, slot);
+                self.send_hello_once(cx, self.table.addr(slot));
+                true
+            }
+            Lost::Forgotten => self.forgotten.next().is_some_and(|entry| self.send_hello_once(cx, entry.addr)),
+            Lost::Seed => {
+                let Some(addr) = self.join.targets.next_missing_seed(cx.now(), &self.table, &self.roster) else {
+                    return false;
+                };
+                if !self.greetings.was_greeted(cx, addr) {
+                    self.send_hello(cx, addr);
+                }
+                true
+            }
+        }
+    }
+
+    /// Sends one hello to a dead or forgotten member, in place of the join targets of earlier calls. Skips an address
+    /// that has just had a hello. Returns `false` if there is no room for another join target.
+    fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
+        let greeted = self.greetings.addrs();
+        self.join.targets.retain(|target| target.kind != TargetKind::Lost || greeted.contains(&target.addr));
+        self.greetings.was_greeted(cx, addr) || self.send_hello_to_lost(cx, addr)
+    }
+}
