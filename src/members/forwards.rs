@@ -1,12 +1,15 @@
 //! Shorthands for the other components: each method passes a call on to one field of [`Members`].
 
+use core::net::SocketAddr;
+
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Named, Outgoing, Receiver, Sender};
 use crate::events::MemberRef;
 use crate::members::Members;
+use crate::members::join::walk_progress::MemberListWalk;
 use crate::members::table::MemberView;
-use crate::types::{BootId, NodeId, Rng, Span};
-use crate::wire::{RawClaim, State, Writer};
+use crate::types::{BootId, DropReason, NodeId, Rng, Span};
+use crate::wire::{RawClaim, RawPageRequest, State, Writer};
 
 impl Members {
     pub(crate) fn outgoing(&self, slot: MemberSlot, message: Message) -> Outgoing {
@@ -107,5 +110,66 @@ impl Members {
 
     pub(crate) fn write_wants(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         self.exchange.write_wants(cx, writer)
+    }
+
+    pub(crate) fn begin_recall(&mut self, cx: &Context) {
+        self.join.begin_recall(cx);
+    }
+
+    pub(crate) fn end_refused_membership(&mut self, cx: &mut Context) -> Option<SocketAddr> {
+        self.admission.end_refused_membership(cx)
+    }
+
+    pub(crate) fn send_hellos_to_wanted(&mut self, cx: &mut Context) {
+        self.join.send_hellos_to_wanted(cx)
+    }
+
+    pub(crate) fn want_again(&mut self, addr: SocketAddr) {
+        self.join.want_again(addr)
+    }
+
+    pub(crate) fn send_hello_to_namesake(&mut self, cx: &mut Context) {
+        self.join.send_hello_to_namesake(cx)
+    }
+
+    pub(crate) fn send_hellos_soon(&mut self, cx: &mut Context) {
+        self.join.send_hellos_soon(cx)
+    }
+
+    pub(crate) fn send_hellos_rarely(&mut self, cx: &mut Context) {
+        self.join.send_hellos_rarely(cx)
+    }
+
+    pub(crate) fn may_found(&self, cx: &Context) -> bool {
+        self.join.may_found(cx)
+    }
+
+    pub(crate) fn note_other_joiner(&mut self, cx: &mut Context) {
+        self.join.note_other_joiner(cx)
+    }
+
+    pub(crate) fn forget_silent_seeds(&mut self, cx: &mut Context) {
+        self.join.forget_silent_seeds(cx)
+    }
+
+    pub(crate) fn review_join_targets(&mut self, cx: &Context) {
+        self.join.review_join_targets(cx)
+    }
+
+    pub(crate) fn request_pages(&mut self, cx: &mut Context, walk: MemberListWalk) {
+        self.join.request_pages(cx, walk)
+    }
+
+    pub(crate) fn rank_against(&self, cx: &Context, boot: BootId) -> u64 {
+        self.join.rank_against(cx, boot)
+    }
+
+    pub(crate) fn on_page_request(
+        &mut self,
+        cx: &mut Context,
+        sender: Sender,
+        raw: &RawPageRequest,
+    ) -> Result<(), DropReason> {
+        self.join.on_page_request(cx, sender, raw)
     }
 }

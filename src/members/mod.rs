@@ -40,7 +40,6 @@ use crate::types::{Instant, Phase, Span};
 use join::admission::Admission;
 use join::applicants::Refusals;
 use join::progress::Joining;
-use join::recall::Recall;
 use join::targets::JoinTargets;
 use leave::absences::Absences;
 use leave::farewell::Farewell;
@@ -132,8 +131,6 @@ pub(crate) struct Members {
     pub suspicions: Suspicions,
     /// The former members that are no longer in the table.
     pub forgotten: ForgottenMembers,
-    /// The members listed in the restored snapshot that this node has not found again yet.
-    recall: Recall,
     /// The schedule of hellos to members that have just died or left.
     pub greetings: Greetings,
     pub past_instances: PastInstances,
@@ -177,7 +174,6 @@ impl Members {
             gossip: UpdateQueue::new(members, (params.fanout as u32).max(PROFILE_SENDS_MIN)),
             fingerprint: Fingerprint::new(members),
             forgotten: ForgottenMembers::new(limits.book as usize),
-            recall: Recall::default(),
             absences: Absences::new(limits),
             missing: MissingMembers::new(),
             greetings: Greetings::default(),
@@ -201,7 +197,7 @@ impl Members {
             ping_margin: PingMargin::UNMEASURED,
             heard_anybody_at: now,
             reconnect: Reconnect::default(),
-            admission: Admission::default(),
+            admission: Admission::new(now),
             refusals: Refusals::new(params),
             changed: SlotSet::new(members),
             roster: Roster::new(members),

@@ -1,7 +1,7 @@
 //! Gives up the membership of this node if the other members have no slot for it.
 //!
 //! Concurrent joins through different members can overfill the member tables. All members then make the same choice
-//! without a vote: among the joiners that have not settled yet, the lowest ids stay ([`Members::replace_newcomer`]).
+//! without a vote: among the joiners that have not settled yet, the lowest ids stay (`Members::replace_newcomer`).
 //!
 //! The *admission check*: a new member asks a few others whether they have kept it. It does so if its own table is
 //! full, or if it gets a whois when all members should know it. If refusals outnumber admissions, it leaves and tries
@@ -12,11 +12,10 @@ use core::net::SocketAddr;
 use super::applicants::is_refusal;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender, Timer};
-use crate::events::{Capacity, Event, JoinRefusal, Notice};
-use crate::members::Members;
-use crate::members::table::{LOCAL_SLOT, to_stranger};
-use crate::types::{Instant, NodeId, Phase};
-use crate::wire::{Claim, Cookie, SeedStatus, State};
+use crate::events::Notice;
+use crate::members::table::{Roster, Table, to_stranger};
+use crate::types::{Instant, Phase, Span};
+use crate::wire::{Cookie, SeedStatus};
 
 /// The number of members that a new node asks whether they have room for it. The majority of the answers decides.
 const ASKED_MEMBERS: usize = 3;
@@ -25,11 +24,6 @@ const TRIES_MAX: u8 = 5;
 /// After a join, a node checks for a limited time that the others have room for it. That time is this multiple of the
 /// time that an update needs to reach all members.
 const CHECKED_FOR: u32 = 64;
-/// The maximum number of members that are probed at once because they have been silent for long.
-const PROBED_MAX: usize = 4;
-/// The maximum number of recently changed members that [`Members::replace_newcomer`] considers for eviction.
-const NEWCOMERS_MAX: usize = 64;
-
 /// Whether this node gives up its membership because the other members have no slot for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum GivingUp {
@@ -45,9 +39,9 @@ enum GivingUp {
     Left,
 }
 
-/// The state of the admission check: whether the other members have a slot for this node.
+/// The answers to one round of hellos of the admission check.
 #[derive(Debug, Default)]
-pub(crate) struct Admission {
+struct Check {
     /// The nonces of the hellos that ask members whether they have room for this node. An answered one becomes 0.
     nonces: [u64; ASKED_MEMBERS],
     /// The number of members that have a slot for this node.
@@ -62,29 +56,47 @@ pub(crate) struct Admission {
     tries: u8,
     /// Whether a member has asked this node to introduce itself, although all members should know it by now.
     is_doubtful: bool,
+}
+
+/// The state of the admission check: whether the other members have a slot for this node.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    check: Check,
     giving_up: GivingUp,
+    /// The time from which on all members should know that this node is a member.
+    known_from: Instant,
+    was_refused: bool,
 }
 
 impl Admission {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self { known_from: now, ..Self::default() }
+    }
+
     /// Counts the answer to a hello. Returns `false` if the hello does not belong to the admission check.
     ///
     /// A refusal counts only if its sender has at least `own_slots` members up, the size of this node's table.
     /// Otherwise the sender just has a smaller table, and other members may still have a slot.
     pub(super) fn take_answer(&mut self, cookie: &Cookie, by: SocketAddr, own_slots: u32) -> bool {
         let nonce = cookie.nonce;
-        let Some(asked) = self.nonces.iter_mut().find(|asked| **asked == nonce && nonce != 0) else { return false };
+        let Some(asked) = self.check.nonces.iter_mut().find(|asked| **asked == nonce && nonce != 0) else {
+            return false;
+        };
         *asked = 0;
         if is_refusal(cookie) {
-            self.not_admitted_by = Some(by);
+            self.check.not_admitted_by = Some(by);
         }
         match cookie.status {
-            SeedStatus::Joined => self.admitted += 1,
+            SeedStatus::Joined => self.check.admitted += 1,
             SeedStatus::Full if cookie.members >= own_slots => {
-                (self.refused, self.refused_by) = (self.refused + 1, Some(by));
+                (self.check.refused, self.check.refused_by) = (self.check.refused + 1, Some(by));
             }
             SeedStatus::Full | SeedStatus::Joining | SeedStatus::Taken => {}
         }
-        debug_assert!(usize::from(self.admitted + self.refused) <= ASKED_MEMBERS, "each hello is answered once");
+        debug_assert!(
+            usize::from(self.check.admitted + self.check.refused) <= ASKED_MEMBERS,
+            "each hello is answered once"
+        );
         true
     }
 
@@ -103,149 +115,119 @@ impl Admission {
     pub(in crate::members) fn gave_up(&self) -> bool {
         self.giving_up == GivingUp::Left
     }
-}
 
-impl Members {
-    /// Plans to check that the other members have room for this new node, once all of them should know it.
-    pub(super) fn schedule_admission_check(&mut self, cx: &mut Context) {
-        self.admission = Admission::default();
-        cx.arm(Timer::Admission, self.join.known_from);
+    /// Plans to check that the other members have room for this new node at `known_from`, when all should know it.
+    pub(super) fn schedule(&mut self, cx: &mut Context, known_from: Instant) {
+        *self = Self { known_from, was_refused: self.was_refused, ..Self::default() };
+        cx.arm(Timer::Admission, known_from);
+    }
+
+    /// Whether this node has joined so recently that it still checks whether the others have room for it.
+    pub(in crate::members) fn is_recent(&self, now: Instant, settle: Span) -> bool {
+        now.since(self.known_from) < settle * CHECKED_FOR
+    }
+
+    /// Whether the program of a member has refused this node. It then introduces itself to its seeds when it joins
+    /// again. Otherwise they might never see its profile, and let it in again and again.
+    pub(super) const fn was_refused(&self) -> bool {
+        self.was_refused
     }
 
     /// Checks again that the others have room for this node, because a member has asked it to introduce itself. Once
     /// all members have heard of the join, only a member with a full table would ask.
-    pub(crate) fn recheck_admission(&mut self, cx: &mut Context) {
+    pub(crate) fn recheck(&mut self, cx: &mut Context, settle: Span) {
         let now = cx.now();
-        if now >= self.join.known_from
-            && self.is_recent_member(now)
+        if now >= self.known_from
+            && self.is_recent(now, settle)
             && cx.phase() == Phase::Joined
             && !cx.is_armed(Timer::Admission)
         {
-            self.admission.is_doubtful = true;
+            self.check.is_doubtful = true;
             cx.arm(Timer::Admission, now);
         }
     }
 
     /// Handles the refusal with which a member has answered a ping. A node that has joined lately leaves. One that has
     /// been a member for long has met another cluster, and only reports it.
-    pub(crate) fn on_refusal(&mut self, cx: &mut Context, sender: Sender) {
+    pub(crate) fn on_refusal(&mut self, cx: &mut Context, settle: Span, sender: Sender) {
         let (now, by) = (cx.now(), Some(sender.addr));
         // Another member may have admitted this node, and the sender accepts that as soon as it hears of it.
-        if sender.slot.is_none() || cx.phase() != Phase::Joined || now < self.join.known_from {
+        if sender.slot.is_none() || cx.phase() != Phase::Joined || now < self.known_from {
             return;
         }
-        if self.is_recent_member(now) {
-            self.admission = Admission { refused: 1, refused_by: by, not_admitted_by: by, ..Admission::default() };
+        if self.is_recent(now, settle) {
+            self.check = Check { refused: 1, refused_by: by, not_admitted_by: by, ..Check::default() };
             cx.arm(Timer::Admission, now);
-        } else if !core::mem::replace(&mut self.refusals.was_refused, true) {
+        } else if !core::mem::replace(&mut self.was_refused, true) {
             cx.notify(Notice::NotAdmitted { by: sender.addr });
         }
     }
 
-    /// Probes the longest-silent members after a joiner was refused, because one of them may have left unnoticed.
-    ///
-    /// A node that fails its admission check sends leave messages only to the members in its own table. If this node is
-    /// not among them, it keeps a slot for the node that has left.
-    pub(in crate::members) fn probe_longest_silent(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        if cx.phase() != Phase::Joined || !self.is_recent_member(now) {
-            return;
-        }
-        for _ in 0..PROBED_MAX {
-            let candidates = self.roster.up().iter().copied().filter(|slot| self.table.get(*slot).probe.is_none());
-            if let Some(slot) = candidates.min_by_key(|slot| self.table.get(*slot).heard_at) {
-                self.probe(cx, slot);
-            }
-        }
-    }
-
-    /// Whether this node has joined so recently that it still checks whether the others have room for it.
-    fn is_recent_member(&self, now: Instant) -> bool {
-        now.since(self.join.known_from) < self.settle_time() * CHECKED_FOR
-    }
-
     /// Asks a few random members whether they have a slot for this node.
-    fn ask_for_admission(&mut self, cx: &mut Context) {
+    fn ask(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
         let now = cx.now();
         let mut asked = [MemberSlot::NONE; ASKED_MEMBERS];
-        let found = self.roster.sample(&mut cx.rng, &mut asked, |_| true);
-        self.admission = Admission { tries: self.admission.tries + 1, ..Admission::default() };
+        let found = roster.sample(&mut cx.rng, &mut asked, |_| true);
+        self.check = Check { tries: self.check.tries + 1, ..Check::default() };
         for (nth, slot) in asked[..found].iter().enumerate() {
             let nonce = cx.rng.next_u64().max(1);
-            self.admission.nonces[nth] = nonce;
-            cx.push(to_stranger(self.table.addr(*slot), Message::Hello { nonce }));
+            self.check.nonces[nth] = nonce;
+            cx.push(to_stranger(table.addr(*slot), Message::Hello { nonce }));
         }
         cx.arm(Timer::Admission, now + cx.params.ack_ceiling);
     }
 
-    /// Makes room for `newcomer` in a full table by evicting a member that has only just joined and has a higher id.
-    /// All tables thus keep the same members, in whatever order they hear of them. Returns whether there is room now.
-    pub(in crate::members) fn replace_newcomer(
-        &mut self,
-        cx: &mut Context,
-        newcomer: NodeId,
-        capacity: Capacity,
-    ) -> bool {
-        let now = cx.now();
-        if capacity != Capacity::Members {
-            return false;
-        }
-        let others = (0..NEWCOMERS_MAX).map_while(|nth| self.fingerprint.settling_slot(nth));
-        let others = others.filter(|slot| self.table.at(*slot).is_some_and(|member| member.is_newcomer()));
-        let Some(last) = others.max_by_key(|slot| self.table.get(*slot).id) else { return false };
-        let member = self.table.get(last);
-        if member.id < newcomer {
-            return false;
-        }
-        let claim = Claim { state: State::Left, ..member.claim() };
-        self.apply_member_state(cx, last, &claim, now);
-        // `forget` would reject later claims about this generation, in which the evicted member may come back.
-        let forgotten = self.table.member_ref(cx, last);
-        self.greetings.end(forgotten.id, forgotten.addr);
-        self.free_slot(cx, last);
-        debug_assert_ne!(self.table.missing_capacity(0), Some(Capacity::Members), "the newcomer gets the slot");
-        cx.emit(Event::Forgotten(forgotten));
-        self.refuse_member(cx, forgotten.id, capacity);
-        true
-    }
-
-    /// Evaluates whether the asked members have room for this node. Leaves if most have none, and asks again if in
-    /// doubt.
-    pub(crate) fn check_admission(&mut self, cx: &mut Context) {
-        let most_refuse = self.admission.refused > self.admission.admitted;
-        if let Some(refused_by) = self.admission.refused_by.filter(|_| most_refuse) {
-            self.admission.giving_up = GivingUp::Leaving { refused_by };
-            if let Some(by) = self.admission.not_admitted_by {
-                self.refusals.was_refused = true;
+    /// Evaluates whether the asked members have room for this node. Returns whether it must leave, because most
+    /// have none. Asks again if in doubt.
+    pub(super) fn evaluate(&mut self, cx: &mut Context, table: &Table, roster: &Roster) -> bool {
+        let most_refuse = self.check.refused > self.check.admitted;
+        if let (Some(refused_by), true) = (self.check.refused_by, most_refuse) {
+            self.giving_up = GivingUp::Leaving { refused_by };
+            if let Some(by) = self.check.not_admitted_by {
+                self.was_refused = true;
                 cx.notify(Notice::NotAdmitted { by });
             }
-            let left = self.on_leave_command(cx);
-            debug_assert!(left.is_ok(), "a member can leave");
-            return;
+            return true;
         }
-        let is_doubtful =
-            self.admission.is_doubtful || self.admission.admitted == 0 && self.table.missing_capacity(0).is_some();
-        if is_doubtful && self.admission.tries < TRIES_MAX {
-            self.ask_for_admission(cx);
+        let is_doubtful = self.check.is_doubtful || self.check.admitted == 0 && table.missing_capacity(0).is_some();
+        if is_doubtful && self.check.tries < TRIES_MAX {
+            self.ask(cx, table, roster);
         }
-    }
-
-    /// Begins to join again, after the member at `by` has refused this node.
-    pub(crate) fn join_after_refusal(&mut self, cx: &mut Context, by: SocketAddr) {
-        let now = cx.now();
-        self.table.get_mut(LOCAL_SLOT).state = State::Alive;
-        self.set_phase(cx, Phase::Joining);
-        self.join.started_at = now;
-        self.join.targets.iter_mut().for_each(|target| target.answer = None);
-        cx.emit(Event::JoinRefused { reason: JoinRefusal::Full, by });
-        self.send_hellos_rarely(cx);
+        false
     }
 
     /// Finishes leaving a cluster that has no room for this node. Returns the address of a member that has refused it.
     pub(crate) fn end_refused_membership(&mut self, cx: &mut Context) -> Option<SocketAddr> {
-        let GivingUp::Leaving { refused_by } = self.admission.giving_up else { return None };
-        self.admission.giving_up = GivingUp::Left;
+        let GivingUp::Leaving { refused_by } = self.giving_up else { return None };
+        self.giving_up = GivingUp::Left;
         cx.disarm(Timer::Leave);
         Some(refused_by)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Fixture, addr, at, cookie};
+
+    #[test]
+    fn a_node_leaves_if_refusals_outnumber_admissions() {
+        use SeedStatus::{Full, Joined};
+        let cases = [
+            (&[Full, Full, Joined][..], 10, true, "most members have no slot"),
+            (&[Full, Joined], 10, false, "a tie is no majority"),
+            (&[Full], 10, true, "silent members do not count"),
+            (&[Full], 9, false, "the sender only has a smaller table"),
+        ];
+        for (answers, members, leaves, why) in cases {
+            let (mut fx, mut admission) = (Fixture::new(Phase::Joined, 5), Admission::new(at(0)));
+            admission.ask(&mut fx.cx, &fx.table, &fx.roster);
+            for (nonce, status) in admission.check.nonces.into_iter().zip(answers) {
+                let answer = Cookie { members, ..cookie(nonce, *status) };
+                assert_eq!([(); 2].map(|()| admission.take_answer(&answer, addr(1), 10)), [true, false], "{why}");
+            }
+            assert_eq!(admission.evaluate(&mut fx.cx, &fx.table, &fx.roster), leaves, "{why}");
+            assert_eq!(admission.end_refused_membership(&mut fx.cx), leaves.then_some(addr(1)), "{why}");
+        }
     }
 }

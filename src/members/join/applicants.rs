@@ -11,8 +11,7 @@
 use crate::bounded::boxed_slice;
 use crate::config::{Applicant, Params};
 use crate::context::{Context, Message, Sender};
-use crate::members::Members;
-use crate::members::table::Tags;
+use crate::members::table::{Table, Tags};
 use crate::types::{BootId, Instant, NodeId};
 use crate::wire::{Cookie, Profile, SeedStatus};
 
@@ -53,20 +52,17 @@ struct Refusal {
     until: Instant,
 }
 
-/// The refusals that this node has given and received.
+/// The refusals that this node has given.
 #[derive(Debug)]
 pub(crate) struct Refusals {
     /// The instances that the program has refused lately.
     given: Box<[Refusal]>,
-    /// Whether this node knows that the program of a member has refused it. It then introduces itself to its
-    /// seeds when it joins again. Otherwise they might never see its profile, and let it in again and again.
-    pub(super) was_refused: bool,
 }
 
 impl Refusals {
     pub(crate) fn new(params: &Params) -> Self {
         let expired = Refusal { id: NodeId::from_u64(0), boot: BootId::from_u64(0), until: Instant::ZERO };
-        Self { given: boxed_slice(Self::capacity(params), expired), was_refused: false }
+        Self { given: boxed_slice(Self::capacity(params), expired) }
     }
 
     pub(crate) const fn memory_bytes(params: &Params) -> usize {
@@ -82,40 +78,38 @@ impl Refusals {
             *oldest = refusal;
         }
     }
-}
 
-impl Members {
     /// Whether the program has refused this instance lately, and no member has passed on its profile since.
-    pub(crate) fn is_refused(&self, cx: &Context, id: NodeId, boot: BootId) -> bool {
+    pub(crate) fn is_refused(&self, cx: &Context, table: &Table, id: NodeId, boot: BootId) -> bool {
         let is_about_it = |refusal: &Refusal| (refusal.id, refusal.boot) == (id, boot) && cx.now() < refusal.until;
-        self.refusals.given.iter().any(is_about_it) && !self.table.holds_instance(id, boot)
+        self.given.iter().any(is_about_it) && !table.holds_instance(id, boot)
     }
 
     /// Decides whether a profile may be applied. Asks the program if it would bring a new instance into the table.
-    pub(crate) fn admits(&mut self, cx: &mut Context, sender: &Sender, profile: &Profile<'_>) -> bool {
+    pub(crate) fn admits(&mut self, cx: &mut Context, table: &Table, sender: &Sender, profile: &Profile<'_>) -> bool {
         let Some(rule) = &cx.params.admit else { return true };
         let (id, boot) = (profile.claim.subject, profile.boot);
-        let known_sender = self.table.find(sender.id).map(|slot| self.table.get(slot));
+        let known_sender = table.find(sender.id).map(|slot| table.get(slot));
         let is_passed_on =
             sender.id != id && known_sender.is_some_and(|member| member.boot == sender.boot && member.state.is_up());
-        if id == cx.me.id || is_passed_on || self.table.holds_instance(id, boot) {
+        if id == cx.me.id || is_passed_on || table.holds_instance(id, boot) {
             return true;
         }
-        if self.is_refused(cx, id, boot) {
+        if self.is_refused(cx, table, id, boot) {
             return false;
         }
         let Profile { name, addr, zone, tags, .. } = *profile;
         let is_admitted = rule.admits(&Applicant { name, addr, zone, raw_tags: tags });
         if !is_admitted {
             cx.counters.members_refused += 1;
-            self.refusals.add(Refusal { id, boot, until: cx.now() + cx.params.down_retention });
+            self.add(Refusal { id, boot, until: cx.now() + cx.params.down_retention });
         }
         is_admitted
     }
 
     /// Tells the sender of a ping that the program has refused it, if that is so.
-    pub(crate) fn tell_if_refused(&self, cx: &mut Context, sender: Sender) {
-        if self.is_refused(cx, sender.id, sender.boot) && cx.admit_stranger(sender.addr) {
+    pub(crate) fn tell_if_refused(&self, cx: &mut Context, table: &Table, sender: Sender) {
+        if self.is_refused(cx, table, sender.id, sender.boot) && cx.admit_stranger(sender.addr) {
             let refusal = Message::Cookie { nonce: UNASKED, asker: sender.id, status: SeedStatus::Full };
             cx.counters.budget_held += u64::from(cx.answer(sender, refusal).is_err());
         }

@@ -5,15 +5,13 @@
 
 use core::net::SocketAddr;
 
-use super::progress::JoinStep;
+use super::progress::{JoinStep, Joining};
 use super::targets::{BACKOFF_MAX, LeadsBack, TargetKind};
-use crate::context::{Context, Message, Sender, Timer};
-use crate::events::{Capacity, Notice};
-use crate::members::Members;
-use crate::members::table::{LOCAL_SLOT, to_stranger};
-use crate::members::whois::refuse_hello;
-use crate::types::{Incarnation, NodeId, Phase, Span};
-use crate::wire::{Binding, Cookie, Datagram, Held, Hello, Section, SeedStatus};
+use crate::context::{Context, Timer};
+use crate::events::Notice;
+use crate::members::table::{LOCAL_SLOT, Table};
+use crate::types::{Incarnation, Phase, Span};
+use crate::wire::{Cookie, Held, Hello, SeedStatus};
 
 /// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
 pub(super) const EAGER_ROUNDS: u32 = 10;
@@ -27,43 +25,38 @@ const SILENCE_FACTOR: u32 = 8;
 /// The longest time between two notices that no seed answers.
 const SILENCE_MAX: Span = Span::secs(3_600);
 
-impl Members {
-    /// Sends a hello to `addr`, if it is a [join target](super::targets). All hellos to an address have the same nonce
-    /// until one is answered, because an answer may take longer than the interval between two hellos.
+impl Joining {
+    /// Sends a hello to `addr`, if it is a [join target](super::targets).
     pub(in crate::members) fn send_hello(&mut self, cx: &mut Context, addr: SocketAddr) {
-        let drawn = cx.rng.next_u64().max(1);
-        let Some(target) = self.join.targets.iter_mut().find(|target| target.addr == addr) else { return };
-        if target.nonce == 0 {
-            target.nonce = drawn;
+        match self.targets.by_addr(addr) {
+            Some(target) => target.send_hello(cx),
+            // The same random numbers are drawn in both cases.
+            None => _ = cx.rng.next_u64(),
         }
-        let message = Message::Hello { nonce: target.nonce };
-        cx.push(to_stranger(addr, message));
     }
 
     /// Marks a seed for frequent hellos although this node is a member, unless the address is one of this node's own.
     pub(super) fn mark_wanted(&mut self, seed: SocketAddr) {
-        self.join
-            .targets
+        self.targets
             .iter_mut()
             .filter(|target| target.addr == seed)
             .for_each(|target| target.wanted = !target.leads_back_directly());
     }
 
     /// While this node is a member, sends a round of hellos to the addresses marked `wanted`, such as new seeds. After
-    /// [`EAGER_ROUNDS`] rounds, clears all marks, and leaves the seeds to [`Self::on_reconnect_timer`].
+    /// [`EAGER_ROUNDS`] rounds, clears all marks, and leaves the seeds to the attempts to reconnect.
     pub(crate) fn send_hellos_to_wanted(&mut self, cx: &mut Context) {
         let now = cx.now();
-        if self.join.walk().is_some() || !self.join.targets.iter().any(|target| target.wanted) {
+        if self.walk().is_some() || !self.targets.iter().any(|target| target.wanted) {
             return;
         }
-        if self.join.hello_rounds >= EAGER_ROUNDS {
-            self.join.targets.iter_mut().for_each(|target| target.wanted = false);
+        if self.hello_rounds >= EAGER_ROUNDS {
+            self.targets.iter_mut().for_each(|target| target.wanted = false);
             return;
         }
-        self.join.hello_rounds += 1;
-        for index in 0..self.join.targets.capacity() {
-            let addr = self.join.targets.get_mut(index).filter(|target| target.wanted).map(|target| target.addr);
-            addr.into_iter().for_each(|addr| self.send_hello(cx, addr));
+        self.hello_rounds += 1;
+        for target in self.targets.iter_mut().filter(|target| target.wanted) {
+            target.send_hello(cx);
         }
         cx.arm(Timer::Join, now + cx.params.hello_interval);
     }
@@ -74,68 +67,43 @@ impl Members {
     /// has sent the profile of that instance to the member, which then takes a higher generation. So another hello can
     /// succeed.
     pub(crate) fn want_again(&mut self, addr: SocketAddr) {
-        if self.join.hello_rounds < EAGER_ROUNDS {
+        if self.hello_rounds < EAGER_ROUNDS {
             self.mark_wanted(addr);
         }
     }
 
     /// Permits at least two more rounds of hellos to the seeds marked `wanted`. Called at each attempt to reconnect.
     pub(in crate::members) fn allow_more_hellos(&mut self) {
-        self.join.hello_rounds = self.join.hello_rounds.min(EAGER_ROUNDS - 2);
+        self.hello_rounds = self.hello_rounds.min(EAGER_ROUNDS - 2);
     }
 
     /// Reports that no join target has answered. The first report comes after about 30 times `hello_interval`, and the
     /// others at growing intervals.
     pub(super) fn report_silent_seeds(&mut self, cx: &mut Context) {
         let now = cx.now();
-        if self.join.targets.iter().any(|target| target.answer.is_some()) {
+        if self.targets.iter().any(|target| target.answer.is_some()) {
             return;
         }
-        let first = self.join.started_at + cx.params.hello_interval * (3 * EAGER_ROUNDS) + cx.params.ack_ceiling;
-        if now >= self.join.silence_notice_at.unwrap_or(first) {
-            let waited = now.since(self.join.started_at);
-            let is_first = self.join.silence_notice_at.is_none();
-            self.join.silence_notice_at = Some(now + (waited * SILENCE_FACTOR).min(SILENCE_MAX));
-            if self.join.targets.iter().any(|target| target.other_cluster) {
+        let first = self.started_at + cx.params.hello_interval * (3 * EAGER_ROUNDS) + cx.params.ack_ceiling;
+        if now >= self.silence_notice_at.unwrap_or(first) {
+            let waited = now.since(self.started_at);
+            let is_first = self.silence_notice_at.is_none();
+            self.silence_notice_at = Some(now + (waited * SILENCE_FACTOR).min(SILENCE_MAX));
+            if self.targets.iter().any(|target| target.other_cluster) {
                 if !is_first {
                     // Clear `other_cluster`, so that the next datagram of a foreign cluster from the address is
                     // reported again. At the first notice, the last such report is still recent, so the flag stays.
-                    self.join.targets.iter_mut().for_each(|target| target.other_cluster = false);
+                    self.targets.iter_mut().for_each(|target| target.other_cluster = false);
                 }
                 return;
             }
-            cx.notify(Notice::NoSeedAnswers { asked: self.join.targets.len(), waited });
-        }
-    }
-
-    /// Handles a datagram with the label of another cluster.
-    ///
-    /// A hello is answered with this node's own label. The joiner cannot verify the answer, but sees the other label,
-    /// and reports that its own is probably wrong.
-    pub(crate) fn on_other_cluster(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
-        let header = &datagram.header;
-        match cx.phase() {
-            Phase::Joining => {
-                let Some(index) = self.join.targets.index_of(from) else { return };
-                let is_new = self
-                    .join
-                    .targets
-                    .get_mut(index)
-                    .is_some_and(|target| !core::mem::replace(&mut target.other_cluster, true));
-                if is_new {
-                    cx.notify(Notice::OtherCluster { at: from });
-                }
-            }
-            Phase::Joined if header.intro.is_some() && header.receiver.is_none() => {
-                refuse_hello(cx, from, datagram, self.seal_len())
-            }
-            Phase::Idle | Phase::Joined | Phase::Leaving | Phase::Left => {}
+            cx.notify(Notice::NoSeedAnswers { asked: self.targets.len(), waited });
         }
     }
 
     /// Sends a hello to the other instance with this node's name.
     pub(crate) fn send_hello_to_namesake(&mut self, cx: &mut Context) {
-        if let Some((addr, _)) = self.join.namesake {
+        if let Some((addr, _)) = self.namesake {
             self.send_hello(cx, addr);
         }
     }
@@ -143,8 +111,8 @@ impl Members {
     /// Makes a joining node send its next hellos after the shortest interval, and begins to count the rounds again.
     pub(crate) fn send_hellos_soon(&mut self, cx: &mut Context) {
         let now = cx.now();
-        self.join.hello_rounds = 0;
-        if matches!(self.join.step, JoinStep::Hellos { .. }) {
+        self.hello_rounds = 0;
+        if matches!(self.step, JoinStep::Hellos { .. }) {
             cx.arm_earlier(Timer::Join, now + cx.params.hello_interval);
         }
     }
@@ -155,12 +123,12 @@ impl Members {
     /// answered another hello.
     pub(crate) fn send_hellos_rarely(&mut self, cx: &mut Context) {
         let now = cx.now();
-        self.join.note_other_joiner(None);
-        self.recall.may_found = false;
-        self.join.hello_rounds = EAGER_ROUNDS + DOUBLINGS_MAX;
+        self.set_other_joiner(None);
+        self.recall.forbid_founding();
+        self.hello_rounds = EAGER_ROUNDS + DOUBLINGS_MAX;
         let pause = cx.params.hello_interval * BACKOFF_MAX;
         // The seeds are silent only if they leave the next hellos unanswered.
-        self.join.silence_notice_at = Some(now + pause * 2);
+        self.silence_notice_at = Some(now + pause * 2);
         cx.arm(Timer::Join, now + pause);
     }
 
@@ -169,17 +137,17 @@ impl Members {
     /// - If it has no seeds but its own addresses, it may at once.
     /// - It may not if a seed has answered as a member, or with a key that this node lacks: the cluster exists.
     /// - If its other seeds all lead back to it through address translation, it may after `cold_start_wait`.
-    /// - A node that was restored from a snapshot holds its cluster's state, and may after [`Self::founding_wait`].
+    /// - A node that was restored from a snapshot holds its cluster's state, and may after a short wait.
     /// - Otherwise it needs another joining node, and the lowest id among the joiners. If some seeds are silent, it
     ///   must also have waited for `cold_start_wait`.
     pub(crate) fn may_found(&self, cx: &Context) -> bool {
         let now = cx.now();
         let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
-        let mut others = self.join.targets.iter().filter(|target| !target.leads_back_directly()).peekable();
+        let mut others = self.targets.iter().filter(|target| !target.leads_back_directly()).peekable();
         if others.peek().is_none() {
             return true;
         }
-        let waited = now.since(self.join.started_at);
+        let waited = now.since(self.started_at);
         let long_enough = waited >= cx.params.cold_start_wait;
         let (mut joiners, mut silent, mut translated, mut is_smallest, mut any_member) = (0, 0, 0, true, false);
         for target in others {
@@ -198,7 +166,7 @@ impl Members {
             }
         }
         if !any_member
-            && self.founding_wait(cx, silent + translated > 0, is_smallest).is_some_and(|wait| waited >= wait)
+            && self.recall.founding_wait(cx, silent + translated > 0, is_smallest).is_some_and(|wait| waited >= wait)
         {
             return true;
         }
@@ -210,7 +178,7 @@ impl Members {
         // Another joining node may become a member of an existing cluster at any moment. So it has to answer another
         // hello before this node founds a cluster with it.
         let has_lasted =
-            self.join.other_joiner_since().is_some_and(|since| now.since(since) >= cx.params.hello_interval * 2);
+            self.other_joiner_since().is_some_and(|since| now.since(since) >= cx.params.hello_interval * 2);
         joiners > 0 && is_smallest && !any_member && has_lasted && (silent == 0 || long_enough)
     }
 
@@ -218,10 +186,10 @@ impl Members {
     /// or join the cluster that the other node founds.
     pub(crate) fn note_other_joiner(&mut self, cx: &mut Context) {
         let now = cx.now();
-        if cx.phase() != Phase::Joining || self.join.other_joiner_since().is_some() {
+        if cx.phase() != Phase::Joining || self.other_joiner_since().is_some() {
             return;
         }
-        self.join.note_other_joiner(Some(now));
+        self.set_other_joiner(Some(now));
         self.send_hellos_soon(cx);
     }
 
@@ -232,74 +200,27 @@ impl Members {
             cx.counters.claims_implausible += 1;
             return;
         }
-        self.join.highest_held = Some(self.join.highest_held.map_or(held, |h| h.max(held)));
-    }
-
-    /// Handles a datagram of this node that has come back to it. The nonce of a hello shows which seed leads back to
-    /// this node. If the datagram comes from another address than the seed's, a NAT or a load balancer translates the
-    /// seed's address.
-    pub(crate) fn on_own_datagram(
-        &mut self,
-        cx: &mut Context,
-        from: SocketAddr,
-        datagram: &Datagram<'_>,
-        room: &mut [u8],
-    ) {
-        let now = cx.now();
-        let Some((_, counter_high)) = datagram.header.intro else { return };
-        let Some(cluster) = cx.me.accepted(datagram.header.cluster) else { return };
-        let binding = Binding { cluster, sender: cx.me.boot, receiver: None, counter_high };
-        if let Some(sections) = self.read_sections(datagram, &binding, room) {
-            for section in sections {
-                let Section::Hello(raw) = section else { continue };
-                if let Some(target) = self.join.targets.by_nonce(raw.get().nonce) {
-                    target.nonce = 0;
-                    target.wanted = false;
-                    target.leads_back =
-                        if target.addr == from { LeadsBack::Directly(now) } else { LeadsBack::Translated(now) };
-                }
-            }
-        }
-    }
-
-    /// Returns the capacity that is too small to admit the sender of a hello, or `None` if there is room or a down
-    /// member can be evicted. The sender's name, zone and tags are assumed to be as long as this node's.
-    pub(crate) fn missing_capacity_for(&self, sender: Sender) -> Option<Capacity> {
-        let own = self.table.own_profile().text_len();
-        let has_room = self.table.find(sender.id).is_some() || self.roster.down_len() > 0;
-        self.table.missing_capacity(own).filter(|_| !has_room)
+        self.highest_held = Some(self.highest_held.map_or(held, |h| h.max(held)));
     }
 
     /// While joining, notes the instance and incarnation that the cookie's sender holds under this node's name.
-    pub(crate) fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
-        let Some(held) = cookie.held.filter(|_| cx.phase() == Phase::Joining) else { return };
+    pub(crate) fn note_held_by(&mut self, cx: &mut Context, table: &Table, cookie: &Cookie) {
+        let (Some(held), Phase::Joining) = (cookie.held, cx.phase()) else { return };
         self.note_held(cx, held.incarnation);
         if held.boot != Held::NO_BOOT {
-            self.join.predecessors.note(cx, held.boot.short());
-            self.join.seniority.replace_gone(cx.now(), held.boot.short(), held.incarnation.generation());
+            self.predecessors.note(cx, held.boot.short());
+            self.seniority.replace_gone(cx.now(), held.boot.short(), held.incarnation.generation());
         }
-        let elsewhere = held.addr.filter(|addr| held.state.is_up() && *addr != self.table.addr(LOCAL_SLOT));
-        if let Some(addr) = elsewhere.filter(|_| held.boot != cx.me.boot) {
-            self.join.namesake = Some((addr, held.boot));
-        }
-    }
-
-    /// Sends this node's profile to the address `addr` of a member, if the member advertises another address, or if
-    /// this node [was refused](super::applicants) before.
-    ///
-    /// Gossip goes to the advertised address, so it never arrives if that address is wrong. With the profile, the
-    /// member can ask this node for a [reachability check](crate::members::paths::reachability).
-    pub(crate) fn send_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
-        let elsewhere = self.table.find(id).is_some_and(|slot| slot != LOCAL_SLOT && self.table.addr(slot) != addr);
-        if (elsewhere || self.refusals.was_refused) && cx.phase() == Phase::Joined {
-            cx.push(to_stranger(addr, Message::Introduction));
+        let is_other_instance = held.state.is_up() && held.boot != cx.me.boot;
+        if let Some(addr) = held.addr.filter(|addr| is_other_instance && *addr != table.addr(LOCAL_SLOT)) {
+            self.namesake = Some((addr, held.boot));
         }
     }
 
     /// Schedules an early repeat of the unanswered hello to `to`, which has sent a replay check (a challenge) instead
     /// of an answer.
     pub(in crate::members) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
-        if !self.join.targets.awaits_cookie_from(to) || !matches!(self.join.step, JoinStep::Hellos { .. }) {
+        if !self.targets.awaits_cookie_from(to) || !matches!(self.step, JoinStep::Hellos { .. }) {
             return;
         }
         if cx.phase() == Phase::Joined {
@@ -312,19 +233,19 @@ impl Members {
     /// Begins frequent hellos to all seeds and to the addresses of these lost members, and to no others.
     pub(in crate::members) fn want_seeds_and(&mut self, cx: &mut Context, lost: &[SocketAddr]) {
         for addr in lost {
-            self.join.targets.add(*addr, TargetKind::Lost);
+            self.targets.add(*addr, TargetKind::Lost);
         }
-        for target in self.join.targets.iter_mut() {
+        for target in self.targets.iter_mut() {
             target.wanted =
                 !target.leads_back_directly() && (target.kind == TargetKind::Seed || lost.contains(&target.addr));
         }
-        self.join.hello_rounds = 0;
+        self.hello_rounds = 0;
         self.send_hellos_to_wanted(cx);
     }
 
     /// Makes the address of a lost member a join target, and sends it a hello. Returns `false` if there is no room.
     pub(in crate::members) fn send_hello_to_lost(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
-        let found = self.join.targets.add(addr, TargetKind::Lost).is_some();
+        let found = self.targets.add(addr, TargetKind::Lost).is_some();
         if found {
             self.send_hello(cx, addr);
         }
@@ -338,5 +259,42 @@ impl Hello {
     pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
         let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
         rank(self, boot) > rank(other, other_boot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Fixture, addr, at, id};
+    use crate::types::NodeId;
+
+    #[test]
+    fn a_cluster_is_founded_only_if_none_can_exist() {
+        use SeedStatus::{Full, Joined, Joining as Joiner};
+        let params = Fixture::new(Phase::Joining, 0).cx.params.clone();
+        let (twice, cold, tick) = (params.hello_interval * 2, params.cold_start_wait, Span::nanos(1));
+        let (higher, lower) = (id(1), NodeId::from_u64(0));
+        let cases = [
+            (&[][..], Span::ZERO, true, "there are no seeds"),
+            (&[None], cold, false, "the silent seed may be a member"),
+            (&[Some((higher, Joiner))], twice.saturating_sub(tick), false, "the other joiner may have found a cluster"),
+            (&[Some((higher, Joiner))], twice, true, "this node has the lowest id"),
+            (&[Some((lower, Joiner))], cold, false, "the other joiner has the lowest id"),
+            (&[Some((higher, Joiner)), None], cold.saturating_sub(tick), false, "the silent seed may still answer"),
+            (&[Some((higher, Joiner)), None], cold, true, "the silent seed has had its time"),
+            (&[Some((higher, Joiner)), Some((higher, Joined))], cold, false, "a member has answered"),
+            (&[Some((higher, Joiner)), Some((higher, Full))], cold, false, "a full cluster exists too"),
+        ];
+        for (answers, waited, founds, why) in cases {
+            let (mut fx, mut join) = (Fixture::new(Phase::Joining, 0), Joining::new(&params, (1, 2), at(0)));
+            join.note_other_joiner(&mut fx.cx);
+            fx.set_now(at(0) + waited);
+            for (n, answer) in (1..).zip(answers) {
+                join.targets.add(addr(n), TargetKind::Seed);
+                join.targets.by_addr(addr(n)).expect("a seed").answer =
+                    answer.map(|(id, status)| (id, fx.cx.now(), status));
+            }
+            assert_eq!(join.may_found(&fx.cx), founds, "{why}");
+        }
     }
 }

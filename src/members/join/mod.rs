@@ -1,16 +1,18 @@
 //! Joins a cluster or founds one, and lets other nodes join.
 //!
-//! The steps that also change other components are in `src/node/lifecycle`.
+//! [`progress::Joining`] has the data, and most files here add its rules. [`connect`] calls them for the other
+//! mechanisms. The steps that also change other components are in `src/node/lifecycle`.
 
 pub(crate) mod admission;
 mod answers;
 pub(crate) mod applicants;
+mod connect;
 pub(crate) mod cookie;
 mod hellos;
-mod introductions;
 mod name_conflicts;
 mod other_clusters;
 mod pages;
+mod predecessors;
 pub(crate) mod progress;
 pub(crate) mod recall;
 mod seeds;

@@ -5,10 +5,12 @@
 
 use arrayvec::ArrayVec;
 
+use super::progress::Joining;
 use super::walk_progress::{MEMBER_LIST_END, PAGES_AT_ONCE};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
-use crate::members::Members;
+use crate::members::suspicion::records::Suspicions;
+use crate::members::table::Table;
 use crate::types::{DropReason, NodeId, Phase};
 use crate::wire::{Kind, RawPage, RawPageRequest, SECTION_HEADER, Writer};
 
@@ -30,7 +32,89 @@ struct Candidate {
 
 type Candidates = ArrayVec<Candidate, CANDIDATES_MAX>;
 
-impl Members {
+/// Writes the page of the member list that begins at `cursor`, the upper half of an id. `left` counts the pages
+/// still to send, including this one; if there are more, queues the next. With `leaves_room`, the page covers only
+/// the ids with that upper half.
+pub(super) fn write_page(
+    cx: &mut Context,
+    table: &Table,
+    suspicions: &Suspicions,
+    outgoing: &Outgoing,
+    (nonce, cursor, left): (u64, u32, u8),
+    leaves_room: bool,
+    writer: &mut Writer<'_>,
+) {
+    let head = size_of::<RawPage>() + SECTION_HEADER;
+    let (mut members, mut next) = page(table, cursor, writer.room(Kind::Page).saturating_sub(head));
+    if leaves_room {
+        members.retain(|member| member.point == cursor);
+        next = cursor + 1;
+    }
+    debug_assert!(cursor < next || cursor == MEMBER_LIST_END, "each page brings the receiver further");
+    cx.put(writer, Kind::Page, &RawPage::new(nonce, cursor, next, MEMBER_LIST_END));
+    for Candidate { slot, .. } in members {
+        let claim = suspicions.claim_about(table.get(slot), 0);
+        let written = table.profile(slot, claim).write(writer);
+        debug_assert!(written, "room was counted");
+    }
+    cx.counters.pages_sent += 1;
+    if left > 1 && next < MEMBER_LIST_END && cx.admit_stranger(outgoing.to) {
+        let message = Message::Pages { nonce, cursor: next, left: left - 1 };
+        let queued = cx.push_answer(Outgoing { message, ..*outgoing });
+        cx.counters.budget_held += u64::from(!queued);
+    }
+}
+
+/// Returns the members for the page that begins at the point `cursor` of the id space, as many as fit into `room`
+/// bytes. Also returns the point at which the next page begins.
+fn page(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
+    let (mut found, mut next) = candidates(table, cursor, room);
+    found.sort_unstable();
+    let mut left = room;
+    let fits = found.iter().take_while(|member| {
+        let rest = left.checked_sub(usize::from(member.len));
+        left = rest.unwrap_or(0);
+        rest.is_some()
+    });
+    let fitting = fits.count();
+    if fitting < found.len() {
+        next = found[fitting].point;
+        // Members whose ids have the same upper half must share a page, so end the page before the group that does
+        // not fit. If that is the first group, truncate it instead, or the receiver would request this page for
+        // ever.
+        let whole = found.iter().take_while(|member| member.point < next).count();
+        found.truncate(if whole > 0 { whole } else { fitting });
+        next = if whole > 0 { next } else { next.saturating_add(1) };
+    }
+    (found, next)
+}
+
+/// Returns the unsorted candidates for a page of the member list, and the end of their id range. The range begins
+/// at `cursor` (the upper half of an id), and holds about twice as many up members as fit into `room` bytes.
+fn candidates(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
+    let wanted = (2 * room as u64 / USUAL_PROFILE).min(CANDIDATES_MAX as u64 * 3 / 4);
+    let mut width = (wanted << 32) / u64::from(table.len().max(1));
+    loop {
+        let next = u32::try_from(u64::from(cursor) + width.max(1)).unwrap_or(MEMBER_LIST_END);
+        let last = if next == MEMBER_LIST_END { u64::MAX } else { (u64::from(next) << 32) - 1 };
+        let mut found = Candidates::new();
+        let mut all = true;
+        for slot in table.range(NodeId::from_u64(u64::from(cursor) << 32), NodeId::from_u64(last)) {
+            let member = table.get(slot);
+            if member.state.is_up() {
+                let point = (member.id.as_u64() >> 32) as u32;
+                let len = table.profile(slot, member.claim()).wire_len() as u16;
+                all &= found.try_push(Candidate { point, len, slot }).is_ok();
+            }
+        }
+        if all || width <= 1 {
+            return (found, next);
+        }
+        width /= 2;
+    }
+}
+
+impl Joining {
     /// Answers a request for pages of the member list, if it contains the right cookie.
     pub(crate) fn on_page_request(
         &mut self,
@@ -42,7 +126,7 @@ impl Members {
         if cx.phase() != Phase::Joined {
             return Err(DropReason::NotRunning);
         }
-        if !self.join.cookies.check(now, sender.addr, sender.boot, raw.cookie.get()) {
+        if !self.cookies.check(now, sender.addr, sender.boot, raw.cookie.get()) {
             return Err(DropReason::BadCookie);
         }
         if !cx.admit_stranger(sender.addr) {
@@ -50,86 +134,5 @@ impl Members {
         }
         let left = raw.pages.min(PAGES_AT_ONCE);
         cx.answer(sender, Message::Pages { nonce: raw.nonce.get(), cursor: raw.cursor.get(), left })
-    }
-
-    /// Writes the page of the member list that begins at `cursor`, the upper half of an id. `left` counts the pages
-    /// still to send, including this one; if there are more, queues the next. With `leaves_room`, the page covers only
-    /// the ids with that upper half.
-    pub(crate) fn write_page(
-        &mut self,
-        cx: &mut Context,
-        outgoing: &Outgoing,
-        (nonce, cursor, left): (u64, u32, u8),
-        leaves_room: bool,
-        writer: &mut Writer<'_>,
-    ) {
-        let head = size_of::<RawPage>() + SECTION_HEADER;
-        let (mut members, mut next) = self.page(cursor, writer.room(Kind::Page).saturating_sub(head));
-        if leaves_room {
-            members.retain(|member| member.point == cursor);
-            next = cursor + 1;
-        }
-        debug_assert!(cursor < next || cursor == MEMBER_LIST_END, "each page brings the receiver further");
-        cx.put(writer, Kind::Page, &RawPage::new(nonce, cursor, next, MEMBER_LIST_END));
-        for Candidate { slot, .. } in members {
-            let claim = self.claim_to_send(slot, 0);
-            let written = self.table.profile(slot, claim).write(writer);
-            debug_assert!(written, "room was counted");
-        }
-        cx.counters.pages_sent += 1;
-        if left > 1 && next < MEMBER_LIST_END && cx.admit_stranger(outgoing.to) {
-            let message = Message::Pages { nonce, cursor: next, left: left - 1 };
-            let queued = cx.push_answer(Outgoing { message, ..*outgoing });
-            cx.counters.budget_held += u64::from(!queued);
-        }
-    }
-
-    /// Returns the members for the page that begins at the point `cursor` of the id space, as many as fit into `room`
-    /// bytes. Also returns the point at which the next page begins.
-    fn page(&self, cursor: u32, room: usize) -> (Candidates, u32) {
-        let (mut found, mut next) = self.candidates(cursor, room);
-        found.sort_unstable();
-        let mut left = room;
-        let fits = found.iter().take_while(|member| {
-            let rest = left.checked_sub(usize::from(member.len));
-            left = rest.unwrap_or(0);
-            rest.is_some()
-        });
-        let fitting = fits.count();
-        if fitting < found.len() {
-            next = found[fitting].point;
-            // Members whose ids have the same upper half must share a page, so end the page before the group that does
-            // not fit. If that is the first group, truncate it instead, or the receiver would request this page for
-            // ever.
-            let whole = found.iter().take_while(|member| member.point < next).count();
-            found.truncate(if whole > 0 { whole } else { fitting });
-            next = if whole > 0 { next } else { next.saturating_add(1) };
-        }
-        (found, next)
-    }
-
-    /// Returns the unsorted candidates for a page of the member list, and the end of their id range. The range begins
-    /// at `cursor` (the upper half of an id), and holds about twice as many up members as fit into `room` bytes.
-    fn candidates(&self, cursor: u32, room: usize) -> (Candidates, u32) {
-        let wanted = (2 * room as u64 / USUAL_PROFILE).min(CANDIDATES_MAX as u64 * 3 / 4);
-        let mut width = (wanted << 32) / u64::from(self.table.len().max(1));
-        loop {
-            let next = u32::try_from(u64::from(cursor) + width.max(1)).unwrap_or(MEMBER_LIST_END);
-            let last = if next == MEMBER_LIST_END { u64::MAX } else { (u64::from(next) << 32) - 1 };
-            let mut found = Candidates::new();
-            let mut all = true;
-            for slot in self.table.range(NodeId::from_u64(u64::from(cursor) << 32), NodeId::from_u64(last)) {
-                let member = self.table.get(slot);
-                if member.state.is_up() {
-                    let point = (member.id.as_u64() >> 32) as u32;
-                    let len = self.table.profile(slot, member.claim()).wire_len() as u16;
-                    all &= found.try_push(Candidate { point, len, slot }).is_ok();
-                }
-            }
-            if all || width <= 1 {
-                return (found, next);
-            }
-            width /= 2;
-        }
     }
 }

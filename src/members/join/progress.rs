@@ -3,8 +3,8 @@
 use core::net::SocketAddr;
 
 use super::cookie::CookieIssuer;
-use super::introductions::Predecessors;
-use super::name_conflicts::Contest;
+use super::predecessors::Predecessors;
+use super::recall::Recall;
 use super::seniority::Seniority;
 use super::targets::JoinTargets;
 use super::walk_progress::MemberListWalk;
@@ -12,7 +12,7 @@ use crate::config::Params;
 use crate::context::Context;
 use crate::events::Notice;
 use crate::types::{BootId, Incarnation, Instant, Phase};
-use crate::wire::Cookie;
+use crate::wire::{Claim, Cookie};
 
 /// The data for joining, for letting others join, and for resolving name conflicts.
 #[derive(Debug)]
@@ -28,9 +28,9 @@ pub(crate) struct Joining {
     /// The time at which this node last began to join.
     pub started_at: Instant,
     /// The time of the next notice that no seed answers; `None` before the first one.
-    pub silence_notice_at: Option<Instant>,
+    pub(super) silence_notice_at: Option<Instant>,
     /// The number of rounds of hellos since their backoff was last reset.
-    pub hello_rounds: u32,
+    pub(super) hello_rounds: u32,
     /// The last reported name conflict: the other instance's boot id, and whether this node keeps the name.
     pub reported_conflict: Option<(BootId, bool)>,
     /// Whether any node from which a datagram has arrived holds replicated state.
@@ -39,7 +39,9 @@ pub(crate) struct Joining {
     pub known_from: Instant,
     pub predecessors: Predecessors,
     pub seniority: Seniority,
-    pub contest: Option<Contest>,
+    pub(super) contest: Option<Contest>,
+    /// The members listed in the restored snapshot that this node has not found again yet.
+    pub(super) recall: Recall,
 }
 
 impl Joining {
@@ -61,7 +63,7 @@ impl Joining {
     }
 
     /// Sets since when other nodes are known to be joining too. Only has an effect in [`JoinStep::Hellos`].
-    pub(crate) const fn note_other_joiner(&mut self, since: Option<Instant>) {
+    pub(super) const fn set_other_joiner(&mut self, since: Option<Instant>) {
         if let JoinStep::Hellos { other_joiner_since } = &mut self.step {
             *other_joiner_since = since;
         }
@@ -83,6 +85,7 @@ impl Joining {
             predecessors: Predecessors::default(),
             seniority: Seniority::new(params, now),
             contest: None,
+            recall: Recall::default(),
         }
     }
 
@@ -93,6 +96,15 @@ impl Joining {
             cx.notify(Notice::UnsafeBootId { boot, reused: true });
         }
     }
+}
+
+/// A claim that another instance of this node's name is up, in this node's generation or a higher one. It waits for its
+/// refutation until that instance has answered.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Contest {
+    pub claim: Claim,
+    /// The time at which this node stops waiting for the answer.
+    pub until: Instant,
 }
 
 /// The present step of joining. A node that is a member already takes the same steps to find the other half of a

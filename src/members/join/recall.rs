@@ -7,12 +7,13 @@
 
 use core::net::SocketAddr;
 
-use super::introductions::Predecessors;
-use super::targets::TargetKind;
+use arrayvec::ArrayVec;
+
+use super::predecessors::Predecessors;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Sender, Timer};
-use crate::members::Members;
-use crate::members::table::{ForgottenMember, LOCAL_SLOT, Table};
+use crate::config::Limits;
+use crate::context::{Context, Sender};
+use crate::members::table::{ForgottenMember, ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
 use crate::wire::{Cookie, State};
 
@@ -67,6 +68,26 @@ impl KnownCursor {
     pub const FIRST: Self = Self::Table(LOCAL_SLOT.next());
 }
 
+/// The progress of a node since it was restored from a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    /// The node has no snapshot, or its seeds have led it to another cluster.
+    #[default]
+    NotRestored,
+    /// The node has not been a member since its restart. It may found a cluster unless a member has refused it.
+    Joining { may_found: bool },
+    /// The node became a member at this time.
+    Joined(Instant),
+}
+
+/// The hellos of one round to recalled members.
+#[derive(Debug)]
+pub(super) struct Round {
+    pub addrs: ArrayVec<SocketAddr, GREETED_MAX>,
+    /// The time until the next round. `None` if the search is over, and no hellos are sent.
+    pub wait: Option<Span>,
+}
+
 /// The search of a restored node for its former members.
 #[derive(Debug, Default)]
 pub(crate) struct Recall {
@@ -76,12 +97,7 @@ pub(crate) struct Recall {
     next: usize,
     /// The number of rounds since this node began to join, or became a member.
     rounds: u32,
-    /// The time at which this node became a member.
-    joined_at: Option<Instant>,
-    /// Whether this node may found a cluster if no member answers, because it has been a member before its restart.
-    pub may_found: bool,
-    /// Whether this node was restored from a snapshot.
-    is_restored: bool,
+    stage: Stage,
     /// The earlier instances of this node that the snapshot lists.
     instances: Predecessors,
     /// Whether a node that has answered a hello has shown that it belongs to the cluster of the snapshot.
@@ -116,137 +132,73 @@ impl Recall {
     /// `table` has shown that it is in the cluster of the snapshot.
     pub(super) fn is_in_doubt(&self, table: &Table) -> bool {
         let is_met = |known: &Known| table.find(known.id).is_some_and(|slot| table.get(slot).boot == known.boot);
-        self.is_restored && self.joined_at.is_none() && !self.is_confirmed && !self.missing.iter().any(is_met)
+        matches!(self.stage, Stage::Joining { .. }) && !self.is_confirmed && !self.missing.iter().any(is_met)
     }
 
     /// Forgets the members of the snapshot, and removes its instances of this node from `predecessors`.
     pub(super) fn abandon(&mut self, predecessors: &mut Predecessors) {
         predecessors.remove_all(&self.instances);
         self.missing.clear();
-        self.is_restored = false;
+        self.stage = Stage::NotRestored;
     }
 
-    /// Returns the number of members that were up or dead in the restored snapshot, and are not in the table yet.
-    fn missed(&self) -> u32 {
-        self.missing.iter().filter(|known| known.presence.is_awaited()).count() as u32
-    }
-}
-
-impl Members {
     /// Returns the first member from a position on, and the position after it.
-    pub(crate) fn next_known(&self, cursor: KnownCursor) -> Option<(Known, KnownCursor)> {
+    pub(crate) fn next_known(
+        &self,
+        table: &Table,
+        forgotten: &ForgottenMembers,
+        cursor: KnownCursor,
+    ) -> Option<(Known, KnownCursor)> {
         match cursor {
             KnownCursor::Table(first) => {
-                let Some(slot) = self.table.used_slots(first).find(|slot| self.table.at(*slot).is_some()) else {
-                    return self.next_known(KnownCursor::Recalled(None));
+                let Some(slot) = table.used_slots(first).find(|slot| table.at(*slot).is_some()) else {
+                    return self.next_known(table, forgotten, KnownCursor::Recalled(None));
                 };
-                let member = self.table.get(slot);
+                let member = table.get(slot);
                 let presence = match member.state {
                     State::Alive | State::Suspect => Presence::Up,
                     State::Dead => Presence::Dead,
                     State::Left => Presence::Left,
                 };
-                let (id, incarnation, boot, addr) = (member.id, member.incarnation, member.boot, self.table.addr(slot));
+                let (id, incarnation, boot, addr) = (member.id, member.incarnation, member.boot, table.addr(slot));
                 Some((Known { id, incarnation, boot, addr, presence }, KnownCursor::Table(slot.next())))
             }
             KnownCursor::Recalled(after) => {
-                let missing = &self.recall.missing;
+                let missing = &self.missing;
                 let rest = &missing[missing.partition_point(|known| Some(known.id) <= after)..];
-                match rest.iter().find(|known| self.table.find(known.id).is_none()) {
+                match rest.iter().find(|known| table.find(known.id).is_none()) {
                     Some(known) => Some((*known, KnownCursor::Recalled(Some(known.id)))),
-                    None => self.next_known(KnownCursor::Forgotten(0)),
+                    None => self.next_known(table, forgotten, KnownCursor::Forgotten(0)),
                 }
             }
             KnownCursor::Forgotten(first) => {
-                let (at, ForgottenMember { id, boot, floor, addr }) = self.forgotten.first_from(first)?;
+                let (at, ForgottenMember { id, boot, floor, addr }) = forgotten.first_from(first)?;
                 let known = Known { id, incarnation: floor, boot, addr, presence: Presence::Forgotten };
                 Some((known, KnownCursor::Forgotten(at + 1)))
             }
         }
     }
 
-    /// Returns an upper bound on the number of members that [`Members::next_known`] lists.
-    pub(crate) fn known_count(&self) -> usize {
-        (self.table.len() + self.forgotten.len()) as usize + self.recall.missing.len()
-    }
-
-    /// Allocates the room for the members of a snapshot.
-    pub(crate) fn begin_recall(&mut self, cx: &Context) {
-        let missing = Vec::with_capacity((cx.params.limits.members + cx.params.limits.book) as usize);
-        let instances = self.join.predecessors.clone();
-        instances.iter().for_each(|boot| self.join.seniority.replace_gone(cx.now(), boot, 0));
-        self.recall = Recall { missing, instances, may_found: true, is_restored: true, ..Recall::default() };
+    /// Returns an upper bound on the number of members that [`Self::next_known`] lists.
+    pub(crate) fn known_count(&self, table: &Table, forgotten: &ForgottenMembers) -> usize {
+        (table.len() + forgotten.len()) as usize + self.missing.len()
     }
 
     /// Adds a member from a snapshot, if there is room. A subset is enough, since any member leads to the others.
-    pub(crate) fn recall(&mut self, known: Known) {
-        if self.recall.missing.len() < self.recall.missing.capacity() {
-            self.recall.missing.push(known);
+    pub(crate) fn add(&mut self, known: Known) {
+        if self.missing.len() < self.missing.capacity() {
+            self.missing.push(known);
         }
     }
 
     /// Sorts and deduplicates the members read from a snapshot, after the last one was added.
-    pub(crate) fn sort_recalled(&mut self) {
-        let missing = &mut self.recall.missing;
+    pub(crate) fn sort(&mut self, table: &Table) {
+        let missing = &mut self.missing;
         missing.sort_unstable_by_key(|known| (known.id, known.presence as u8));
         missing.dedup_by_key(|known| known.id);
         // Each node starts at its own id, so that the first hellos of all nodes cover all members.
-        let own = self.table.get(LOCAL_SLOT).id;
-        self.recall.next = missing.partition_point(|known| known.id < own);
-    }
-
-    /// Restarts the rounds of hellos, because this node begins to join or has become a member.
-    pub(crate) fn restart_recall(&mut self, cx: &mut Context) {
-        self.recall.rounds = 0;
-        if cx.phase() == Phase::Joined {
-            (self.recall.joined_at, self.recall.may_found) = (self.recall.joined_at.or(Some(cx.now())), false);
-        }
-        self.greet_recalled(cx);
-    }
-
-    /// Sends hellos to the next members of the restored snapshot that are not in the table.
-    pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
-        if !self.recall.is_restored {
-            return;
-        }
-        if self.awaits_seeds(cx) {
-            cx.arm(Timer::Recall, cx.now() + cx.params.hello_interval);
-            return;
-        }
-        let (now, params) = (cx.now(), &cx.params);
-        let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize);
-        let late_rounds =
-            self.recall.rounds.saturating_sub(EAGER_ROUNDS + (self.recall.missing.len() / at_once) as u32);
-        let wait = (params.hello_interval * (1 << late_rounds.min(8))).min(params.revive_interval);
-        let joined_at = self.recall.joined_at.filter(|_| late_rounds > 0);
-        let is_over = joined_at.is_some_and(|at| now.since(at) >= params.down_retention);
-        let Self { recall, table, forgotten, join, .. } = self;
-        recall.missing.retain(|&Known { id, incarnation, boot, addr, presence }| {
-            recall.is_confirmed |= table.find(id).is_some_and(|slot| table.get(slot).boot == boot);
-            let is_met = table.find(id).is_some() || forgotten.get(id).is_some();
-            let is_given_up = is_over || joined_at.is_some() && !presence.is_awaited();
-            if is_given_up && !is_met {
-                forgotten.remember(ForgottenMember { id, boot, floor: incarnation, addr });
-            }
-            !is_met && !is_given_up
-        });
-        let (count, first) = (recall.missing.len(), recall.next);
-        let turn = (0..count.min(at_once)).map(|nth| recall.missing[(first + nth) % count].addr);
-        let turn: arrayvec::ArrayVec<_, GREETED_MAX> = turn.collect();
-        join.targets.retain(|target| target.kind != TargetKind::Recalled || turn.contains(&target.addr));
-        if count == 0 || !matches!(cx.phase(), Phase::Joining | Phase::Joined) {
-            return;
-        }
-        (recall.next, recall.rounds) = ((first + turn.len()) % count, recall.rounds.saturating_add(1));
-        for addr in turn {
-            let is_new = self.join.targets.index_of(addr).is_none();
-            let is_target = !is_new || self.join.targets.add(addr, TargetKind::Recalled).is_some();
-            // A joining node sends hellos to all its targets anyway.
-            if is_target && (is_new || cx.phase() == Phase::Joined) && addr != self.table.addr(LOCAL_SLOT) {
-                self.send_hello(cx, addr);
-            }
-        }
-        cx.arm(Timer::Recall, now + wait);
+        let own = table.get(LOCAL_SLOT).id;
+        self.next = missing.partition_point(|known| known.id < own);
     }
 
     /// Returns for how long a restored node waits for a member before it founds a cluster. `has_silent_seed` says
@@ -255,11 +207,110 @@ impl Members {
         let params = &cx.params;
         let answer = params.ack_prior.max(params.hello_interval * 2);
         let wait = if has_silent_seed || !is_smallest { params.cold_start_wait + answer } else { answer };
-        self.recall.may_found.then_some(wait)
+        self.may_found().then_some(wait)
     }
 
     /// Whether this node was restored from a snapshot, and has found all members in it that it expects back.
-    pub(crate) fn has_met_all_recalled(&self) -> bool {
-        self.recall.is_restored && self.recall.missed() == 0
+    pub(crate) fn has_met_all(&self) -> bool {
+        self.is_restored() && !self.missing.iter().any(|known| known.presence.is_awaited())
+    }
+
+    /// Allocates the room for the members of a snapshot, which lists these earlier instances of this node.
+    pub(super) fn restored(limits: &Limits, instances: Predecessors) -> Self {
+        let missing = Vec::with_capacity((limits.members + limits.book) as usize);
+        Self { missing, instances, stage: Stage::Joining { may_found: true }, ..Self::default() }
+    }
+
+    pub(super) fn is_restored(&self) -> bool {
+        self.stage != Stage::NotRestored
+    }
+
+    /// Whether this node may found a cluster if no member answers, because it has been a member before its restart.
+    pub(super) fn may_found(&self) -> bool {
+        self.stage == Stage::Joining { may_found: true }
+    }
+
+    /// Notes that a cluster exists, which has refused this node.
+    pub(super) const fn forbid_founding(&mut self) {
+        if let Stage::Joining { may_found } = &mut self.stage {
+            *may_found = false;
+        }
+    }
+
+    /// Restarts the rounds of hellos, because this node begins to join or has become a member.
+    pub(super) fn restart(&mut self, now: Instant, phase: Phase) {
+        self.rounds = 0;
+        if let (Stage::Joining { .. }, Phase::Joined) = (self.stage, phase) {
+            self.stage = Stage::Joined(now);
+        }
+    }
+
+    /// Drops the members that were found, hands those that are given up to `forgotten`, and returns the next ones.
+    pub(super) fn next_round(&mut self, cx: &Context, table: &Table, forgotten: &mut ForgottenMembers) -> Round {
+        debug_assert!(self.is_restored());
+        let (now, params) = (cx.now(), &cx.params);
+        let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize);
+        let late_rounds = self.rounds.saturating_sub(EAGER_ROUNDS + (self.missing.len() / at_once) as u32);
+        let (is_late, is_over) = match self.stage {
+            Stage::Joined(at) if late_rounds > 0 => (true, now.since(at) >= params.down_retention),
+            Stage::NotRestored | Stage::Joining { .. } | Stage::Joined(_) => (false, false),
+        };
+        self.missing.retain(|&Known { id, incarnation, boot, addr, presence }| {
+            self.is_confirmed |= table.holds_instance(id, boot);
+            let is_met = table.find(id).is_some() || forgotten.get(id).is_some();
+            let is_given_up = is_over || is_late && !presence.is_awaited();
+            if is_given_up && !is_met {
+                forgotten.remember(ForgottenMember { id, boot, floor: incarnation, addr });
+            }
+            !is_met && !is_given_up
+        });
+        let (count, first) = (self.missing.len(), self.next);
+        let addrs: ArrayVec<_, GREETED_MAX> =
+            (0..count.min(at_once)).map(|nth| self.missing[(first + nth) % count].addr).collect();
+        if count == 0 || !matches!(cx.phase(), Phase::Joining | Phase::Joined) {
+            return Round { addrs, wait: None };
+        }
+        (self.next, self.rounds) = ((first + addrs.len()) % count, self.rounds.saturating_add(1));
+        Round { addrs, wait: Some((params.hello_interval * (1 << late_rounds.min(8))).min(params.revive_interval)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Fixture, addr, at, boot, id};
+
+    #[test]
+    fn a_member_gives_recalled_ones_up_after_its_eager_rounds() {
+        let retention = Fixture::new(Phase::Joined, 0).cx.params.down_retention;
+        let cases = [
+            (Phase::Joining, Presence::Left, retention, false, "a joining node needs every address"),
+            (Phase::Joined, Presence::Left, Span::ZERO, true, "a member that has left is not expected back"),
+            (
+                Phase::Joined,
+                Presence::Dead,
+                retention.saturating_sub(Span::nanos(1)),
+                false,
+                "a dead member may return",
+            ),
+            (Phase::Joined, Presence::Dead, retention, true, "the wait is over"),
+        ];
+        for (phase, presence, after, is_given_up, why) in cases {
+            let (mut fx, mut forgotten) = (Fixture::new(phase, 0), ForgottenMembers::new(1));
+            let mut recall = Recall::restored(&fx.cx.params.limits, Predecessors::default());
+            recall.add(Known {
+                id: id(1),
+                incarnation: Incarnation::default(),
+                boot: boot(1),
+                addr: addr(1),
+                presence,
+            });
+            recall.restart(at(0), phase);
+            assert_eq!(recall.may_found(), phase == Phase::Joining, "{why}");
+            fx.set_now(at(0) + after);
+            let rounds = (0..20).take_while(|_| recall.next_round(&fx.cx, &fx.table, &mut forgotten).wait.is_some());
+            assert_eq!(rounds.count() as u32, if is_given_up { EAGER_ROUNDS + 1 } else { 20 }, "{why}");
+            assert_eq!(forgotten.get(id(1)).is_some(), is_given_up, "{why}");
+        }
     }
 }

@@ -4,16 +4,18 @@
 //! its snapshot still lists the former members. So a joining node ignores both while it waits for its seeds. If these
 //! lead to a cluster that has nothing in common with the snapshot, the node forgets the former members.
 
+use super::progress::Joining;
+use super::recall::{Recall, Round};
 use super::targets::{BACKOFF_MAX, JoinTarget, TargetKind};
-use crate::context::Context;
-use crate::members::Members;
+use crate::context::{Context, Timer};
+use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::Phase;
 use crate::wire::SeedStatus;
 
-impl Members {
+impl Joining {
     /// Returns the seeds that may lead to other nodes.
     fn other_seeds(&self) -> impl Iterator<Item = &JoinTarget> {
-        self.join.targets.iter().filter(|target| target.kind == TargetKind::Seed && !target.leads_back_directly())
+        self.targets.iter().filter(|target| target.kind == TargetKind::Seed && !target.leads_back_directly())
     }
 
     /// Whether any seed has ever answered this node.
@@ -22,13 +24,13 @@ impl Members {
     }
 
     /// Whether a seed that has not answered has the address of a member in the snapshot, and of no member in the table.
-    fn is_recalled_seed_silent(&self) -> bool {
-        let is_in_table = |seed: &JoinTarget| self.table.slots().any(|slot| self.table.addr(slot) == seed.addr);
+    fn is_recalled_seed_silent(&self, table: &Table) -> bool {
+        let is_in_table = |seed: &JoinTarget| table.has_addr(seed.addr);
         self.other_seeds().any(|seed| seed.answer.is_none() && self.recall.has_addr(seed.addr) && !is_in_table(seed))
     }
 
     /// Whether this node is joining, and must not try other ways into a cluster than its seeds yet.
-    pub(super) fn awaits_seeds(&self, cx: &Context) -> bool {
+    pub(super) fn awaits_seeds(&self, cx: &Context, table: &Table) -> bool {
         if cx.phase() != Phase::Joining || self.recall.is_confirmed() || self.other_seeds().next().is_none() {
             return false;
         }
@@ -37,7 +39,7 @@ impl Members {
         let is_member = |seed: &JoinTarget| {
             seed.answer.is_some_and(|(_, at, status)| status != SeedStatus::Joining && now.since(at) <= counts_for)
         };
-        let wait = if self.is_recalled_seed_silent() {
+        let wait = if self.is_recalled_seed_silent(table) {
             params.hello_interval
         } else if self.has_seed_answered() {
             // The seed is joining too, and may found a cluster after `cold_start_wait`.
@@ -45,14 +47,43 @@ impl Members {
         } else {
             params.cold_start_wait
         };
-        self.other_seeds().any(is_member) || now.since(self.join.started_at) < wait
+        self.other_seeds().any(is_member) || now.since(self.started_at) < wait
     }
 
     /// Forgets the members and the earlier instances in the snapshot, if the seeds have led to another cluster. Must be
     /// called when this node becomes a member, before it introduces itself.
-    pub(crate) fn forget_cluster_if_moved(&mut self) {
-        if self.recall.is_in_doubt(&self.table) && self.has_seed_answered() && !self.is_recalled_seed_silent() {
-            self.recall.abandon(&mut self.join.predecessors);
+    pub(crate) fn forget_cluster_if_moved(&mut self, table: &Table) {
+        if self.recall.is_in_doubt(table) && self.has_seed_answered() && !self.is_recalled_seed_silent(table) {
+            self.recall.abandon(&mut self.predecessors);
         }
+    }
+
+    /// Prepares for the members of a snapshot, whose instances of this node are noted as predecessors already.
+    pub(crate) fn begin_recall(&mut self, cx: &Context) {
+        self.predecessors.iter().for_each(|boot| self.seniority.replace_gone(cx.now(), boot, 0));
+        self.recall = Recall::restored(&cx.params.limits, self.predecessors.clone());
+    }
+
+    /// Sends hellos to the next members of the restored snapshot that are not in the table, once the seeds have had
+    /// their time.
+    pub(super) fn greet_recalled(&mut self, cx: &mut Context, table: &Table, forgotten: &mut ForgottenMembers) {
+        if !self.recall.is_restored() {
+            return;
+        }
+        if self.awaits_seeds(cx, table) {
+            return cx.arm(Timer::Recall, cx.now() + cx.params.hello_interval);
+        }
+        let Round { addrs, wait } = self.recall.next_round(cx, table, forgotten);
+        self.targets.retain(|target| target.kind != TargetKind::Recalled || addrs.contains(&target.addr));
+        let Some(wait) = wait else { return };
+        for addr in addrs {
+            let is_new = self.targets.index_of(addr).is_none();
+            let is_target = !is_new || self.targets.add(addr, TargetKind::Recalled).is_some();
+            // A joining node sends hellos to all its targets anyway.
+            if is_target && (is_new || cx.phase() == Phase::Joined) && addr != table.addr(LOCAL_SLOT) {
+                self.send_hello(cx, addr);
+            }
+        }
+        cx.arm(Timer::Recall, cx.now() + wait);
     }
 }

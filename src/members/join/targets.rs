@@ -5,8 +5,8 @@
 use core::net::SocketAddr;
 
 use crate::bounded::{MemberSlot, boxed_slice};
-use crate::context::Context;
-use crate::members::table::{Roster, Table};
+use crate::context::{Context, Message};
+use crate::members::table::{Roster, Table, to_stranger};
 use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::SeedStatus;
 
@@ -111,6 +111,16 @@ impl JoinTarget {
     /// Whether the address has recently sent an answer that this node could not open.
     pub(super) fn answers_unreadably(&self, cx: &Context) -> bool {
         self.unopened_at.is_some_and(|at| cx.now().since(at) <= cx.params.hello_interval * UNOPENED_COUNTS)
+    }
+
+    /// Sends a hello to the address. All hellos have the same nonce until one is answered, because an answer may take
+    /// longer than the interval between two hellos.
+    pub(super) fn send_hello(&mut self, cx: &mut Context) {
+        let drawn = cx.rng.next_u64().max(1);
+        if self.nonce == 0 {
+            self.nonce = drawn;
+        }
+        cx.push(to_stranger(self.addr, Message::Hello { nonce: self.nonce }));
     }
 }
 
@@ -336,6 +346,25 @@ impl JoinTargets {
         // Try the cached slot first. All members are searched only if the seed is new or has moved.
         target.member = target.member.filter(has_addr).or_else(|| roster.up().iter().copied().find(has_addr));
         target.member.is_none().then_some(addr)
+    }
+
+    /// Returns the entry for an address.
+    pub(super) fn by_addr(&mut self, addr: SocketAddr) -> Option<&mut JoinTarget> {
+        self.iter_mut().find(|target| target.addr == addr)
+    }
+
+    /// Notes a datagram with the label of another cluster. Returns whether it is the first one from a join target.
+    pub(super) fn note_other_cluster(&mut self, from: SocketAddr) -> bool {
+        self.by_addr(from).is_some_and(|target| !core::mem::replace(&mut target.other_cluster, true))
+    }
+
+    /// Notes that a hello with this nonce has come back to this node. If it comes from another address than the
+    /// target's, a NAT or a load balancer translates that address.
+    pub(super) fn note_own_hello(&mut self, now: Instant, from: SocketAddr, nonce: u64) {
+        if let Some(target) = self.by_nonce(nonce) {
+            (target.nonce, target.wanted) = (0, false);
+            target.leads_back = if target.addr == from { LeadsBack::Directly(now) } else { LeadsBack::Translated(now) };
+        }
     }
 }
 

@@ -3,17 +3,16 @@
 //! A joining node does this to learn all members of the cluster. A node that is a member already does it to find the
 //! other half of a partitioned cluster.
 
-use super::progress::JoinStep;
+use super::progress::{JoinStep, Joining};
 use super::walk_progress::{MemberListWalk, PAGES_AT_ONCE, WalkProgress};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
-use crate::members::Members;
-use crate::members::table::to_stranger;
+use crate::members::table::{Roster, Table, to_stranger};
 use crate::members::updates::apply::UpdateSource;
 use crate::types::Phase;
 use crate::wire::{Cookie, RawPage, SeedStatus};
 
-impl Members {
+impl Joining {
     /// Requests the next pages of the member list, and waits for them.
     pub(crate) fn request_pages(&mut self, cx: &mut Context, walk: MemberListWalk) {
         let now = cx.now();
@@ -21,25 +20,21 @@ impl Members {
             Message::PageRequest { nonce: walk.nonce, cookie: walk.cookie, cursor: walk.cursor(), pages: walk.pages };
         let receiver = Receiver::Stranger(Some(walk.peer.1));
         cx.push(Outgoing { to: walk.peer.2, receiver, message });
-        self.join.step = JoinStep::Walk(walk);
+        self.step = JoinStep::Walk(walk);
         cx.arm(Timer::Join, now + cx.params.ack_prior);
     }
 
     /// Handles a timeout in the fetch of the member list: asks the same member again, or another one.
-    pub(crate) fn retry_walk(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
+    pub(crate) fn retry_walk(&mut self, cx: &mut Context, table: &Table, roster: &Roster, mut walk: MemberListWalk) {
         let now = cx.now();
         if !walk.note_request() {
             // The member has stopped answering. Stop fetching the member list, and send hellos to all join targets
             // again. Other joiners are forgotten, because they may be members by now.
-            self.join
-                .targets
-                .iter_mut()
-                .filter(|target| target.addr == walk.peer.2)
-                .for_each(|target| target.answer = None);
+            self.targets.iter_mut().filter(|target| target.addr == walk.peer.2).for_each(|target| target.answer = None);
             cx.arm(Timer::Join, now);
         } else if walk.is_stuck() == walk.next_nonce.is_none() {
             // The member that sends the member list is stuck, or its replacement has not answered. Try another member.
-            self.ask_other_member(cx, walk);
+            self.ask_other_member(cx, table, roster, walk);
         } else {
             self.continue_walk_here(cx, walk);
         }
@@ -50,20 +45,19 @@ impl Members {
     ///
     /// A node that is a member already continues at the same member instead. It fetches the list of the other half of a
     /// partitioned cluster, and this member is the only one that it knows there.
-    fn ask_other_member(&mut self, cx: &mut Context, mut walk: MemberListWalk) {
+    fn ask_other_member(&mut self, cx: &mut Context, table: &Table, roster: &Roster, mut walk: MemberListWalk) {
         let now = cx.now();
         let mut other = [MemberSlot::NONE];
-        let table = &self.table;
         let is_other = |slot| table.addr(slot) != walk.peer.2;
-        let found = cx.phase() == Phase::Joining && self.roster.sample(&mut cx.rng, &mut other, is_other) == 1;
+        let found = cx.phase() == Phase::Joining && roster.sample(&mut cx.rng, &mut other, is_other) == 1;
         if !found {
             self.continue_walk_here(cx, walk);
             return;
         }
         let nonce = cx.rng.next_u64().max(1);
         walk.next_nonce = Some(nonce);
-        self.join.step = JoinStep::Walk(walk);
-        let to = self.table.addr(other[0]);
+        self.step = JoinStep::Walk(walk);
+        let to = table.addr(other[0]);
         cx.push(to_stranger(to, Message::Hello { nonce }));
         cx.arm(Timer::Join, now + cx.params.ack_prior);
     }
@@ -76,11 +70,22 @@ impl Members {
         self.request_pages(cx, walk);
     }
 
-    /// Handles the answer to the hello that `ask_other_member` has sent. If the sender is a member, this node fetches
-    /// the remaining pages of the member list from it. An instance that is not on the list so far may belong to another
-    /// cluster.
-    pub(super) fn continue_walk_at(&mut self, cx: &mut Context, sender: Sender, cookie: &Cookie) {
-        let Some(mut walk) = self.join.take_walk() else { return };
+    /// Returns whether a cookie answers the hello that `ask_other_member` has sent. If its sender is a member, this
+    /// node fetches the remaining pages of the member list from it. An instance that is not on the list so far may
+    /// belong to another cluster.
+    pub(super) fn on_cookie_of_walk(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        sender: Sender,
+        cookie: &Cookie,
+    ) -> bool {
+        let Some(mut walk) = self.walk().copied().filter(|walk| walk.next_nonce == Some(cookie.nonce)) else {
+            return false;
+        };
+        if sender.slot.is_some() {
+            self.note_held_by(cx, table, cookie);
+        }
         match cookie.status {
             SeedStatus::Joined | SeedStatus::Full if sender.slot.is_some() => {
                 walk.continue_at((sender.id, sender.boot, sender.addr), cookie.nonce, cookie.cookie);
@@ -91,12 +96,20 @@ impl Members {
                 self.continue_walk_here(cx, walk)
             }
         }
+        true
     }
 
     /// Handles the head of a page of the member list. The profiles on the page follow in the same datagram. Returns the
     /// [`UpdateSource`] with which they must be applied. Returns `None` if this node has not requested the page.
-    pub(crate) fn on_page(&mut self, cx: &mut Context, sender: Sender, raw: &RawPage) -> Option<UpdateSource> {
-        let walk = match &mut self.join.step {
+    pub(crate) fn on_page(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        roster: &Roster,
+        sender: Sender,
+        raw: &RawPage,
+    ) -> Option<UpdateSource> {
+        let walk = match &mut self.step {
             JoinStep::Walk(walk) if walk.nonce == raw.nonce.get() && walk.peer.1 == sender.boot => walk,
             JoinStep::Hellos { .. } | JoinStep::Walk(_) | JoinStep::CheckNamesake { .. } => {
                 cx.counters.late_answers += 1;
@@ -109,7 +122,7 @@ impl Members {
             WalkProgress::RequestMore => {
                 let mut walk = *walk;
                 walk.note_request();
-                self.ask_other_member(cx, walk);
+                self.ask_other_member(cx, table, roster, walk);
             }
         }
         Some(UpdateSource::TableCopy { holder: sender.id, spread: cx.phase() == Phase::Joined })

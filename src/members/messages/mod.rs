@@ -3,6 +3,7 @@
 
 mod acks;
 pub(crate) mod departures;
+mod introductions;
 pub mod keys_kept;
 pub mod padding;
 mod receivers;

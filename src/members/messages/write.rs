@@ -78,34 +78,18 @@ impl Members {
             let incarnation = Incarnation::new(last_logged_generation()?, 0);
             Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })
         };
-        let is_refusal = status == SeedStatus::Full && self.is_refused(cx, asker, boot);
+        let is_refusal = status == SeedStatus::Full && self.refusals.is_refused(cx, &self.table, asker, boot);
         let cookie = Cookie {
             nonce,
             cookie: self.join.cookies.make(now, outgoing.to, boot),
             uptime_ms: cx.uptime().as_millis(),
             status,
-            held: self.last_known(asker).or_else(of_log),
+            held: self.join.last_known(&self.table, &self.forgotten, asker).or_else(of_log),
             members: if is_refusal { NOT_ADMITTED } else { self.roster.up_count() },
             end: MEMBER_LIST_END,
             observed: outgoing.to,
         };
         cx.put(writer, Kind::Cookie, &RawCookie::new(&cookie));
-    }
-
-    /// Returns the last known state of the member with this id, even if the member was already forgotten. Returns
-    /// `None` for this node itself.
-    fn last_known(&self, id: NodeId) -> Option<Held> {
-        if let Some(slot) = self.table.find_other(id) {
-            let member = self.table.get(slot);
-            let (incarnation, boot, state) = (member.incarnation, member.boot, member.state);
-            return Some(Held { incarnation, boot, state, addr: Some(self.table.addr(slot)) });
-        }
-        if let Some(known) = self.recall.get(id) {
-            let (incarnation, boot) = (known.incarnation, known.boot);
-            return Some(Held { incarnation, boot, state: State::Dead, addr: Some(known.addr) });
-        }
-        let entry = self.forgotten.get(id)?;
-        Some(Held { incarnation: entry.floor, boot: entry.boot, state: State::Dead, addr: None })
     }
 
     /// Writes the claims about all members whose ids are in a range. If they have ceased to fit into one datagram

@@ -102,8 +102,8 @@ impl Members {
     pub(crate) fn on_greet_timer(&mut self, cx: &mut Context) {
         for addr in self.greetings.addrs() {
             if self.greetings.take_turn(cx, addr, self.join.targets.is_seed(addr), self.roster.up_count()) {
-                self.allow_more_hellos();
-                self.send_hello_to_lost(cx, addr);
+                self.join.allow_more_hellos();
+                self.join.send_hello_to_lost(cx, addr);
             }
         }
     }
@@ -111,12 +111,12 @@ impl Members {
     /// Sends hellos at the shortest interval to all seeds and to the members that have just gone, until a member that
     /// is up has answered at each address, or for a few rounds.
     pub(crate) fn greet_all(&mut self, cx: &mut Context) {
-        self.want_seeds_and(cx, &self.greetings.promising());
+        self.join.want_seeds_and(cx, &self.greetings.promising());
     }
 
     /// Tries to reach one missing node: a dead member, a forgotten member or a seed.
     pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context) {
-        self.allow_more_hellos();
+        self.join.allow_more_hellos();
         let tried = self.reconnect.next_order().into_iter().any(|lost| self.try_to_reach(cx, lost));
         let has_room = self.table.missing_capacity(0).is_none() || self.roster.down_len() > 0;
         cx.counters.revivals_tried += u64::from(tried);
@@ -141,7 +141,7 @@ impl Members {
                     return false;
                 };
                 if !self.greetings.was_greeted(cx, addr) {
-                    self.send_hello(cx, addr);
+                    self.join.send_hello(cx, addr);
                 }
                 true
             }
@@ -153,6 +153,6 @@ impl Members {
     fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
         let greeted = self.greetings.addrs();
         self.join.targets.retain(|target| target.kind != TargetKind::Lost || greeted.contains(&target.addr));
-        self.greetings.was_greeted(cx, addr) || self.send_hello_to_lost(cx, addr)
+        self.greetings.was_greeted(cx, addr) || self.join.send_hello_to_lost(cx, addr)
     }
 }

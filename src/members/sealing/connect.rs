@@ -60,13 +60,13 @@ impl Members {
                 // the first of its members that switches.
                 let is_key_refused = sealer.choice().adopted().is_some_and(|adopted| adopted != key);
                 if challenge.answer(cx, sender, datagram.header.counter, is_key_refused)? {
-                    self.repeat_hello(cx, sender.addr);
+                    self.join.repeat_hello(cx, sender.addr);
                 }
                 if may_be_replay {
                     return Err(SealDrop::Replayed.into());
                 }
             }
-            Checked::Answer { purpose: Purpose::Freshness, .. } => self.repeat_hello(cx, sender.addr),
+            Checked::Answer { purpose: Purpose::Freshness, .. } => self.join.repeat_hello(cx, sender.addr),
             Checked::Answer { purpose: Purpose::PresentKey, .. } => {}
             Checked::Answer { purpose: Purpose::OtherKey, cookie } => {
                 self.on_other_key_accepted(cx, sender, key, &cookie)
@@ -77,10 +77,15 @@ impl Members {
 
     /// Handles the answer to a challenge with another key. If this node adopts the key, it contacts the sender again.
     fn on_other_key_accepted(&mut self, cx: &mut Context, sender: &Sender, key: KeyId, cookie: &Cookie) {
-        let answer = KeyAnswer { sender, key, cookie, is_unrelated: self.is_unrelated(sender) };
+        let answer = KeyAnswer {
+            sender,
+            key,
+            cookie,
+            is_unrelated: self.join.is_unrelated(&self.table, &self.forgotten, sender),
+        };
         let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
         if self.sealer.as_mut().is_some_and(|sealer| sealer.adopt_key(cx, topology, &answer)) {
-            self.repeat_hello(cx, sender.addr);
+            self.join.repeat_hello(cx, sender.addr);
             if let Some(slot) = sender.slot {
                 self.probe(cx, slot);
             }
@@ -156,7 +161,7 @@ impl Members {
         self.unopened.on_settings(&sealing);
         sealer.set_settings(sealing, cx.phase() == Phase::Joined);
         if cx.phase() == Phase::Joining {
-            self.send_hellos_soon(cx);
+            self.join.send_hellos_soon(cx);
         }
     }
 

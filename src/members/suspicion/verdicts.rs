@@ -375,7 +375,7 @@ impl Members {
         match cx.phase() {
             Phase::Joined => {}
             Phase::Joining => {
-                self.note_held(cx, claim.incarnation);
+                self.join.note_held(cx, claim.incarnation);
                 return;
             }
             Phase::Idle | Phase::Leaving | Phase::Left => return,
@@ -452,7 +452,7 @@ impl Members {
             cx.note_implausible_claim();
             return;
         }
-        if self.contest(cx, claim, instance) {
+        if self.join.contest(cx, &self.table, claim, instance) {
             self.begin_generation_above(cx, claim);
         }
     }

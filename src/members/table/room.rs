@@ -5,12 +5,17 @@ use super::Table;
 use super::changes::MembershipChange;
 use super::forgotten::ForgottenMember;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Timer};
+use crate::context::{Context, Sender, Timer};
 use crate::events::{Capacity, Event};
 use crate::members::Members;
 use crate::members::zones::topology::Topology;
-use crate::types::{Instant, NodeId};
-use crate::wire::Profile;
+use crate::types::{Instant, NodeId, Phase};
+use crate::wire::{Claim, Profile, State};
+
+/// The maximum number of members that are probed at once because they have been silent for long.
+const PROBED_MAX: usize = 4;
+/// The maximum number of recently changed members that [`Members::replace_newcomer`] considers for eviction.
+const NEWCOMERS_MAX: usize = 64;
 
 impl Table {
     /// Warns if the member that was just added has made the table nearly full.
@@ -143,5 +148,61 @@ impl Members {
         self.table.remove(slot);
         self.note_changed(slot);
         debug_assert_eq!(self.roster.listed_count() + 1, self.table.len());
+    }
+
+    /// Returns the capacity that is too small to admit the sender of a hello, or `None` if there is room or a down
+    /// member can be evicted. The sender's name, zone and tags are assumed to be as long as this node's.
+    pub(crate) fn missing_capacity_for(&self, sender: Sender) -> Option<Capacity> {
+        let own = self.table.own_profile().text_len();
+        let has_room = self.table.find(sender.id).is_some() || self.roster.down_len() > 0;
+        if has_room { None } else { self.table.missing_capacity(own) }
+    }
+
+    /// Probes the longest-silent members after a joiner was refused, because one of them may have left unnoticed.
+    ///
+    /// A node that fails its admission check sends leave messages only to the members in its own table. If this node is
+    /// not among them, it keeps a slot for the node that has left.
+    pub(in crate::members) fn probe_longest_silent(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if cx.phase() != Phase::Joined || !self.admission.is_recent(now, self.settle_time()) {
+            return;
+        }
+        for _ in 0..PROBED_MAX {
+            let candidates = self.roster.up().iter().copied().filter(|slot| self.table.get(*slot).probe.is_none());
+            if let Some(slot) = candidates.min_by_key(|slot| self.table.get(*slot).heard_at) {
+                self.probe(cx, slot);
+            }
+        }
+    }
+
+    /// Makes room for `newcomer` in a full table by evicting a member that has only just joined and has a higher id.
+    /// All tables thus keep the same members, in whatever order they hear of them. Returns whether there is room now.
+    pub(in crate::members) fn replace_newcomer(
+        &mut self,
+        cx: &mut Context,
+        newcomer: NodeId,
+        capacity: Capacity,
+    ) -> bool {
+        let now = cx.now();
+        if capacity != Capacity::Members {
+            return false;
+        }
+        let others = (0..NEWCOMERS_MAX).map_while(|nth| self.fingerprint.settling_slot(nth));
+        let others = others.filter(|slot| self.table.at(*slot).is_some_and(|member| member.is_newcomer()));
+        let Some(last) = others.max_by_key(|slot| self.table.get(*slot).id) else { return false };
+        let member = self.table.get(last);
+        if member.id < newcomer {
+            return false;
+        }
+        let claim = Claim { state: State::Left, ..member.claim() };
+        self.apply_member_state(cx, last, &claim, now);
+        // `forget` would reject later claims about this generation, in which the evicted member may come back.
+        let forgotten = self.table.member_ref(cx, last);
+        self.greetings.end(forgotten.id, forgotten.addr);
+        self.free_slot(cx, last);
+        debug_assert_ne!(self.table.missing_capacity(0), Some(Capacity::Members), "the newcomer gets the slot");
+        cx.emit(Event::Forgotten(forgotten));
+        self.refuse_member(cx, forgotten.id, capacity);
+        true
     }
 }

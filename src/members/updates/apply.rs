@@ -77,6 +77,16 @@ fn send_death_notice(cx: &mut Context, profile: &Profile<'_>, floor: Incarnation
     }
 }
 
+/// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it
+/// begins a higher generation, so that this node can accept it. Otherwise this node would ignore it until the two
+/// talk to each other, which members of different zones may never do.
+fn send_held_profile_to_namesake(cx: &mut Context, slot: MemberSlot, namesake: &Profile<'_>) {
+    if cx.phase() == Phase::Joined && cx.budgets.repair.spend(cx.now(), 1) {
+        let receiver = Receiver::Stranger(Some(namesake.boot));
+        cx.push(Outgoing { to: namesake.addr, receiver, message: Message::HeldProfile { slot } });
+    }
+}
+
 impl Members {
     /// Updates all values that depend on the number of members that are up.
     pub(in crate::members) fn update_cluster_timing(&mut self, cx: &mut Context) {
@@ -116,7 +126,7 @@ impl Members {
             // If the other instance is the sender, `send_held_profile` replies with the profile that is held here.
             let is_from_third_member = sender != claim.subject && source != UpdateSource::Gossip { from: None };
             if is_from_third_member && self.table.is_namesake_in_generation(slot, &claim) {
-                self.send_held_profile_to_namesake(cx, slot, profile);
+                send_held_profile_to_namesake(cx, slot, profile);
             }
         }
     }

@@ -2,61 +2,14 @@
 
 use core::net::SocketAddr;
 
-use arrayvec::ArrayVec;
-
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::context::{Context, Message, Sender};
 use crate::members::Members;
 use crate::members::probes::nonce::FOR_UPDATES;
 use crate::members::table::{Introduction, to_stranger};
 use crate::members::whois::send_whois;
 use crate::types::Phase;
-use crate::wire::{Datagram, Profile, SECTION_HEADER};
-
-/// The number of earlier instances of its own name that a node remembers.
-const PREDECESSORS_MAX: usize = 4;
-
-/// The short boot ids of this node's *predecessors*: earlier instances with its name in its cluster, oldest first.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Predecessors(ArrayVec<u16, PREDECESSORS_MAX>);
-
-impl Predecessors {
-    /// Whether an instance with this short boot id had this node's name.
-    pub(crate) fn contains(&self, boot: u16) -> bool {
-        self.0.contains(&boot)
-    }
-
-    /// Whether no other instance is known to have had this node's name.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns the short boot ids.
-    pub(super) fn iter(&self) -> impl Iterator<Item = u16> {
-        self.0.iter().copied()
-    }
-
-    /// Removes the instances that `others` has.
-    pub(super) fn remove_all(&mut self, others: &Self) {
-        self.0.retain(|boot| !others.contains(*boot));
-    }
-
-    /// Returns the short boot ids of the last instances, followed by `own`.
-    pub(crate) fn with(&self, own: u16) -> ArrayVec<u16, PREDECESSORS_MAX> {
-        self.0.iter().copied().skip(usize::from(self.0.is_full())).chain([own]).collect()
-    }
-
-    /// Records the boot id of an earlier instance of this node that another member still lists. Ignores the current
-    /// one.
-    pub(crate) fn note(&mut self, cx: &Context, boot: u16) {
-        if boot != cx.me.boot.short() && !self.0.contains(&boot) {
-            if self.0.is_full() {
-                self.0.remove(0);
-            }
-            self.0.push(boot);
-        }
-    }
-}
+use crate::wire::{Datagram, SECTION_HEADER};
 
 impl Members {
     /// Handles a whois: a member cannot verify this node's datagrams, and asks for an introduction.
@@ -96,28 +49,13 @@ impl Members {
         }
     }
 
-    /// Sends the profile in `slot` to another instance of the same name and generation. If that instance is alive, it
-    /// begins a higher generation, so that this node can accept it. Otherwise this node would ignore it until the two
-    /// talk to each other, which members of different zones may never do.
-    pub(in crate::members) fn send_held_profile_to_namesake(
-        &self,
-        cx: &mut Context,
-        slot: MemberSlot,
-        namesake: &Profile<'_>,
-    ) {
-        if cx.phase() == Phase::Joined && cx.budgets.repair.spend(cx.now(), 1) {
-            let receiver = Receiver::Stranger(Some(namesake.boot));
-            cx.push(Outgoing { to: namesake.addr, receiver, message: Message::HeldProfile { slot } });
-        }
-    }
-
     /// Answers a datagram that was addressed to another instance of this node. Such a datagram cannot be verified,
     /// because checksums are seeded with the boot ids of sender and receiver.
     ///
     /// After a restart of the whole cluster, all nodes know only former instances, and need this answer to find each
     /// other:
     /// - If the sender's current instance is known, it gets a ping.
-    /// - If the sender's name is known, or the datagram is for one of the [`Predecessors`], it gets an introduction,
+    /// - If the sender's name is known, or the datagram is for an earlier instance of this node, it gets an introduction,
     ///   or a whois if that is longer than the datagram.
     /// - Any other sender may belong to another cluster that had a member at this address. It only gets a whois, which
     ///   makes it send hellos if that member has this node's name.

@@ -1,0 +1,378 @@
+//! Connects joining and admission to the rest of [`Members`].
+
+use core::net::SocketAddr;
+
+use super::other_clusters::Trust;
+use super::pages::write_page;
+use super::recall::{Known, KnownCursor};
+use super::walk_progress::MemberListWalk;
+use crate::context::{Context, Message, Outgoing, Sender, Timer};
+use crate::events::{Capacity, Event, JoinRefusal, Notice};
+use crate::members::Members;
+use crate::members::table::{LOCAL_SLOT, to_stranger};
+use crate::members::updates::apply::UpdateSource;
+use crate::members::updates::queue::Form;
+use crate::members::whois::refuse_hello;
+use crate::types::{BootId, DropReason, Incarnation, Instant, NodeId, Phase, Refusal, Span};
+use crate::wire::{Binding, Cookie, Datagram, Hello, Profile, RawPage, Section, Sections, SeedStatus, State, Writer};
+
+impl Members {
+    /// See `Recall::next_known`.
+    pub(crate) fn next_known(&self, cursor: KnownCursor) -> Option<(Known, KnownCursor)> {
+        self.join.recall.next_known(&self.table, &self.forgotten, cursor)
+    }
+
+    /// See `Recall::known_count`.
+    pub(crate) fn known_count(&self) -> usize {
+        self.join.recall.known_count(&self.table, &self.forgotten)
+    }
+
+    /// See `Recall::sort`.
+    pub(crate) fn sort_recalled(&mut self) {
+        self.join.recall.sort(&self.table)
+    }
+
+    pub(crate) fn recall(&mut self, known: Known) {
+        self.join.recall.add(known)
+    }
+
+    pub(crate) fn has_met_all_recalled(&self) -> bool {
+        self.join.recall.has_met_all()
+    }
+
+    /// Restarts the rounds of hellos to recalled members, because this node begins to join or has become a member.
+    pub(crate) fn restart_recall(&mut self, cx: &mut Context) {
+        self.join.recall.restart(cx.now(), cx.phase());
+        self.greet_recalled(cx);
+    }
+
+    /// See `Joining::greet_recalled`.
+    pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
+        self.join.greet_recalled(cx, &self.table, &mut self.forgotten);
+    }
+
+    /// Resets the progress of joining.
+    pub(crate) fn begin_joining(&mut self, cx: &mut Context) {
+        self.join.begin(cx);
+        self.restart_recall(cx);
+    }
+
+    /// Sends hellos to the join targets, and plans the next round.
+    pub(crate) fn send_hello_round(&mut self, cx: &mut Context) {
+        self.try_other_key(cx);
+        self.join.send_round(cx);
+    }
+
+    /// Handles a datagram with the label of another cluster.
+    ///
+    /// A hello is answered with this node's own label. The joiner cannot verify the answer, but sees the other label,
+    /// and reports that its own is probably wrong.
+    pub(crate) fn on_other_cluster(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
+        let header = &datagram.header;
+        match cx.phase() {
+            Phase::Joining => {
+                if self.join.targets.note_other_cluster(from) {
+                    cx.notify(Notice::OtherCluster { at: from });
+                }
+            }
+            Phase::Joined if header.intro.is_some() && header.receiver.is_none() => {
+                refuse_hello(cx, from, datagram, self.seal_len())
+            }
+            Phase::Idle | Phase::Joined | Phase::Leaving | Phase::Left => {}
+        }
+    }
+
+    /// Handles a datagram of this node that has come back to it. The nonce of a hello shows which seed leads back to
+    /// this node.
+    pub(crate) fn on_own_datagram(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        datagram: &Datagram<'_>,
+        room: &mut [u8],
+    ) {
+        let now = cx.now();
+        let Some((_, counter_high)) = datagram.header.intro else { return };
+        let Some(cluster) = cx.me.accepted(datagram.header.cluster) else { return };
+        let binding = Binding { cluster, sender: cx.me.boot, receiver: None, counter_high };
+        if let Some(sections) = self.read_sections(datagram, &binding, room) {
+            for section in sections {
+                if let Section::Hello(raw) = section {
+                    self.join.targets.note_own_hello(now, from, raw.get().nonce);
+                }
+            }
+        }
+    }
+
+    /// Sends this node's profile to the address `addr` of a member, if the member advertises another address, or if
+    /// this node [was refused](super::applicants) before.
+    ///
+    /// Gossip goes to the advertised address, so it never arrives if that address is wrong. With the profile, the
+    /// member can ask this node for a [reachability check](crate::members::paths::reachability).
+    pub(crate) fn send_introduction(&self, cx: &mut Context, id: NodeId, addr: SocketAddr) {
+        let elsewhere = self.table.find(id).is_some_and(|slot| slot != LOCAL_SLOT && self.table.addr(slot) != addr);
+        if (elsewhere || self.admission.was_refused()) && cx.phase() == Phase::Joined {
+            cx.push(to_stranger(addr, Message::Introduction));
+        }
+    }
+
+    /// Answers a hello with this status. `missing` is the capacity that the table lacks for the sender.
+    pub(crate) fn answer_hello(
+        &mut self,
+        cx: &mut Context,
+        sender: Sender,
+        hello: Hello,
+        status: SeedStatus,
+        missing: Option<Capacity>,
+    ) -> Result<(), DropReason> {
+        if status == SeedStatus::Joining {
+            self.join.note_hello(cx, &self.table, &sender, &hello);
+        }
+        if !cx.admit_stranger(sender.addr) {
+            return Err(DropReason::OverBudget);
+        }
+        if let (Some(capacity), SeedStatus::Full) = (missing, status) {
+            self.refuse_member(cx, sender.id, capacity);
+        }
+        cx.counters.hellos_answered += 1;
+        cx.answer(sender, Message::Cookie { nonce: hello.nonce, asker: sender.id, status })
+    }
+
+    /// Passes the answer to a hello (a cookie) to the code that sent the hello, found by its nonce. Returns whether the
+    /// answer comes from a join target, or from a member that searches for a lost one.
+    pub(crate) fn note_cookie(&mut self, cx: &mut Context, sender: Sender, cookie: Cookie) -> bool {
+        if self.reachability.on_cookie(cx, &self.table, sender, &cookie)
+            || self.join.on_cookie_of_walk(cx, &self.table, sender, &cookie)
+            || self.admission.take_answer(&cookie, sender.addr, cx.params.limits.members)
+        {
+            return false;
+        }
+        let awaited_seeds = self.join.awaits_seeds(cx, &self.table);
+        let is_up = sender.slot.is_some_and(|slot| self.table.get(slot).state.is_up());
+        let Some(addr) = self.join.note_answer(cx, &sender, is_up, &cookie) else {
+            let is_from_searcher = self.join.is_from_searcher(cx, &sender, &cookie);
+            cx.counters.late_answers += u64::from(!is_from_searcher);
+            return is_from_searcher;
+        };
+        if is_up {
+            self.greetings.end(sender.id, addr);
+        }
+        if awaited_seeds && self.join.recall.is_confirmed() && cookie.status == SeedStatus::Joining {
+            self.greet_recalled(cx);
+        }
+        true
+    }
+
+    /// Ends the joining, and makes this node alive in its own table.
+    pub(crate) fn take_incarnation(&mut self, cx: &mut Context, incarnation: Incarnation) {
+        self.join.end_joining(cx, incarnation);
+        let member = self.table.get_mut(LOCAL_SLOT);
+        member.incarnation = incarnation;
+        member.state = State::Alive;
+    }
+
+    /// Announces this node, and starts the timers of a member. Returns the time at which all members should know it.
+    pub(crate) fn begin_membership(&mut self, cx: &mut Context) -> Instant {
+        let now = cx.now();
+        self.update_fingerprint(cx, LOCAL_SLOT);
+        self.note_changed(LOCAL_SLOT);
+        self.announce(cx, LOCAL_SLOT, Form::Profile, None);
+        self.join.known_from = now + self.settle_time();
+        self.admission.schedule(cx, self.join.known_from);
+        // A random offset keeps the nodes of a cluster from all probing at the same time.
+        let offset = Span::nanos(cx.rng.next_u64() % cx.params.probe_interval.as_nanos().max(1));
+        cx.arm(Timer::Probe, self.next_on_grid(now + offset));
+        if cx.params.ring_watch {
+            let first = self.next_on_grid(now + cx.params.probe_interval);
+            cx.arm(Timer::Predecessor, first);
+        }
+        self.begin_fast_watch(cx);
+        cx.arm(Timer::Reconnect, now + cx.params.revive_interval + offset);
+        if self.zones.uses_bridges() {
+            cx.arm_earlier(Timer::Zones, now);
+        }
+        let known_at = self.join.known_from;
+        self.reachability.begin(now, known_at);
+        known_at
+    }
+
+    /// Introduces this node to the seeds that have answered.
+    pub(crate) fn introduce_to_seeds(&self, cx: &mut Context) {
+        for target in self.join.targets.iter() {
+            if let Some((id, ..)) = target.answer {
+                self.send_introduction(cx, id, target.addr);
+            }
+        }
+    }
+
+    /// Resets this node's incarnation and stops the timers of a member, after all others were removed.
+    pub(crate) fn reset_own_entry(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        debug_assert_eq!(self.table.len(), 1, "only this node is left");
+        debug_assert_eq!(self.roster.up_count(), 1);
+        self.gossip.forget(LOCAL_SLOT);
+        self.remove_from_fingerprint(now, LOCAL_SLOT);
+        // Others may forget this generation and still hold its log, whose versions must not be used again.
+        let last = core::mem::take(&mut self.table.get_mut(LOCAL_SLOT).incarnation);
+        self.join.give_up_incarnation(last);
+        self.unpushed = None;
+        for timer in [Timer::Probe, Timer::Predecessor, Timer::Gossip, Timer::Settle, Timer::Reconnect] {
+            cx.disarm(timer);
+        }
+        self.note_changed(LOCAL_SLOT);
+    }
+
+    /// Repeats the hello to the instance that has contested this node's name, or refutes its claim if the time is over.
+    pub(crate) fn on_contest_timer(&mut self, cx: &mut Context) {
+        if let Some(claim) = self.join.repeat_contest(cx, &self.table) {
+            self.begin_generation_above(cx, &claim);
+        }
+    }
+
+    /// Refutes the waiting claim about the instance with this short boot id, since this node keeps its name.
+    pub(crate) fn win_contest(&mut self, cx: &mut Context, boot: u16) {
+        if let Some(claim) = self.join.end_contest(cx, &self.table, boot) {
+            self.begin_generation_above(cx, &claim);
+        }
+    }
+
+    /// Whether to drop a datagram from an unknown process, because another cluster may have taken over the address of a
+    /// dead or forgotten member. `is_bound` says whether the datagram names this node as its receiver.
+    pub(in crate::members) fn may_be_of_other_cluster(
+        &mut self,
+        cx: &mut Context,
+        sender: &Sender,
+        is_bound: bool,
+        sections: Sections<'_>,
+    ) -> bool {
+        sections.into_iter().any(|section| match section {
+            Section::Cookie(raw) => raw.get().is_some_and(|cookie| {
+                let trust = self.join.judge_cookie(cx, &self.table, &self.forgotten, sender, &cookie);
+                if let Trust::OtherCluster(addr) = trust {
+                    self.greetings.note_other_cluster(addr);
+                }
+                trust != Trust::ThisCluster
+            }),
+            Section::Profiles(profiles) if !is_bound => {
+                profiles.into_iter().any(|own| self.refuses_introduction(cx, sender.id, own.addr))
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether to reject an introduction of `id` at `addr`, because this node knows of another instance at that address,
+    /// even a forgotten one. The introduction then only answers a datagram for that instance. If the names match, sends
+    /// a hello to check further.
+    fn refuses_introduction(&mut self, cx: &mut Context, id: NodeId, addr: SocketAddr) -> bool {
+        if let Some(slot) = self.table.find_other(id).filter(|slot| self.table.addr(*slot) == addr) {
+            self.greetings.greet_successor(cx, &self.table, &self.join.targets, slot);
+        }
+        self.join.last_addr(&self.table, &self.forgotten, id) == Some(addr) || self.table.has_addr(addr)
+    }
+
+    /// Begins to join again, after the member at `by` has refused this node.
+    pub(crate) fn join_after_refusal(&mut self, cx: &mut Context, by: SocketAddr) {
+        let now = cx.now();
+        self.table.get_mut(LOCAL_SLOT).state = State::Alive;
+        self.set_phase(cx, Phase::Joining);
+        self.join.started_at = now;
+        self.join.targets.iter_mut().for_each(|target| target.answer = None);
+        cx.emit(Event::JoinRefused { reason: JoinRefusal::Full, by });
+        self.join.send_hellos_rarely(cx);
+    }
+
+    /// Leaves if most of the asked members have no room for this node.
+    pub(crate) fn check_admission(&mut self, cx: &mut Context) {
+        if self.admission.evaluate(cx, &self.table, &self.roster) {
+            let left = self.on_leave_command(cx);
+            debug_assert!(left.is_ok(), "a member can leave");
+        }
+    }
+
+    /// See `Admission::recheck`.
+    pub(crate) fn recheck_admission(&mut self, cx: &mut Context) {
+        self.admission.recheck(cx, self.settle_time())
+    }
+
+    /// See `Admission::on_refusal`.
+    pub(crate) fn on_refusal(&mut self, cx: &mut Context, sender: Sender) {
+        self.admission.on_refusal(cx, self.settle_time(), sender)
+    }
+
+    /// See `Refusals::is_refused`.
+    pub(crate) fn is_refused(&self, cx: &Context, id: NodeId, boot: BootId) -> bool {
+        self.refusals.is_refused(cx, &self.table, id, boot)
+    }
+
+    /// See `Refusals::admits`.
+    pub(crate) fn admits(&mut self, cx: &mut Context, sender: &Sender, profile: &Profile<'_>) -> bool {
+        self.refusals.admits(cx, &self.table, sender, profile)
+    }
+
+    /// See `Refusals::tell_if_refused`.
+    pub(crate) fn tell_if_refused(&self, cx: &mut Context, sender: Sender) {
+        self.refusals.tell_if_refused(cx, &self.table, sender)
+    }
+
+    /// See `write_page`.
+    pub(crate) fn write_page(
+        &mut self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        (nonce, cursor, left): (u64, u32, u8),
+        leaves_room: bool,
+        writer: &mut Writer<'_>,
+    ) {
+        write_page(cx, &self.table, &self.suspicions, outgoing, (nonce, cursor, left), leaves_room, writer)
+    }
+
+    /// See `Joining::note_held_by`.
+    pub(crate) fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
+        self.join.note_held_by(cx, &self.table, cookie)
+    }
+
+    /// See `Joining::add_seeds`.
+    pub(crate) fn add_seeds(&mut self, cx: &mut Context, seeds: &[SocketAddr]) -> Result<(), Refusal> {
+        self.join.add_seeds(cx, &self.table, seeds)
+    }
+
+    /// See `Joining::answers_search`.
+    pub(crate) fn answers_search(&self, cx: &Context, sender: &Sender) -> bool {
+        self.join.answers_search(cx, &self.table, &self.forgotten, sender)
+    }
+
+    /// See `Joining::question_searcher`.
+    pub(crate) fn question_searcher(&mut self, cx: &mut Context, sender: &Sender) -> Result<(), DropReason> {
+        self.join.question_searcher(cx, &self.table, sender)
+    }
+
+    /// See `Joining::forget_cluster_if_moved`.
+    pub(crate) fn forget_cluster_if_moved(&mut self) {
+        self.join.forget_cluster_if_moved(&self.table)
+    }
+
+    /// See `Joining::retry_walk`.
+    pub(crate) fn retry_walk(&mut self, cx: &mut Context, walk: MemberListWalk) {
+        self.join.retry_walk(cx, &self.table, &self.roster, walk)
+    }
+
+    /// See `Joining::on_page`.
+    pub(crate) fn on_page(&mut self, cx: &mut Context, sender: Sender, raw: &RawPage) -> Option<UpdateSource> {
+        self.join.on_page(cx, &self.table, &self.roster, sender, raw)
+    }
+
+    /// See `Joining::own_hello`.
+    pub(crate) fn own_hello(&self, cx: &Context, nonce: u64, to: SocketAddr) -> Hello {
+        self.join.own_hello(cx, &self.table, nonce, to)
+    }
+
+    /// See `Joining::report_conflict`.
+    pub(crate) fn report_conflict(&mut self, cx: &mut Context, sender: Sender, keeps_name: bool) -> bool {
+        self.join.report_conflict(cx, &self.table, sender, keeps_name)
+    }
+
+    /// See `Joining::appeal`.
+    pub(crate) fn appeal(&mut self, cx: &mut Context, sender: Sender) -> bool {
+        self.join.appeal(cx, &self.table, sender)
+    }
+}
