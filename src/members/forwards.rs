@@ -8,7 +8,7 @@ use crate::events::MemberRef;
 use crate::members::Members;
 use crate::members::join::walk_progress::MemberListWalk;
 use crate::members::table::MemberView;
-use crate::types::{BootId, DropReason, NodeId, Rng, Span};
+use crate::types::{BootId, DropReason, Incarnation, NodeId, Rng, Span};
 use crate::wire::{RawClaim, RawPageRequest, State, Writer};
 
 impl Members {
@@ -171,5 +171,33 @@ impl Members {
         raw: &RawPageRequest,
     ) -> Result<(), DropReason> {
         self.join.on_page_request(cx, sender, raw)
+    }
+
+    pub(crate) fn reads_old_datagrams(&self, cx: &Context) -> bool {
+        self.pauses.reads_old_datagrams(cx)
+    }
+
+    pub(crate) const fn has_updates_to_push(&self) -> bool {
+        self.push.is_waiting()
+    }
+
+    pub(crate) fn write_ping_request(
+        &self,
+        cx: &mut Context,
+        (target, nonce, budget): (MemberSlot, u32, Span),
+        writer: &mut Writer<'_>,
+    ) {
+        self.table.write_ping_request(cx, (target, nonce, budget), writer)
+    }
+
+    pub(crate) fn write_death_notice(
+        &self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        subject: NodeId,
+        at: Incarnation,
+        writer: &mut Writer<'_>,
+    ) {
+        self.table.write_death_notice(cx, outgoing, subject, at, writer)
     }
 }

@@ -1,7 +1,9 @@
 //! The members of the cluster: who they are, and which of them are up. This is SWIM (Das, Gupta, Motivala, DSN 2002)
 //! with the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
 //!
-//! [`Members`] holds all data. Each folder has one mechanism, with its data and the methods of `Members` that run it.
+//! [`Members`] holds the mechanisms. Those in `paths`, `sealing`, `leave`, `repair` and `join` own their data, and read
+//! the table as an argument. The file `connect.rs` in each of these folders has the methods of `Members` that call them.
+//! Probes, suspicion, updates and zones depend on each other, and are mostly methods of `Members`.
 //! Other components can read the members, but not change them.
 //!
 //! Terms in this folder:
@@ -33,7 +35,7 @@ pub use table::{MemberView, TagKey, Tags, TagsError};
 pub use zones::view::ZoneView;
 pub use zones::zone::ZoneTraffic;
 
-use crate::bounded::{MemberSlot, SlotSet, TokenBucket};
+use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
 use crate::types::{Instant, Phase, Span};
@@ -57,11 +59,12 @@ use repair::reconnect::Reconnect;
 use sealing::Sealer;
 use sealing::unopened::Unopened;
 use suspicion::health::Health;
+use suspicion::pauses::Pauses;
 use suspicion::records::Suspicions;
 use table::missing::MissingMembers;
 use table::{Changes, Fingerprint, ForgottenMembers, PastInstances, Roster, Table};
 use updates::apply::ClusterTiming;
-use updates::eager_push::PushGraph;
+use updates::eager_push::{PendingPush, PushGraph};
 use updates::fast_push::FastPush;
 use updates::queue::UpdateQueue;
 use updates::spread::Spread;
@@ -90,19 +93,11 @@ pub(crate) struct Members {
     pub probe_phase: ProbePhase,
     ping_margin: PingMargin,
     pub health: Health,
-    /// Set if there are new updates that were not pushed to other members yet.
-    pub unpushed: Option<UnpushedUpdates>,
-    /// Whether any new update that was not pushed yet must also be forwarded to other zones.
-    pub has_updates_for_zones: bool,
+    push: PendingPush,
     reconnect: Reconnect,
-    /// The time until which this node declares no member dead, because its own timers fired late.
-    pub grace_until: Instant,
-    /// The time until which received datagrams may be stale, because they were queued during a long pause of this node.
-    pub reads_old_until: Instant,
+    pauses: Pauses,
     /// The time at which the last authentic datagram from any member arrived.
     pub heard_anybody_at: Instant,
-    /// The time until which `claims_budget` is suspended, because a member has joined, left or refuted its death.
-    pub claims_unlimited_until: Instant,
     pub admission: Admission,
     refusals: Refusals,
     pub probes: Probes,
@@ -111,7 +106,7 @@ pub(crate) struct Members {
     /// The slots of the members that have changed since the embedder last read them.
     pub changed: SlotSet<MemberSlot>,
     /// The parameters that decide how updates spread. `timing` is computed from them.
-    pub spread: Spread,
+    spread: Spread,
     pub table: Table,
     pub timing: ClusterTiming,
     /// The updates about members that wait to be sent.
@@ -120,39 +115,27 @@ pub(crate) struct Members {
     pub changes: Changes,
     /// The length of the longest datagram that is known to reach each member.
     pub paths: Paths,
-    pub repair: Repair,
-    pub exchange: ProfileExchange,
+    repair: Repair,
+    exchange: ProfileExchange,
     pub join: Joining,
-    pub unopened: Unopened,
+    unopened: Unopened,
     pub reachability: ReachabilityChecks,
-    pub farewell: Farewell,
+    farewell: Farewell,
     /// The pings that this node sends for other members.
     pub relays: Relays,
     pub suspicions: Suspicions,
     /// The former members that are no longer in the table.
     pub forgotten: ForgottenMembers,
     /// The schedule of hellos to members that have just died or left.
-    pub greetings: Greetings,
+    greetings: Greetings,
     pub past_instances: PastInstances,
     pub zones: Zones,
     /// Encrypts and decrypts datagrams; `None` if the parameters have no keys.
     pub sealer: Option<Box<Sealer>>,
     pub graph: PushGraph,
-    /// The limit on datagrams that are sent only to spread claims, for example that a member is dead.
-    claims_budget: TokenBucket,
     pub fast_watch: FastWatch,
     fast_push: FastPush,
     phase_access: PhaseAccess,
-}
-
-/// New updates that this node has not pushed to other members yet. They wait in the queue of updates.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct UnpushedUpdates {
-    /// The slot of the sender, which the push skips. `None` if the updates are this node's own, or have several
-    /// senders.
-    pub from: Option<MemberSlot>,
-    /// Whether one of the updates says that a member is dead or has left.
-    pub has_down_member: bool,
 }
 
 impl Members {
@@ -186,12 +169,9 @@ impl Members {
             repair: Repair::new(now),
             exchange: ProfileExchange::new(),
             changes: Changes::default(),
-            unpushed: None,
-            has_updates_for_zones: false,
+            push: PendingPush::new(params, now),
             zones: Zones::new(members),
-            claims_unlimited_until: now,
-            grace_until: now,
-            reads_old_until: now,
+            pauses: Pauses::new(now),
             probe_grid: Span::ZERO,
             probe_phase: ProbePhase::ALONE,
             ping_margin: PingMargin::UNMEASURED,
@@ -204,10 +184,6 @@ impl Members {
             probes: Probes::new(limits.probes as usize, first_sequence),
             sealer: Sealer::new(params),
             graph: PushGraph::new(),
-            claims_budget: TokenBucket::new(
-                params.claims_per_second,
-                CLAIMS_BURST.saturating_mul(params.fanout as u32),
-            ),
             fast_watch: FastWatch::default(),
             fast_push: FastPush::new(),
             phase_access,

@@ -186,7 +186,7 @@ impl Members {
             let first = self.next_on_grid(now + cx.params.probe_interval);
             cx.arm(Timer::Predecessor, first);
         }
-        self.begin_fast_watch(cx);
+        self.fast_watch.begin(cx);
         cx.arm(Timer::Reconnect, now + cx.params.revive_interval + offset);
         if self.zones.uses_bridges() {
             cx.arm_earlier(Timer::Zones, now);
@@ -215,7 +215,7 @@ impl Members {
         // Others may forget this generation and still hold its log, whose versions must not be used again.
         let last = core::mem::take(&mut self.table.get_mut(LOCAL_SLOT).incarnation);
         self.join.give_up_incarnation(last);
-        self.unpushed = None;
+        self.push.cancel();
         for timer in [Timer::Probe, Timer::Predecessor, Timer::Gossip, Timer::Settle, Timer::Reconnect] {
             cx.disarm(timer);
         }

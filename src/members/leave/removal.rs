@@ -37,6 +37,8 @@ impl Members {
         self.apply_member_state(cx, slot, &claim, cx.now());
         self.announce(cx, slot, Form::Claim, None);
         // Usually the member's own zone informs the other zones, but it may be gone.
-        self.has_updates_for_zones |= self.zones.uses_bridges();
+        if self.zones.uses_bridges() {
+            self.push.include_zones();
+        }
     }
 }

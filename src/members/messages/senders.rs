@@ -44,7 +44,7 @@ impl Members {
         datagram: &Datagram<'_>,
     ) -> Result<(Sender, u64), DropReason> {
         let header = &datagram.header;
-        let slot = self.table.find(header.sender).filter(|_| header.sender != cx.me.id);
+        let slot = self.table.find_other(header.sender);
         if let (Some(boot), Some((_, high))) = (header.introduced_boot(), header.intro) {
             let slot = slot.filter(|slot| self.table.get(*slot).boot == boot);
             let counter = (u64::from(high) << 32) | u64::from(header.counter);
@@ -62,7 +62,7 @@ impl Members {
             // The member table holds another instance of the sender. The datagram is from an earlier instance, or from
             // a new one that wrongly assumes that this node knows it.
             send_whois(cx, from, datagram);
-            if let Some(slot) = slot.filter(|_| header.receiver.is_none()) {
+            if let (Some(slot), None) = (slot, header.receiver) {
                 // A whois from another instance: the member may have restarted with an empty table.
                 self.greetings.greet_successor(cx, &self.table, &self.join.targets, slot);
             }

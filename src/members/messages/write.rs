@@ -6,7 +6,7 @@ use crate::members::Members;
 use crate::members::join::applicants::NOT_ADMITTED;
 use crate::members::join::walk_progress::MEMBER_LIST_END;
 use crate::members::repair::listings::{fits_listing, halves, listing_room};
-use crate::members::table::{Introduction, LOCAL_SLOT};
+use crate::members::table::{Introduction, LOCAL_SLOT, Table};
 use crate::members::updates::queue::UpdatePriority;
 use crate::types::{BootId, Incarnation, NodeId, Phase, Span};
 use crate::wire::{
@@ -16,6 +16,34 @@ use crate::wire::{
 /// One in this many pings carries this node's profile, if the receiver keeps asking who this node is and so seems to
 /// have a full table. That is enough to notice when it has room again.
 const PROFILE_ONE_IN: u64 = 16;
+
+impl Table {
+    pub(crate) fn write_ping_request(
+        &self,
+        cx: &mut Context,
+        (target, nonce, budget): (MemberSlot, u32, Span),
+        writer: &mut Writer<'_>,
+    ) {
+        let member = self.get(target);
+        let request = RawPingRequest::new(member.id, member.boot.tag(), nonce, budget);
+        cx.put(writer, Kind::PingRequest, &request);
+    }
+
+    /// Writes a claim that the receiver was declared dead at the incarnation `at`.
+    pub(crate) fn write_death_notice(
+        &self,
+        cx: &mut Context,
+        outgoing: &Outgoing,
+        subject: NodeId,
+        at: Incarnation,
+        writer: &mut Writer<'_>,
+    ) {
+        let (_, boot) = self.resolve(outgoing.receiver);
+        let Some(boot) = boot.map(BootId::short) else { return };
+        let claim = Claim { subject, incarnation: at, state: State::Dead, accuser: cx.me.id.tag(), boot };
+        cx.put(writer, Kind::Claims, &RawClaim::new(&claim));
+    }
+}
 
 impl Members {
     /// Writes a ping. `unknown` is set if the receiver may not know this node. Then the profile of this node follows.
@@ -33,17 +61,6 @@ impl Members {
         if unknown && (!seems_full || cx.me.counter % PROFILE_ONE_IN == 0) {
             self.write_own_profile(cx, writer);
         }
-    }
-
-    pub(crate) fn write_ping_request(
-        &self,
-        cx: &mut Context,
-        (target, nonce, budget): (MemberSlot, u32, Span),
-        writer: &mut Writer<'_>,
-    ) {
-        let member = self.table.get(target);
-        let request = RawPingRequest::new(member.id, member.boot.tag(), nonce, budget);
-        cx.put(writer, Kind::PingRequest, &request);
     }
 
     /// Adds this node's own profile, for a receiver that may not know it yet. Does nothing while this node is joining
@@ -119,21 +136,6 @@ impl Members {
                 cx.push_answer(Outgoing { message: Message::Listing { first, last: requested_last }, ..*outgoing });
             cx.counters.budget_held += u64::from(!queued);
         }
-    }
-
-    /// Writes a claim that the receiver was declared dead at the incarnation `at`.
-    pub(crate) fn write_death_notice(
-        &mut self,
-        cx: &mut Context,
-        outgoing: &Outgoing,
-        subject: NodeId,
-        at: Incarnation,
-        writer: &mut Writer<'_>,
-    ) {
-        let (_, boot) = self.table.resolve(outgoing.receiver);
-        let Some(boot) = boot.map(BootId::short) else { return };
-        let claim = Claim { subject, incarnation: at, state: State::Dead, accuser: cx.me.id.tag(), boot };
-        cx.put(writer, Kind::Claims, &RawClaim::new(&claim));
     }
 
     /// Writes the profile of the member in `slot`, unless the member was forgotten in the meantime.

@@ -13,7 +13,7 @@ use crate::members::table::{Introduction, Table};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
 use crate::members::zones::topology::Topology;
-use crate::types::{DropReason, Phase, Span};
+use crate::types::{DropReason, Instant, Phase, Span};
 use crate::wire::{NackReason, RawPingRequest, State};
 
 impl Table {
@@ -36,6 +36,21 @@ impl Topology<'_> {
             found += 1;
         }
         found
+    }
+}
+
+/// Returns the amount by which a failed probe raises this node's local health score. By default, this is the number
+/// of missing nacks if no helper has responded, and zero otherwise.
+///
+/// If any helper has responded, this node's network works, and the silent helpers are probably dead. If the probe
+/// raised the score nevertheless, all live nodes would slow down their probes when many members die together. This
+/// differs from Lifeguard §III.A, which counts each missing nack.
+fn health_penalty(cx: &Context, probe: &Probe) -> u32 {
+    match (cx.params.helper_nacks, cx.params.accusers) {
+        (false, _) => 1,
+        (true, 0) => probe.missing_nacks(),
+        (true, 1..) if probe.no_helper_nacked() => probe.missing_nacks(),
+        (true, 1..) => 0,
     }
 }
 
@@ -74,9 +89,9 @@ impl Members {
         if self.end_if_proven_alive(cx, index) {
             return;
         }
-        if now < self.grace_until {
+        if let Some(until) = self.pauses.grace(now) {
             // Answers may have been lost while this node was paused. So its earlier pings do not count.
-            self.restart_probe(cx, index);
+            self.restart_probe(cx, index, until);
             return;
         }
         if self.probes.get(index).is_some_and(|probe| probe.asks_about_zone) {
@@ -146,7 +161,7 @@ impl Members {
     }
 
     /// Begins a probe again with its first ping, because this node's own timers have fired late.
-    fn restart_probe(&mut self, cx: &mut Context, index: u32) {
+    fn restart_probe(&mut self, cx: &mut Context, index: u32, grace_until: Instant) {
         let now = cx.now();
         let Some((target, needs_ack)) = self.probes.get(index).map(|p| (p.target, p.needs_ack)) else { return };
         self.end_probe(cx, index);
@@ -155,7 +170,7 @@ impl Members {
             if let Some(probe) = self.probes.get_mut(index.into()) {
                 probe.needs_ack = needs_ack;
             }
-            let due = self.grace_until.max(now + self.topology().ack_timeout(cx, target));
+            let due = grace_until.max(now + self.topology().ack_timeout(cx, target));
             cx.arm(Timer::ProbeInFlight(u32::from(index)), due);
         }
     }
@@ -171,21 +186,6 @@ impl Members {
         cx.arm(Timer::ProbeInFlight(index), now + timeout);
         if cx.params.direct_pings > 2 {
             self.send_ping(cx, index, ProbeStep::Direct(2));
-        }
-    }
-
-    /// Returns the amount by which a failed probe raises this node's local health score. By default, this is the number
-    /// of missing nacks if no helper has responded, and zero otherwise.
-    ///
-    /// If any helper has responded, this node's network works, and the silent helpers are probably dead. If the probe
-    /// raised the score nevertheless, all live nodes would slow down their probes when many members die together. This
-    /// differs from Lifeguard §III.A, which counts each missing nack.
-    fn health_penalty(&self, cx: &Context, probe: &Probe) -> u32 {
-        match (cx.params.helper_nacks, cx.params.accusers) {
-            (false, _) => 1,
-            (true, 0) => probe.missing_nacks(),
-            (true, 1..) if probe.no_helper_nacked() => probe.missing_nacks(),
-            (true, 1..) => 0,
         }
     }
 
@@ -211,7 +211,7 @@ impl Members {
             return;
         }
         cx.counters.probes_failed += 1;
-        self.health.worsen(self.health_penalty(cx, &probe));
+        self.health.worsen(health_penalty(cx, &probe));
         self.end_probe(cx, index);
         if self.table.at(probe.target).is_none_or(|m| m.boot != probe.boot || !m.state.is_up()) {
             return;
@@ -230,7 +230,7 @@ impl Members {
             // A node only pings members in its own table, so the sender knows this node.
             self.table.get_mut(slot).introduction = Introduction::NotNeeded;
             if nonce::is_fast(nonce) {
-                self.note_fast_ping(cx);
+                self.fast_watch.note_fast_ping(cx);
                 return (true, cx.answer(sender, Message::FastAck { nonce }));
             }
             self.note_ping(cx, slot);
@@ -250,7 +250,8 @@ impl Members {
         nonce: u32,
     ) {
         let now = cx.now();
-        let Some(probe) = self.probes.get(index).filter(|_| self.probes.nonce(index, step) == Some(nonce)) else {
+        let is_current = self.probes.nonce(index, step) == Some(nonce);
+        let (Some(probe), true) = (self.probes.get(index), is_current) else {
             self.on_late_ack(cx, slot);
             return;
         };
@@ -336,7 +337,7 @@ impl Members {
             Some(target) if self.zones.is_far(target) && self.zones.route(target) != Route::Direct => {
                 cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Silent })
             }
-            Some(target) => self.begin_relay(cx, sender, requester, target, raw),
+            Some(target) => self.relays.begin_relay(cx, &self.table, sender, requester, target, raw),
             None => cx.answer(sender, Message::Nack { nonce: raw.nonce.get(), reason: NackReason::Unknown }),
         }
     }
@@ -387,7 +388,7 @@ impl Members {
             return;
         }
         cx.counters.kernel_evidence += 1;
-        self.nack_relays(cx, slot);
+        self.relays.nack_relays(cx, slot);
         if self.table.get(slot).state == State::Suspect && self.suspicion(slot).closed_port_reports > 0 {
             // This node has already counted a report of a closed port against the suspect.
             return;

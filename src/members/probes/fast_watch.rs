@@ -18,7 +18,7 @@ use crate::bounded::MemberSlot;
 use crate::config::{FastParams, HELPERS_MAX};
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
-use crate::members::table::{Direction, Introduction, LOCAL_SLOT};
+use crate::members::table::{Direction, Introduction, LOCAL_SLOT, Roster, Table};
 use crate::types::{BootId, Instant, Phase, Span};
 use crate::wire::{Claim, FAST_PINGS_VERSION, NackReason, State};
 
@@ -87,44 +87,17 @@ impl FastWatch {
         self.number = self.number % nonce::FAST_NUMBER_MAX + 1;
         Request { nonce: nonce::fast(self.number), sent_at: cx.now(), wait: wait.min(cx.params.probe_interval) }
     }
-}
 
-impl Members {
     /// Starts fast suspicion, if the parameters have it.
-    pub(in crate::members) fn begin_fast_watch(&mut self, cx: &mut Context) {
+    pub(in crate::members) fn begin(&mut self, cx: &mut Context) {
         if let Some(params) = cx.params.fast {
-            self.fast_watch = FastWatch { pings_at: cx.now() + params.interval, ..FastWatch::default() };
-            cx.arm(Timer::FastWatch, self.fast_watch.pings_at);
+            *self = Self { pings_at: cx.now() + params.interval, ..Self::default() };
+            cx.arm(Timer::FastWatch, self.pings_at);
         }
-    }
-
-    /// Pings the neighbours if that is due, acts on their silence, and forwards new suspicions and refutations.
-    pub(crate) fn on_fast_timer(&mut self, cx: &mut Context) {
-        let Some(params) = cx.params.fast.filter(|_| cx.phase() == Phase::Joined) else { return };
-        let (now, due, is_late) = (cx.now(), self.fast_watch.pings_at, self.is_fast_timer_late(cx, params));
-        let pings = self.may_ping_neighbours(cx, params);
-        if pings {
-            self.fast_watch.pings_at = if now < due + params.interval { due } else { now } + params.interval;
-        }
-        self.choose_fast_neighbours(cx, params);
-        cx.arm(Timer::FastWatch, self.fast_watch.pings_at);
-        for (at, direction) in DIRECTIONS.into_iter().enumerate() {
-            let Some(mut neighbour) = self.fast_watch.neighbours[at] else { continue };
-            neighbour.stage = self.current_stage(cx, &neighbour, is_late);
-            if pings {
-                self.ping_neighbour(cx, &mut neighbour, direction, params);
-            }
-            let lacks_helpers = self.watch_silence(cx, &mut neighbour, params);
-            self.fast_watch.neighbours[at] = Some(neighbour);
-            if lacks_helpers {
-                self.suspect_neighbour(cx, neighbour.slot);
-            }
-        }
-        self.push_changed_members(cx);
     }
 
     fn may_ping_neighbours(&self, cx: &Context, params: FastParams) -> bool {
-        self.fast_watch.pings_at <= cx.now() + params.interval.permille(EARLY_PERMILLE)
+        self.pings_at <= cx.now() + params.interval.permille(EARLY_PERMILLE)
     }
 
     /// Notes a fast ping of another member. This node's own pings leave together with the ack if they are due soon. That
@@ -136,8 +109,125 @@ impl Members {
     }
 
     /// Whether this node has missed a whole interval, so that a silence may be its own fault.
-    fn is_fast_timer_late(&self, cx: &Context, params: FastParams) -> bool {
-        cx.now().since(self.fast_watch.pings_at) > params.interval
+    fn is_late(&self, cx: &Context, params: FastParams) -> bool {
+        cx.now().since(self.pings_at) > params.interval
+    }
+
+    /// Sends a neighbour the ping of this interval, if it needs one.
+    fn ping_neighbour(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        neighbour: &mut Neighbour,
+        direction: Direction,
+        params: FastParams,
+    ) {
+        let now = cx.now();
+        let silence = now.since(table.get(neighbour.slot).heard_at);
+        let is_quiet = silence >= params.interval.permille(PREDECESSOR_AFTER_PERMILLE);
+        let nonce = match neighbour.stage {
+            Stage::Testing(last) if now < last.repeat_at() => return,
+            Stage::Testing(last) => {
+                let request = self.request(cx, last.wait.max(params.interval) * 2);
+                neighbour.stage = Stage::Testing(request);
+                request.nonce
+            }
+            Stage::Watching { .. } if direction == Direction::Backward && !is_quiet => return,
+            Stage::Watching { .. } | Stage::Asking(_) | Stage::Suspected { .. } => nonce::fast(0),
+        };
+        if cx.has_spare_outbox() {
+            cx.counters.fast_pings += 1;
+            cx.charge_fast_ping();
+            cx.push(table.outgoing(neighbour.slot, Message::FastPing { nonce }));
+        }
+    }
+
+    /// Returns the neighbour for which `wanted` holds, with its index, unless it has gone or restarted.
+    fn find_neighbour(
+        &self,
+        cx: &Context,
+        table: &Table,
+        wanted: impl Fn(&Neighbour) -> bool,
+    ) -> Option<(usize, Neighbour)> {
+        let is_present = |it: &Neighbour| table.at(it.slot).is_some_and(|member| member.boot == it.boot);
+        let mut all = (0..DIRECTIONS.len()).filter_map(|at| Some((at, self.neighbours[at]?)));
+        all.find(|(_, neighbour)| cx.phase() == Phase::Joined && is_present(neighbour) && wanted(neighbour))
+    }
+
+    /// Doubles the patience with a member that has turned out to be alive, if it is a neighbour.
+    pub(in crate::members) fn note_false_alarm(&mut self, cx: &mut Context, table: &Table, slot: MemberSlot) {
+        let Some((at, mut neighbour)) = self.find_neighbour(cx, table, |neighbour| neighbour.slot == slot) else {
+            return;
+        };
+        // A member that pauses for longer is suspected by the ordinary probes anyway.
+        neighbour.patience.double(cx.now(), cx.params.pause_to_forgive * 2);
+        cx.counters.fast_false_alarms += 1;
+        self.neighbours[at] = Some(neighbour);
+    }
+}
+
+/// Returns the stage of a neighbour, after all that has happened since the last call.
+fn current_stage(cx: &Context, table: &Table, neighbour: &Neighbour, is_late: bool) -> Stage {
+    let (now, member) = (cx.now(), table.get(neighbour.slot));
+    match neighbour.stage {
+        Stage::Testing(_) => neighbour.stage,
+        // The neighbour has forgotten this node, and answers it only within its budget for strangers.
+        Stage::Watching { .. } if member.needs_introduction() => untested(now),
+        Stage::Suspected { .. } if member.state == State::Suspect => neighbour.stage,
+        Stage::Watching { .. } | Stage::Asking(_) if member.state == State::Suspect => {
+            Stage::Suspected { probe_at: now }
+        }
+        Stage::Suspected { .. } => Stage::Watching { since: now },
+        Stage::Watching { .. } | Stage::Asking(_) if is_late => Stage::Watching { since: now },
+        Stage::Asking(request) if member.heard_at >= request.sent_at => Stage::Watching { since: member.heard_at },
+        Stage::Watching { .. } | Stage::Asking(_) => neighbour.stage,
+    }
+}
+
+/// Asks random helpers to ping a silent neighbour, and to answer within `budget`. Returns whether there are any.
+fn ask_fast_helpers(
+    cx: &mut Context,
+    table: &Table,
+    roster: &Roster,
+    target: MemberSlot,
+    nonce: u32,
+    budget: Span,
+) -> bool {
+    let mut helpers = [MemberSlot::NONE; HELPERS_MAX];
+    let wanted = cx.params.helpers;
+    let found = roster.sample(&mut cx.rng, &mut helpers[..wanted], |slot| table.can_help(slot, target));
+    cx.counters.fast_silences += 1;
+    for helper in &helpers[..found] {
+        cx.counters.ping_requests += 1;
+        cx.push(table.outgoing(*helper, Message::PingRequest { target, nonce, budget }));
+    }
+    found > 0
+}
+
+impl Members {
+    /// Pings the neighbours if that is due, acts on their silence, and forwards new suspicions and refutations.
+    pub(crate) fn on_fast_timer(&mut self, cx: &mut Context) {
+        let (Some(params), Phase::Joined) = (cx.params.fast, cx.phase()) else { return };
+        let (now, due, is_late) = (cx.now(), self.fast_watch.pings_at, self.fast_watch.is_late(cx, params));
+        let pings = self.fast_watch.may_ping_neighbours(cx, params);
+        if pings {
+            self.fast_watch.pings_at = if now < due + params.interval { due } else { now } + params.interval;
+        }
+        self.choose_fast_neighbours(cx, params);
+        cx.arm(Timer::FastWatch, self.fast_watch.pings_at);
+        for (at, direction) in DIRECTIONS.into_iter().enumerate() {
+            let Some(mut neighbour) = self.fast_watch.neighbours[at] else { continue };
+            neighbour.stage = current_stage(cx, &self.table, &neighbour, is_late);
+            if pings {
+                self.fast_watch.ping_neighbour(cx, &self.table, &mut neighbour, direction, params);
+            }
+            let lacks_helpers = self.watch_silence(cx, &mut neighbour, params);
+            self.fast_watch.neighbours[at] = Some(neighbour);
+            if lacks_helpers {
+                self.suspect_neighbour(cx, neighbour.slot);
+            }
+        }
+        self.push_changed_members(cx);
     }
 
     /// Finds the neighbours again if the membership has changed, and otherwise once in a probe interval.
@@ -169,52 +259,6 @@ impl Members {
         self.fast_watch.neighbours = [successor.map(neighbour), predecessor.map(neighbour)];
     }
 
-    /// Returns the stage of a neighbour, after all that has happened since the last call.
-    fn current_stage(&self, cx: &Context, neighbour: &Neighbour, is_late: bool) -> Stage {
-        let (now, member) = (cx.now(), self.table.get(neighbour.slot));
-        match neighbour.stage {
-            Stage::Testing(_) => neighbour.stage,
-            // The neighbour has forgotten this node, and answers it only within its budget for strangers.
-            Stage::Watching { .. } if member.needs_introduction() => untested(now),
-            Stage::Suspected { .. } if member.state == State::Suspect => neighbour.stage,
-            Stage::Watching { .. } | Stage::Asking(_) if member.state == State::Suspect => {
-                Stage::Suspected { probe_at: now }
-            }
-            Stage::Suspected { .. } => Stage::Watching { since: now },
-            Stage::Watching { .. } | Stage::Asking(_) if is_late => Stage::Watching { since: now },
-            Stage::Asking(request) if member.heard_at >= request.sent_at => Stage::Watching { since: member.heard_at },
-            Stage::Watching { .. } | Stage::Asking(_) => neighbour.stage,
-        }
-    }
-
-    /// Sends a neighbour the ping of this interval, if it needs one.
-    fn ping_neighbour(
-        &mut self,
-        cx: &mut Context,
-        neighbour: &mut Neighbour,
-        direction: Direction,
-        params: FastParams,
-    ) {
-        let now = cx.now();
-        let silence = now.since(self.table.get(neighbour.slot).heard_at);
-        let is_quiet = silence >= params.interval.permille(PREDECESSOR_AFTER_PERMILLE);
-        let nonce = match neighbour.stage {
-            Stage::Testing(last) if now < last.repeat_at() => return,
-            Stage::Testing(last) => {
-                let request = self.fast_watch.request(cx, last.wait.max(params.interval) * 2);
-                neighbour.stage = Stage::Testing(request);
-                request.nonce
-            }
-            Stage::Watching { .. } if direction == Direction::Backward && !is_quiet => return,
-            Stage::Watching { .. } | Stage::Asking(_) | Stage::Suspected { .. } => nonce::fast(0),
-        };
-        if cx.has_spare_outbox() {
-            cx.counters.fast_pings += 1;
-            cx.charge_fast_ping();
-            cx.push(self.table.outgoing(neighbour.slot, Message::FastPing { nonce }));
-        }
-    }
-
     /// Asks helpers if a neighbour has been silent for too long, and probes it if it is suspected. Returns `true` if
     /// helpers are needed, and there are none.
     fn watch_silence(&mut self, cx: &mut Context, neighbour: &mut Neighbour, params: FastParams) -> bool {
@@ -241,20 +285,7 @@ impl Members {
         };
         let request = self.fast_watch.request(cx, wait);
         neighbour.stage = Stage::Asking(request);
-        !self.ask_fast_helpers(cx, slot, request.nonce, params.interval)
-    }
-
-    /// Asks random helpers to ping a silent neighbour, and to answer within `budget`. Returns whether there are any.
-    fn ask_fast_helpers(&mut self, cx: &mut Context, target: MemberSlot, nonce: u32, budget: Span) -> bool {
-        let mut helpers = [MemberSlot::NONE; HELPERS_MAX];
-        let wanted = cx.params.helpers;
-        let found = self.roster.sample(&mut cx.rng, &mut helpers[..wanted], |slot| self.table.can_help(slot, target));
-        cx.counters.fast_silences += 1;
-        for helper in &helpers[..found] {
-            cx.counters.ping_requests += 1;
-            cx.push(self.table.outgoing(*helper, Message::PingRequest { target, nonce, budget }));
-        }
-        found > 0
+        !ask_fast_helpers(cx, &self.table, &self.roster, slot, request.nonce, params.interval)
     }
 
     /// Begins an ordinary probe of a suspected neighbour if that can achieve something. Its ping tells a suspect that
@@ -279,13 +310,6 @@ impl Members {
         self.announce_suspicion(cx, slot, None);
     }
 
-    /// Returns the neighbour for which `wanted` holds, with its index, unless it has gone or restarted.
-    fn find_neighbour(&self, cx: &Context, wanted: impl Fn(&Neighbour) -> bool) -> Option<(usize, Neighbour)> {
-        let is_present = |it: &Neighbour| self.table.at(it.slot).is_some_and(|member| member.boot == it.boot);
-        let mut all = (0..DIRECTIONS.len()).filter_map(|at| Some((at, self.fast_watch.neighbours[at]?)));
-        all.find(|(_, neighbour)| cx.phase() == Phase::Joined && is_present(neighbour) && wanted(neighbour))
-    }
-
     /// Handles the ack to a fast ping, or the ack of a helper that has reached a silent neighbour.
     pub(in crate::members) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
         let now = cx.now();
@@ -297,12 +321,12 @@ impl Members {
             Stage::Asking(request) => request.nonce == nonce,
             Stage::Watching { .. } | Stage::Suspected { .. } => false,
         };
-        let Some((at, neighbour)) = self.find_neighbour(cx, is_answered) else { return };
+        let Some((at, neighbour)) = self.fast_watch.find_neighbour(cx, &self.table, is_answered) else { return };
         self.fast_watch.neighbours[at] = Some(Neighbour { stage: Stage::Watching { since: now }, ..neighbour });
         if neighbour.slot == sender {
             self.note_ack(cx, sender, None);
         } else {
-            self.note_false_alarm(cx, neighbour.slot);
+            self.fast_watch.note_false_alarm(cx, &self.table, neighbour.slot);
         }
     }
 
@@ -315,20 +339,11 @@ impl Members {
             let Stage::Asking(request) = neighbour.stage else { return false };
             request.nonce == nonce && member.heard_at < request.sent_at && member.state == State::Alive
         };
-        let Some((_, neighbour)) = self.find_neighbour(cx, is_silent) else { return };
+        let Some((_, neighbour)) = self.fast_watch.find_neighbour(cx, &self.table, is_silent) else { return };
         // If this node is late, an ack of the neighbour may wait in the socket behind this nack.
-        if reason != NackReason::Unknown && !self.is_fast_timer_late(cx, params) {
+        if reason != NackReason::Unknown && !self.fast_watch.is_late(cx, params) {
             self.suspect_neighbour(cx, neighbour.slot);
         }
-    }
-
-    /// Doubles the patience with a member that has turned out to be alive, if it is a neighbour.
-    pub(in crate::members) fn note_false_alarm(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let Some((at, mut neighbour)) = self.find_neighbour(cx, |neighbour| neighbour.slot == slot) else { return };
-        // A member that pauses for longer is suspected by the ordinary probes anyway.
-        neighbour.patience.double(cx.now(), cx.params.pause_to_forgive * 2);
-        cx.counters.fast_false_alarms += 1;
-        self.fast_watch.neighbours[at] = Some(neighbour);
     }
 }
 

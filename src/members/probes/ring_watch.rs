@@ -156,7 +156,7 @@ impl Members {
     pub(crate) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now(), cx.params.probe_interval);
         let mut next = now + interval;
-        let predecessor = self.topology().ring_neighbour(cx, Direction::Backward).filter(|_| watches_ring(cx));
+        let predecessor = if watches_ring(cx) { self.topology().ring_neighbour(cx, Direction::Backward) } else { None };
         for slot in self.topology().further_watched(cx, predecessor, Direction::Backward) {
             if self.table.get(slot).heard_at + interval + self.ping_margin.get(interval) <= now {
                 self.probe(cx, slot);
@@ -183,7 +183,7 @@ impl Members {
     /// predecessor. An overloaded node keeps `planned`, to avoid extra probes.
     fn next_probe_time(&self, cx: &Context, planned: Instant) -> Instant {
         let moved = self.probe_phase.next_probe(planned, cx.params.probe_interval, self.probe_grid);
-        let is_slow = self.health.factor() > 1 || cx.now() < self.grace_until;
+        let is_slow = self.health.factor() > 1 || self.pauses.grace(cx.now()).is_some();
         if is_slow || moved <= cx.now() { planned } else { moved }
     }
 
@@ -211,8 +211,8 @@ impl Members {
     /// Returns the members that this node probes regularly, such as its neighbours in the order of ids.
     #[cfg(feature = "sim")]
     pub(crate) fn watched<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = crate::types::NodeId> + 'a {
-        let directions = [Direction::Forward, Direction::Backward].into_iter().filter(|_| watches_ring(cx));
-        let slots = directions.flat_map(move |direction| {
+        let directions = if watches_ring(cx) { &[Direction::Forward, Direction::Backward][..] } else { &[] };
+        let slots = directions.iter().flat_map(move |&direction| {
             let first = self.topology().ring_neighbour(cx, direction);
             first.into_iter().chain(self.topology().further_watched(cx, first, direction))
         });

@@ -2,7 +2,7 @@
 
 mod families;
 pub(crate) mod health;
-mod pauses;
+pub(crate) mod pauses;
 pub(crate) mod records;
 mod silent_zones;
 pub(crate) mod verdicts;

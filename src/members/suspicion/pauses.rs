@@ -1,13 +1,41 @@
 //! Keeps a node whose process was paused from accusing others: their answers may still wait in its socket.
 
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Timer};
+use crate::config::Params;
+use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
-use crate::types::{Phase, Span};
+use crate::types::{Instant, Phase, Span};
 use crate::wire::State;
 
-impl Members {
+/// The caution of this node after its process was paused.
+#[derive(Debug)]
+pub(crate) struct Pauses {
+    /// The time until which this node declares no member dead, because its own timers fired late.
+    grace_until: Instant,
+    /// The time until which received datagrams may be stale, because they were queued during a long pause of this node.
+    reads_old_until: Instant,
+}
+
+impl Pauses {
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self { grace_until: now, reads_old_until: now }
+    }
+
+    /// Notes that timers have fired late by `lag`. The grace lasts as long as the pause, up to a limit.
+    fn note_lag(&mut self, now: Instant, params: &Params, lag: Span) {
+        self.grace_until = self.grace_until.max(now + lag.min(params.pause_to_forgive + params.ack_ceiling));
+        if lag >= params.pause_to_forgive {
+            self.reads_old_until = self.grace_until;
+        }
+        debug_assert!(self.reads_old_until <= self.grace_until, "stale datagrams cause no verdict");
+    }
+
+    /// Returns the end of the grace, if this node declares nobody dead for now.
+    pub(in crate::members) fn grace(&self, now: Instant) -> Option<Instant> {
+        (now < self.grace_until).then_some(self.grace_until)
+    }
+
     /// Whether the datagrams that the node reads now may have waited in the socket for longer than `pause_to_forgive`,
     /// because the process was paused.
     ///
@@ -16,17 +44,9 @@ impl Members {
         let overdue = cx.next_due().map_or(Span::ZERO, |due| cx.now().since(due));
         cx.now() < self.reads_old_until || overdue >= cx.params.pause_to_forgive
     }
+}
 
-    /// Whether this node declares nobody dead for now, because its timers fired late. If so, postpones `timer`.
-    pub(super) fn wait_after_lag(&mut self, cx: &mut Context, timer: Timer) -> bool {
-        let now = cx.now();
-        let must_wait = now < self.grace_until;
-        if must_wait {
-            cx.arm(timer, self.grace_until);
-        }
-        must_wait
-    }
-
+impl Members {
     /// Probes a few members after a long pause, to learn whether they suspect this node.
     pub(crate) fn probe_after_pause(&mut self, cx: &mut Context, lag: Span) {
         if lag >= cx.params.pause_to_forgive / 2 && cx.phase() == Phase::Joined {
@@ -40,23 +60,37 @@ impl Members {
     /// long as the pause lasted, up to a limit, and raises the local health score, which slows the probes. Only answered
     /// probes lower the score again, so it does not rise while there is nobody to probe.
     pub(crate) fn on_lag(&mut self, cx: &mut Context, lag: Span) {
-        let now = cx.now();
-        let forgiven = cx.params.pause_to_forgive;
-        let grace = lag.min(forgiven + cx.params.ack_ceiling);
-        self.grace_until = self.grace_until.max(now + grace);
+        self.pauses.note_lag(cx.now(), &cx.params, lag);
         cx.counters.lag_extensions += 1;
         if cx.is_member() && self.roster.up_count() > 1 {
             self.health.worsen(1);
         }
-        if lag >= forgiven {
-            self.reads_old_until = self.grace_until;
-        }
-        if lag >= forgiven && cx.phase() == Phase::Joined {
+        if lag >= cx.params.pause_to_forgive && cx.phase() == Phase::Joined {
             // After such a long pause, some members may already suspect this node or have declared it dead. Refute at
             // once, because it can take a while until their claims arrive.
             if let Some(above) = self.table.get(LOCAL_SLOT).incarnation.above() {
                 self.raise_incarnation(cx, above, State::Dead);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Fixture, at};
+
+    #[test]
+    fn the_grace_lasts_as_long_as_the_pause_up_to_a_limit() {
+        let fx = Fixture::new(Phase::Joined, 0);
+        let (forgiven, limit) =
+            (fx.cx.params.pause_to_forgive, fx.cx.params.pause_to_forgive + fx.cx.params.ack_ceiling);
+        let short = forgiven.saturating_sub(Span::nanos(1));
+        for (lag, grace, reads_old) in [(short, short, false), (forgiven, forgiven, true), (limit * 2, limit, true)] {
+            let (mut pauses, end) = (Pauses::new(at(0)), at(0) + grace);
+            pauses.note_lag(at(0), &fx.cx.params, lag);
+            assert_eq!((pauses.grace(at(0)), pauses.grace(end)), (Some(end), None), "{lag:?}");
+            assert_eq!(pauses.reads_old_datagrams(&fx.cx), reads_old, "{lag:?}");
         }
     }
 }

@@ -49,7 +49,7 @@ impl Members {
         let is_confirmed = probe.nack_senders().any(|helper| self.zones.position(helper) != own);
         let is_third = |helper: &MemberSlot| ![own, theirs].contains(&self.zones.position(*helper));
         let is_up = |helper: &MemberSlot| self.table.at(*helper).is_some_and(|member| member.state.is_up());
-        probe.silent_helpers().filter(is_up).find(is_third).filter(|_| !is_confirmed)
+        if is_confirmed { None } else { probe.silent_helpers().filter(is_up).find(is_third) }
     }
 
     /// Probes the result of [`Self::silent_helper_at_third_site`], to find out whether its zone is alive.

@@ -58,16 +58,15 @@ impl Members {
             cx.counters.confirmations += 1;
         }
         let evidence = self.evidence_after(cx, probe);
-        let helpers_are_accusers = cx.params.accusers > 0;
-        // Helpers that got no answer from the target have evidence of their own, so they count as accusers too.
-        let helpers =
-            probe.nack_senders().filter(|_| helpers_are_accusers).map(|helper| self.table.get(helper).id.tag());
         if let Some(suspicion) = self.suspicions.get_mut(self.table.get(slot).suspicion) {
             suspicion.evidence = evidence;
             suspicion.closed_port_reports = suspicion.closed_port_reports.max(probe.closed_port_reports());
-            helpers.for_each(|tag| {
-                suspicion.add(tag);
-            });
+            if cx.params.accusers > 0 {
+                // Helpers that got no answer from the target have evidence of their own, so they count as accusers too.
+                for helper in probe.nack_senders() {
+                    suspicion.add(self.table.get(helper).id.tag());
+                }
+            }
         }
         self.arm_suspicion(cx, slot);
         self.check_third_site(cx, probe);
@@ -259,7 +258,8 @@ impl Members {
     /// - Two of its accusers are alive, if the cluster has enough members.
     pub(crate) fn on_suspicion_timer(&mut self, cx: &mut Context, record: NonZeroU16) {
         let now = cx.now();
-        if self.wait_after_lag(cx, Timer::Suspicion(record)) {
+        if let Some(until) = self.pauses.grace(now) {
+            cx.arm(Timer::Suspicion(record), until);
             return;
         }
         let suspicion = *self.suspicions.get(Some(record));

@@ -17,7 +17,7 @@ impl Table {
         (member, self.find(member).and_then(|slot| Name::new(self.texts(slot).0)))
     }
 
-    /// Like [`Self::view`], but with the state in the table: a member of an unreachable zone is not shown as dead.
+    /// Like [`Members::view`], but with the state in the table: a member of an unreachable zone is not shown as dead.
     pub(crate) fn entry(&self, slot: MemberSlot) -> MemberView<'_> {
         let m = self.get(slot);
         let (name, zone, raw_tags) = self.texts(slot);

@@ -4,8 +4,8 @@ use super::apply::UpdateSource;
 use super::queue::{Form, UpdatePriority};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Timer};
+use crate::members::Members;
 use crate::members::table::LOCAL_SLOT;
-use crate::members::{Members, UnpushedUpdates};
 use crate::types::Phase;
 use crate::wire::State;
 
@@ -75,18 +75,16 @@ impl Members {
         cx.arm_earlier(Timer::Gossip, next);
         let state = self.table.get(slot).state;
         if form == Form::Profile || state == State::Left || priority == UpdatePriority::Refutation {
-            self.claims_unlimited_until = now + self.settle_time();
+            self.push.suspend_budget(now + self.settle_time());
         }
         if form == Form::Claim && state == State::Alive && !cx.params.loud_suspicions {
             // Refutations can wait for the next gossip round. One datagram then contains those of several members.
             return;
         }
-        self.has_updates_for_zones |= self.topology().forwards_to_other_zones(cx, slot);
-        let earlier = self.unpushed.unwrap_or(UnpushedUpdates { from, has_down_member: false });
-        self.unpushed = Some(UnpushedUpdates {
-            from: if earlier.from == from { from } else { None },
-            has_down_member: earlier.has_down_member || !state.is_up(),
-        });
+        if self.topology().forwards_to_other_zones(cx, slot) {
+            self.push.include_zones();
+        }
+        self.push.note(from, !state.is_up());
     }
 
     /// Sends this node's refutation in gossip rounds. These stay in its zone, so it also sends the refutation to a random

@@ -87,6 +87,20 @@ fn send_held_profile_to_namesake(cx: &mut Context, slot: MemberSlot, namesake: &
     }
 }
 
+/// Returns whether this node can accept a profile: the texts are not too long, and the member speaks this node's
+/// protocol version. Counts the profiles that it cannot accept.
+fn accept_profile(cx: &mut Context, profile: &Profile<'_>) -> bool {
+    if !Table::fits(profile) {
+        cx.counters.profiles_too_long += 1;
+        return false;
+    }
+    let is_compatible = (profile.protocol.0..=profile.protocol.1).contains(&VERSION);
+    if !is_compatible {
+        cx.counters.members_refused += 1;
+    }
+    is_compatible
+}
+
 impl Members {
     /// Updates all values that depend on the number of members that are up.
     pub(in crate::members) fn update_cluster_timing(&mut self, cx: &mut Context) {
@@ -138,7 +152,10 @@ impl Members {
         for (_, raw) in claims.iter().enumerate().filter(|(at, _)| new_claims & (1 << at) == 0) {
             let Some(claim) = raw.get() else { continue };
             let priority = UpdatePriority::of(claim.state, claim.incarnation);
-            if let Some(slot) = self.table.find(claim.subject).filter(|_| priority != UpdatePriority::Urgent) {
+            if priority == UpdatePriority::Urgent {
+                continue;
+            }
+            if let Some(slot) = self.table.find(claim.subject) {
                 self.gossip.note_received(slot, limits, priority);
             }
         }
@@ -263,7 +280,8 @@ impl Members {
             UpdateSource::Gossip { from: None } => Some(0),
             UpdateSource::Gossip { from: Some(sender) } => {
                 let sender = self.table.get(sender);
-                (sender.state != State::Alive || is_doubtful || self.reads_old_datagrams(cx)).then_some(sender.id.tag())
+                (sender.state != State::Alive || is_doubtful || self.pauses.reads_old_datagrams(cx))
+                    .then_some(sender.id.tag())
             }
         }
     }
@@ -287,7 +305,7 @@ impl Members {
             cx.note_implausible_claim();
             return;
         }
-        if !self.accept_profile(cx, profile) {
+        if !accept_profile(cx, profile) {
             return;
         }
         if !self.make_room_for_next_profile(cx, slot, profile.text_len()) {
@@ -349,7 +367,7 @@ impl Members {
             send_death_notice(cx, profile, floor);
             return;
         }
-        if !self.accept_profile(cx, profile) {
+        if !accept_profile(cx, profile) {
             return;
         }
         let texts_before = self.table.text_bytes().0;
@@ -381,20 +399,6 @@ impl Members {
         );
         self.table.warn_when_filling(cx);
         self.table.warn_when_texts_fill(cx, texts_before);
-    }
-
-    /// Returns whether this node can accept a profile: the texts are not too long, and the member speaks this node's
-    /// protocol version. Counts the profiles that it cannot accept.
-    fn accept_profile(&mut self, cx: &mut Context, profile: &Profile<'_>) -> bool {
-        if !Table::fits(profile) {
-            cx.counters.profiles_too_long += 1;
-            return false;
-        }
-        let is_compatible = (profile.protocol.0..=profile.protocol.1).contains(&VERSION);
-        if !is_compatible {
-            cx.counters.members_refused += 1;
-        }
-        is_compatible
     }
 
     /// Completes the entry of a member whose profile was just written to the table: lists the member as up or down, and
@@ -459,7 +463,7 @@ impl Members {
         if cx.params.fast.is_some() && was.is_up() && claim.state.is_up() {
             self.push_fast(cx, slot);
             if was == State::Suspect {
-                self.note_false_alarm(cx, slot);
+                self.fast_watch.note_false_alarm(cx, &self.table, slot);
             }
         }
         debug_assert_eq!(self.roster.is_up(slot), claim.state.is_up());

@@ -8,13 +8,13 @@ use arrayvec::ArrayVec;
 
 use super::push_graph::Ranks;
 use super::queue::Form;
-use crate::bounded::MemberSlot;
-use crate::config::{DEGREE_MAX, FANOUT_MAX};
+use crate::bounded::{MemberSlot, TokenBucket};
+use crate::config::{DEGREE_MAX, FANOUT_MAX, Params};
 use crate::context::{Context, EagerPeers, Message};
 use crate::members::table::LOCAL_SLOT;
 use crate::members::zones::bridges::Bridges;
-use crate::members::{Members, UnpushedUpdates};
-use crate::types::NodeId;
+use crate::members::{CLAIMS_BURST, Members};
+use crate::types::{Instant, NodeId};
 
 /// The graph along which urgent data is forwarded.
 #[derive(Debug)]
@@ -46,6 +46,61 @@ impl PushGraph {
     /// Returns a number that changes whenever the peers for eager push may change.
     pub(crate) const fn version(&self) -> u32 {
         self.version
+    }
+}
+
+/// New updates that this node has not pushed to other members yet. They wait in the queue of updates.
+#[derive(Clone, Copy, Debug)]
+struct UnpushedUpdates {
+    /// The slot of the sender, which the push skips. `None` if the updates are this node's own, or have several
+    /// senders.
+    from: Option<MemberSlot>,
+    /// Whether one of the updates says that a member is dead or has left.
+    has_down_member: bool,
+}
+
+/// The updates that wait for their eager push, and the budget for such datagrams.
+#[derive(Debug)]
+pub(crate) struct PendingPush {
+    unpushed: Option<UnpushedUpdates>,
+    /// Whether any new update that was not pushed yet must also be forwarded to other zones.
+    is_for_zones: bool,
+    /// The limit on datagrams that are sent only to spread claims, for example that a member is dead.
+    budget: TokenBucket,
+    /// The time until which `budget` is suspended, because a member has joined, left or refuted its death.
+    unlimited_until: Instant,
+}
+
+impl PendingPush {
+    pub(crate) fn new(params: &Params, now: Instant) -> Self {
+        let budget = TokenBucket::new(params.claims_per_second, CLAIMS_BURST.saturating_mul(params.fanout as u32));
+        Self { unpushed: None, is_for_zones: false, budget, unlimited_until: now }
+    }
+
+    /// Whether any updates wait for their push.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.unpushed.is_some()
+    }
+
+    /// Notes a new update that the member at `from` has sent. `is_down` says whether it is a death or a departure.
+    pub(super) fn note(&mut self, from: Option<MemberSlot>, is_down: bool) {
+        let earlier = self.unpushed.unwrap_or(UnpushedUpdates { from, has_down_member: false });
+        let from = if earlier.from == from { from } else { None };
+        self.unpushed = Some(UnpushedUpdates { from, has_down_member: earlier.has_down_member || is_down });
+    }
+
+    /// Makes the next push go to the other zones too.
+    pub(in crate::members) const fn include_zones(&mut self) {
+        self.is_for_zones = true;
+    }
+
+    pub(super) const fn suspend_budget(&mut self, until: Instant) {
+        self.unlimited_until = until;
+    }
+
+    /// Drops the waiting push, because this node has left its cluster.
+    pub(in crate::members) const fn cancel(&mut self) {
+        self.unpushed = None;
     }
 }
 
@@ -82,22 +137,17 @@ impl Members {
         cx.eager.slots.clone()
     }
 
-    /// Whether [`Self::push_new_updates`] has work.
-    pub(crate) const fn has_updates_to_push(&self) -> bool {
-        self.unpushed.is_some()
-    }
-
     /// Forwards new updates at once to a few peers, but not back to the member that sent them. Updates that other zones
     /// need are also sent to the members that forward for this node there. Updates that a budget holds back wait for
     /// the next gossip round.
     pub(crate) fn push_new_updates(&mut self, cx: &mut Context) {
         let now = cx.now();
-        let Some(updates) = self.unpushed.take() else { return };
+        let Some(updates) = self.push.unpushed.take() else { return };
         if !cx.is_member() {
             return;
         }
         let peers = self.peers_for_push(cx, updates);
-        let bridges = if core::mem::take(&mut self.has_updates_for_zones) { self.bridges(cx) } else { Bridges::new() };
+        let bridges = if core::mem::take(&mut self.push.is_for_zones) { self.bridges(cx) } else { Bridges::new() };
         for slot in peers.iter().chain(&bridges) {
             if cx.budgets.eager.covers(now, 1) && self.spend_on_updates(cx) && cx.budgets.eager.spend(now, 1) {
                 cx.counters.eager_sends += 1;
@@ -140,9 +190,9 @@ impl Members {
     /// while the claims fill whole datagrams, since delaying those gains nothing.
     pub(crate) fn spend_on_updates(&mut self, cx: &mut Context) -> bool {
         let now = cx.now();
-        now < self.claims_unlimited_until
+        now < self.push.unlimited_until
             || self.gossip.waiting(Form::Profile) > 0
             || self.gossip.claims_together().is_some()
-            || self.claims_budget.spend(now, 1)
+            || self.push.budget.spend(now, 1)
     }
 }

@@ -84,7 +84,7 @@ impl Members {
                 self.gossip.note_sent(receiver, limits, UpdatePriority::of(claim.state, claim.incarnation));
             }
         }
-        if let Some((form, sends)) = self.gossip.get(LOCAL_SLOT).filter(|_| !self.gossip.is_in_burst(LOCAL_SLOT)) {
+        if let (Some((form, sends)), false) = (self.gossip.get(LOCAL_SLOT), self.gossip.is_in_burst(LOCAL_SLOT)) {
             self.write_update(cx, writer, LOCAL_SLOT, form, sends, limits);
         }
     }

@@ -116,7 +116,7 @@ impl Members {
         // A probe of a suspect that is in flight already must still be able to accuse it.
         let is_accusing = self.table.get(slot).probe.is_some() && self.table.get(slot).state == State::Suspect;
         self.probe(cx, slot);
-        let index = self.table.get(slot).probe.filter(|_| !is_accusing);
+        let index = if is_accusing { None } else { self.table.get(slot).probe };
         let is_far = self.zones.is_far(slot);
         match index.and_then(|index| self.probes.get_mut(index.into())) {
             Some(probe) => probe.needs_ack = is_far,
@@ -141,7 +141,7 @@ impl Members {
     /// Pings a member that has come up in a zone which does not answer. The zone is probably being restarted, so the
     /// member gets time for two pings before it counts as unreachable.
     pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let Some(at) = self.zones.position(slot).filter(|_| self.zones.takes_part(slot)) else { return };
+        let (Some(at), true) = (self.zones.position(slot), self.zones.takes_part(slot)) else { return };
         let until = cx.now() + self.zones.retry_interval(at) + cx.params.probe_interval;
         let zone = &mut self.zones.all_mut()[at];
         if !zone.reach.answers() && zone.awaited_newcomer(cx.now()).is_none() && cx.is_member() {
@@ -239,7 +239,7 @@ impl Members {
             return;
         };
         self.end_probe_of(cx, slot);
-        let Some(at) = self.zones.position(slot).filter(|_| self.zones.is_far(slot)) else { return };
+        let (Some(at), true) = (self.zones.position(slot), self.zones.is_far(slot)) else { return };
         let (is_bridge, pause) = (self.zones.is_bridge(slot), self.zones.pause_between_pings(at));
         self.zones.note_silent(slot, pinged_at);
         let zone = &mut self.zones.all_mut()[at];
@@ -285,7 +285,7 @@ impl Members {
 
     fn contact_sender(&mut self, cx: &mut Context, slot: MemberSlot) {
         let may_ping = cx.phase() == Phase::Joined && self.zones.takes_part(slot);
-        let Some(at) = self.zones.position(slot).filter(|_| may_ping) else { return };
+        let (Some(at), true) = (self.zones.position(slot), may_ping) else { return };
         let pause = self.zones.pause_between_pings(at).max(cx.params.probe_interval);
         let zone = &mut self.zones.all_mut()[at];
         if zone.sender_ping_from <= cx.now() {

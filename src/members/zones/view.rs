@@ -84,7 +84,7 @@ impl Members {
             let bridges = self.topology().bridges_to(cx, at);
             ZoneView {
                 unreachable_since: zone.reach.unreachable_since(),
-                through: zone.helper.filter(|_| zone.reach.route() == Route::Detour).and_then(id),
+                through: if zone.reach.route() == Route::Detour { zone.helper.and_then(id) } else { None },
                 bridges: core::array::from_fn(|nth| bridges.get(nth).copied().and_then(id)),
                 traffic: zone.traffic,
                 ..self.topology().count_zone(Some(zone.name.as_str()))
