@@ -21,6 +21,7 @@ mod checkpoints;
 mod cleanup;
 pub(crate) mod disk;
 pub(crate) mod encoding;
+mod forwards;
 pub(crate) mod join;
 mod keys;
 pub(crate) mod messages;
@@ -52,6 +53,7 @@ use arrayvec::ArrayVec;
 
 use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, MemberSlot, TransmitQueue, boxed_slice};
 use crate::config::Limits;
+use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
 use crate::members::zones::repair_lottery::RepairLottery;
 use crate::types::{Class, Instant, NodeId};
@@ -279,4 +281,15 @@ impl MemberRequests {
     pub(crate) const fn is_empty(&self) -> bool {
         self.raise_above.is_none() && !self.finish_joining && self.removed.is_empty()
     }
+}
+
+/// Queues a message that another node has caused, or counts it if the outbox has no room for answers.
+fn push_answer(cx: &mut Context, outgoing: Outgoing) {
+    let is_queued = cx.push_answer(outgoing);
+    cx.counters.budget_held += u64::from(!is_queued);
+}
+
+/// Like [`push_answer`], for a message to the sender of a datagram.
+fn answer(cx: &mut Context, to: Sender, message: Message) {
+    push_answer(cx, Outgoing { to: to.addr, receiver: to.receiver(), message });
 }

@@ -118,7 +118,7 @@ impl States {
     /// Handles a member that is up, perhaps in another generation than before. The ephemeral entries of earlier
     /// generations are dropped.
     pub(crate) fn on_owner_up(&mut self, members: &Members, slot: MemberSlot) {
-        self.forget_answer(slot);
+        self.survey.forget_answer(slot);
         if self.store.log_count() == 0 {
             return;
         }

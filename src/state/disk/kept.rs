@@ -12,6 +12,7 @@ use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::messages::survey_of_logs::Status;
 use crate::types::NodeId;
 
 /// The maximum number of logs in [`Kept::gapped`].
@@ -46,6 +47,33 @@ impl Kept {
         self.gapped.retain(|(other, its_generation, _)| (*other, *its_generation) != (owner, generation));
         let _has_enough = self.gapped.try_push((owner, generation, complete));
     }
+
+    /// Returns whether the writes in the requested snapshot `ticket` are on disk.
+    pub const fn status_of(&self, ticket: Ticket) -> Status {
+        if self.stored >= ticket.0 {
+            Status::Confirmed
+        } else if self.is_failing {
+            Status::DiskFails
+        } else {
+            Status::Storing
+        }
+    }
+
+    /// Makes a snapshot due as soon as possible, and returns its ticket.
+    pub const fn request(&mut self) -> Ticket {
+        self.awaited = self.ended + 1;
+        Ticket(self.awaited)
+    }
+
+    /// Like [`Self::request`], but the last snapshot is enough if it has all durable entries. `changes` is the number of
+    /// durable changes of the store.
+    pub fn request_entries(&mut self, changes: u64) -> Ticket {
+        if self.ended_changes != Some(changes) || !self.gapped.is_empty() {
+            return self.request();
+        }
+        self.awaited = self.awaited.max(self.ended);
+        Ticket(self.ended)
+    }
 }
 
 impl States {
@@ -67,19 +95,7 @@ impl States {
 
     /// Makes a snapshot due as soon as possible. Returns its ticket, or `None` if this node keeps no snapshots.
     pub(crate) fn request_snapshot(&mut self) -> Option<Ticket> {
-        let kept = self.kept.as_mut()?;
-        kept.awaited = kept.ended + 1;
-        Some(Ticket(kept.awaited))
-    }
-
-    /// Like [`Self::request_snapshot`], but the last snapshot is enough if it has all durable entries.
-    pub(in crate::state) fn request_stored_entries(&mut self) -> Option<Ticket> {
-        let kept = self.kept.as_mut()?;
-        if kept.ended_changes != Some(self.store.durable_changes()) || !kept.gapped.is_empty() {
-            return self.request_snapshot();
-        }
-        kept.awaited = kept.awaited.max(kept.ended);
-        Some(Ticket(kept.ended))
+        Some(self.kept.as_mut()?.request())
     }
 
     /// Whether the snapshot for a ticket, or a later one, is on disk.

@@ -65,24 +65,15 @@ impl States {
         let is_same =
             |waiting: &&WaitingSurvey| (waiting.asker.boot, waiting.answer.nonce) == (asker.boot, confirmation.nonce);
         let earlier = self.kept.as_ref().and_then(|kept| kept.surveys.iter().find(is_same));
-        let ticket = earlier.map(|waiting| waiting.ticket).or_else(|| self.request_stored_entries());
-        let status = self.status_of(ticket);
+        let ticket = earlier
+            .map(|waiting| waiting.ticket)
+            .or_else(|| Some(self.kept.as_mut()?.request_entries(self.store.durable_changes())));
+        let status = self.kept.as_ref().zip(ticket).map_or(Status::NoFolder, |(kept, ticket)| kept.status_of(ticket));
         if let Some((kept, ticket)) = self.kept.as_mut().zip(ticket).filter(|_| status != Status::Confirmed) {
             kept.surveys.retain(|waiting| waiting.asker.id != asker.id);
             let _asks_again = kept.surveys.try_push(WaitingSurvey { asker, answer: confirmation, ticket });
         }
         status
-    }
-
-    /// Returns whether the writes in the requested snapshot `ticket` are on disk. The ticket is `None` if this node
-    /// keeps no snapshots.
-    pub(in crate::state) fn status_of(&self, ticket: Option<Ticket>) -> Status {
-        match ticket {
-            None => Status::NoFolder,
-            Some(ticket) if self.is_stored(ticket) => Status::Confirmed,
-            Some(_) if self.kept.as_ref().is_some_and(|kept| kept.is_failing) => Status::DiskFails,
-            Some(_) => Status::Storing,
-        }
     }
 
     /// Confirms the surveys whose snapshot is stored.

@@ -43,6 +43,8 @@ impl States {
         self.writers.note_clock(write.wall_ms);
         let role = Role::of(write.op, rule);
         if role == Role::Unsets && self.is_behind_fold(cx, members) {
+            // Here `NotJoined` also means "behind a fold": this node is a member, but may still lack a checkpoint
+            // or some of its input. As before a join, the program has to try again later.
             return Err(Refusal::NotJoined);
         }
         let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));

@@ -1,4 +1,193 @@
-//! Finds out which members hold a write.
+//! Finds out which members hold a write. [`Survey`](survey::Survey) has the rules, and this file connects it to the
+//! members, the store and the disk.
 
 pub(crate) mod survey;
 mod survey_answers;
+
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Message, Sender, Timer};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::keys::write::check_phase;
+use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, RawLogsSurveyed, Status};
+use crate::state::store::{EntryStage, Stamp, Store};
+use crate::state::{States, answer};
+use crate::types::{NodeId, Phase, Refusal};
+use crate::wire::{Kind, Progress, RawSurvey, RawSurveyed, StateWant, Writer};
+use survey::{Coverage, Inability, Reply, as_confirmed};
+
+/// The protocol version from which on members answer a survey of logs.
+const LOGS_VERSION: u8 = 4;
+
+impl States {
+    /// Begins a survey: asks all members whether they hold the writes of one generation of an owner up to a version.
+    /// Replaces the previous survey.
+    pub(crate) fn on_survey_command(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: Stamp,
+        asks_for_disk: bool,
+    ) -> Result<(), Refusal> {
+        check_phase(cx)?;
+        // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
+        // it.
+        let mut logs: Logs = self.writes_shown_as(write).take(LOGS_MAX / 2).collect();
+        if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
+            logs.insert(0, write);
+        }
+        let first = logs[0].log();
+        if self.is_own_log_id(cx, members, first) {
+            let others = self.last_writes(cx, members).filter(|last| last.version > 0 && last.log() != first);
+            logs.extend(others.take(logs.remaining_capacity()));
+        }
+        self.survey.begin(cx.rng.next_u32(), logs, asks_for_disk);
+        self.on_survey_timer(cx, members);
+        Ok(())
+    }
+
+    /// Ends the survey. The answers can still be read.
+    pub(crate) fn on_end_survey(&mut self, cx: &mut Context) {
+        cx.disarm(Timer::Survey);
+    }
+
+    /// Asks the next members that have not confirmed yet that they hold the writes. If this node is no member any more,
+    /// the survey ends, and does not go on when the node joins again.
+    pub(crate) fn on_survey_timer(&mut self, cx: &mut Context, members: &Members) {
+        if !cx.is_member() {
+            return;
+        }
+        if self.holds_surveyed_logs() {
+            self.survey.store_own_copy(|| Some(self.kept.as_mut()?.request_entries(self.store.durable_changes())));
+        }
+        let knows_logs = |slot| is_surveyed(members, slot).then(|| answers_about_logs(members, slot));
+        let send = |slot, question| cx.try_push(members.outgoing(slot, question));
+        if self.survey.ask_round(members.table.end() as usize, knows_logs, send) {
+            cx.arm(Timer::Survey, cx.now() + cx.params.gossip_interval);
+        } else {
+            cx.disarm(Timer::Survey);
+        }
+    }
+
+    fn holds_surveyed_logs(&self) -> bool {
+        self.survey.logs().iter().all(|log| self.watermark(log.owner, log.life) >= log.version)
+    }
+
+    /// Returns the status with which this node would answer its own survey.
+    fn own_status(&self) -> Status {
+        self.survey.own_status(self.holds_surveyed_logs(), self.kept.as_deref())
+    }
+
+    pub(crate) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
+        if let Some(question) = self.survey.question(nonce).or_else(|| self.question_of_check(cx, nonce)) {
+            cx.put(writer, Kind::Survey, &question);
+        }
+    }
+
+    /// Answers the survey of another member.
+    pub(crate) fn on_survey_request(&mut self, cx: &mut Context, sender: Sender, raw: &RawSurvey) {
+        if sender.slot.is_some() && cx.phase() == Phase::Joined {
+            let complete = self.watermark(NodeId::from_u64(raw.owner.get()), raw.life.get());
+            answer(cx, sender, Message::Surveyed { nonce: raw.nonce.get(), complete });
+        }
+    }
+
+    pub(crate) fn write_surveyed(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (nonce, complete): (u32, u64),
+        rumors: u64,
+        writer: &mut Writer<'_>,
+    ) {
+        let progress = Progress { complete, membership: members.fingerprint.root(), rumors, state: self.root() };
+        cx.put(writer, Kind::Surveyed, &RawSurveyed::new(nonce, &progress));
+    }
+
+    /// Returns this node's own answer to the survey. `rumors` is the fingerprint of its rumors.
+    pub(crate) fn own_progress(&self, members: &Members, rumors: u64) -> Progress {
+        let progress = Progress { complete: 0, membership: members.fingerprint.root(), rumors, state: self.root() };
+        let Some(write) = self.survey.logs().first() else { return progress };
+        let complete = self.watermark(write.owner, write.life);
+        as_confirmed(Progress { complete, ..progress }, write.version, self.own_status())
+    }
+
+    /// Takes the answer of a member to this node's survey, or to its check of that member.
+    pub(crate) fn on_surveyed(&mut self, cx: &mut Context, members: &Members, sender: Sender, raw: &RawSurveyed) {
+        if !self.on_answer_to_check(cx, members, sender, (raw.nonce(), raw.get())) {
+            follow_up(cx, &self.store, sender, self.survey.on_answer(sender.slot, raw.nonce(), &raw.get()));
+        }
+    }
+
+    /// Takes the answer of a member to this node's survey of logs.
+    pub(crate) fn on_logs_surveyed(&mut self, cx: &mut Context, sender: Sender, raw: &RawLogsSurveyed) {
+        follow_up(cx, &self.store, sender, self.survey.on_answer_of_logs(sender.slot, raw));
+    }
+
+    /// Returns the members that cannot confirm the last survey about their disks.
+    pub(crate) fn unable_to_store<'a>(
+        &'a self,
+        cx: &'a Context,
+        members: &'a Members,
+    ) -> impl Iterator<Item = (NodeId, Inability)> + 'a {
+        let own = match self.own_status() {
+            Status::NoFolder => Some((cx.me.id, Inability::NoFolder)),
+            Status::DiskFails => Some((cx.me.id, Inability::DiskFails)),
+            Status::Lacks | Status::Confirmed | Status::Storing => None,
+        };
+        let slots = self.survey.asks_for_disk().then(|| surveyed_slots(members)).into_iter().flatten();
+        own.into_iter().chain(slots.filter_map(|slot| {
+            Some((members.table.get(slot).id, self.survey.inability_of(slot, answers_about_logs(members, slot))?))
+        }))
+    }
+
+    /// Returns the progress of the last survey.
+    pub(crate) fn coverage(&self, cx: &Context, members: &Members) -> Option<Coverage> {
+        let &Stamp { owner, life, version } = self.survey.logs().first()?;
+        let others = surveyed_slots(members).filter(|slot| self.survey.has_confirmed(*slot)).count();
+        let held = others as u32 + u32::from(self.own_status() == Status::Confirmed);
+        let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
+        debug_assert!(held <= of);
+        // If the timer is not armed, the survey has ended, and this node asks no member any more.
+        let running = held < of && cx.is_armed(Timer::Survey);
+        let (asked, settle) = (self.survey.sent(), members.timing.settle);
+        Some(Coverage { owner, life, version, held, of, asked, running, settle })
+    }
+
+    /// Returns the other members that are up, each with its answer to the last survey.
+    pub(crate) fn survey_answers<'a>(
+        &'a self,
+        members: &'a Members,
+    ) -> impl Iterator<Item = (NodeId, Option<Progress>)> + 'a {
+        surveyed_slots(members).map(|slot| (members.table.get(slot).id, self.survey.answer_of(slot)))
+    }
+}
+
+/// Counts a late answer, or sends a page to a member that reports too low a version although its fingerprint equals this
+/// node's. It lacks only entries that expired or were garbage-collected before they reached it, so anti-entropy finds no
+/// difference. The page, even an empty one, tells it that these versions are not missing.
+fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
+    cx.counters.late_answers += u64::from(reply == Reply::Late);
+    let Reply::Lacks { write: Stamp { owner, life, version }, complete, root } = reply else { return };
+    let Some(log) = store.find_log(owner, life).filter(|log| store.log(*log).complete >= version) else { return };
+    // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
+    let has_settled =
+        || store.last_up_to(log, version).is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled);
+    if root == store.root() && has_settled() {
+        answer(cx, sender, Message::StateReply { want: StateWant { owner, life, after: complete } });
+    }
+}
+
+/// Whether the member at a slot and this node both know the survey of logs.
+fn answers_about_logs(members: &Members, slot: MemberSlot) -> bool {
+    [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
+}
+
+/// Whether a slot has another member that is up.
+fn is_surveyed(members: &Members, slot: MemberSlot) -> bool {
+    slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.is_reachable(slot)
+}
+
+/// Returns the slots of the other members that are up.
+fn surveyed_slots(members: &Members) -> impl Iterator<Item = MemberSlot> + '_ {
+    members.table.used_slots(LOCAL_SLOT.next()).filter(|slot| is_surveyed(members, *slot))
+}

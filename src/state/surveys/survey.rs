@@ -7,14 +7,13 @@
 
 use super::survey_answers::Answers;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, Message, Outgoing, Sender, Timer};
-use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
+use crate::context::Message;
 use crate::state::disk::Ticket;
-use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
-use crate::state::store::{EntryStage, Stamp};
-use crate::types::{NodeId, Phase, Refusal, Span};
-use crate::wire::{Kind, Progress, RawSurvey, RawSurveyed, StateWant, Writer};
+use crate::state::disk::kept::Kept;
+use crate::state::messages::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
+use crate::state::store::Stamp;
+use crate::types::{NodeId, Span};
+use crate::wire::{Progress, RawSurvey, Writer};
 
 /// The maximum number of members that a survey asks per gossip interval. With the settings for a LAN, a thousand
 /// members are asked within half a second. A request has 70 bytes, and so has an answer.
@@ -22,8 +21,6 @@ const ASKED_PER_INTERVAL: usize = 256;
 /// The maximum duration of a survey in gossip intervals. After that, no member is asked any more, even if some have not
 /// answered or do not hold the write.
 const INTERVALS_MAX: u32 = 600;
-/// The protocol version from which on members answer a survey of logs.
-const LOGS_VERSION: u8 = 4;
 
 /// The flags that are stored with a member's answer. An answer with a flag does not confirm the write, whatever version
 /// it reports.
@@ -56,10 +53,8 @@ pub(in crate::state) struct Survey {
 #[derive(Clone, Copy, Debug)]
 struct SurveyRequest {
     nonce: u32,
-    owner: NodeId,
-    generation: u32,
-    /// The version up to which members should hold all writes.
-    version: u64,
+    /// The last one of the writes that members should hold.
+    write: Stamp,
     /// Whether a member confirms only when it has the writes on disk.
     asks_for_disk: bool,
     /// The snapshot that will put the writes on this node's own disk. `None` until it has received them.
@@ -96,327 +91,266 @@ pub struct Coverage {
     pub settle: Span,
 }
 
-impl Survey {
-    pub(in crate::state) fn new(members: usize) -> Self {
-        Self { request: None, logs: Logs::new(), answers: Answers::new(members) }
-    }
+/// The result of a member's answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    /// The answer belongs to an earlier survey, or the member has joined since the last round of requests.
+    Late,
+    /// Nothing has to be done.
+    Noted,
+    /// The member lacks `write`. `complete` is its watermark of that log, and `root` the fingerprint of its state.
+    Lacks { write: Stamp, complete: u64, root: u64 },
+}
 
-    pub(in crate::state) const fn memory_bytes(members: usize) -> usize {
-        Answers::memory_bytes(members)
+impl Reply {
+    const fn about(write: Stamp, complete: u64, root: u64) -> Self {
+        if complete < write.version { Self::Lacks { write, complete, root } } else { Self::Noted }
     }
 }
 
-impl States {
-    /// Begins a survey: asks all members whether they hold the writes of one generation of an owner up to a version.
-    /// Replaces the previous survey.
-    pub(crate) fn on_survey_command(
+impl Survey {
+    pub fn new(members: usize) -> Self {
+        Self { request: None, logs: Logs::new(), answers: Answers::new(members) }
+    }
+
+    pub const fn memory_bytes(members: usize) -> usize {
+        Answers::memory_bytes(members)
+    }
+
+    /// Begins a survey about at least one log, in place of the previous survey.
+    pub(super) fn begin(&mut self, nonce: u32, logs: Logs, asks_for_disk: bool) {
+        let (write, next_slot) = (logs[0], MemberSlot::FIRST);
+        self.logs = logs;
+        self.answers.begin(write.version);
+        self.request =
+            Some(SurveyRequest { nonce, write, asks_for_disk, own_ticket: None, next_slot, intervals: 0, sent: 0 });
+    }
+
+    /// Returns the logs that the members should hold, each up to a version.
+    pub(super) fn logs(&self) -> &[Stamp] {
+        &self.logs
+    }
+
+    /// Returns the number of requests that were sent.
+    pub(super) fn sent(&self) -> u64 {
+        self.request.map_or(0, |request| request.sent)
+    }
+
+    /// Whether members confirm only the writes that they have on disk.
+    pub(super) fn asks_for_disk(&self) -> bool {
+        self.request.is_some_and(|request| request.asks_for_disk)
+    }
+
+    /// Calls `store` for a snapshot, if the survey is about disks and has none yet. This node must hold the writes.
+    pub(super) fn store_own_copy(&mut self, store: impl FnOnce() -> Option<Ticket>) {
+        if let Some(request @ SurveyRequest { asks_for_disk: true, own_ticket: None, .. }) = &mut self.request {
+            request.own_ticket = store();
+        }
+    }
+
+    /// Asks the next members in the slots `0..slots` that have not confirmed yet. Returns whether another round follows.
+    ///
+    /// `knows_logs` says whether a member answers a survey of logs, or returns `None` if it is not to be asked. `send`
+    /// returns `false` if the outbox is full.
+    pub(super) fn ask_round(
         &mut self,
-        cx: &mut Context,
-        members: &Members,
-        write: Stamp,
-        asks_for_disk: bool,
-    ) -> Result<(), Refusal> {
-        match cx.phase() {
-            Phase::Joined => {}
-            Phase::Idle | Phase::Joining => return Err(Refusal::NotJoined),
-            Phase::Leaving | Phase::Left => return Err(Refusal::NotRunning),
-        }
-        let nonce = cx.rng.next_u32();
-        // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
-        // it.
-        let mut logs: Logs = self.writes_shown_as(write).take(LOGS_MAX / 2).collect();
-        if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
-            logs.insert(0, write);
-        }
-        let Stamp { owner, life: generation, version } = logs[0];
-        if self.is_own_log_id(cx, members, logs[0].log()) {
-            let others = self
-                .last_writes(cx, members)
-                .filter(|log| log.version > 0 && (log.owner, log.life) != (owner, generation));
-            logs.extend(others.take(logs.remaining_capacity()));
-        }
-        let survey = &mut self.survey;
-        survey.logs = logs;
-        survey.answers.begin(version);
-        survey.request = Some(SurveyRequest {
-            nonce,
-            owner,
-            generation,
-            version,
-            asks_for_disk,
-            own_ticket: None,
-            next_slot: MemberSlot::FIRST,
-            intervals: 0,
-            sent: 0,
-        });
-        self.on_survey_timer(cx, members);
-        Ok(())
-    }
-
-    /// Ends the survey. The answers can still be read.
-    pub(crate) fn on_end_survey(&mut self, cx: &mut Context) {
-        cx.disarm(Timer::Survey);
-    }
-
-    /// Asks the next members that have not confirmed yet that they hold the writes. If this node is no member any more,
-    /// the survey ends, and does not go on when the node joins again.
-    pub(crate) fn on_survey_timer(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now();
-        let Some(mut request) = self.survey.request.filter(|_| cx.is_member()) else { return };
+        slots: usize,
+        knows_logs: impl Fn(MemberSlot) -> Option<bool>,
+        mut send: impl FnMut(MemberSlot, Message) -> bool,
+    ) -> bool {
+        let Some(mut request) = self.request else { return false };
         request.intervals += 1;
-        if request.asks_for_disk && request.own_ticket.is_none() && self.holds_surveyed_logs() {
-            request.own_ticket = self.request_stored_entries();
-        }
         // Members that have joined since the last time may be in new slots.
-        self.survey.answers.extend_to(members.table.end() as usize);
-        let end = self.survey.answers.slots() as u32;
-        let mut asked = 0;
+        self.answers.extend_to(slots);
+        let (end, mut asked) = (self.answers.slots() as u32, 0);
         for _ in 0..end {
             if asked == ASKED_PER_INTERVAL {
                 break;
             }
-            let slot = MemberSlot::new(request.next_slot.number() % end.max(1));
+            let slot = MemberSlot::new(request.next_slot.number() % end);
             request.next_slot = slot.next();
-            let is_up = slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.is_reachable(slot);
-            if is_up && !self.has_confirmed(slot, request.version) {
-                let Some(question) = self.question_for(members, slot, &request) else { continue };
-                if !cx.try_push(members.outgoing(slot, question)) {
-                    // The outbox is full. The next round begins with this member.
-                    request.next_slot = slot;
-                    break;
-                }
-                asked += 1;
+            let Some(question) = knows_logs(slot).and_then(|knows| self.question_for(slot, knows)) else { continue };
+            if !send(slot, question) {
+                // The next round begins with this member.
+                request.next_slot = slot;
+                break;
             }
+            asked += 1;
         }
         request.sent += asked as u64;
-        self.survey.request = Some(request);
+        self.request = Some(request);
         // Go on even if all members have confirmed, because another one may join.
-        if request.intervals < INTERVALS_MAX {
-            let next = now + cx.params.gossip_interval;
-            cx.arm(Timer::Survey, next);
-        } else {
-            cx.disarm(Timer::Survey);
-        }
+        request.intervals < INTERVALS_MAX
     }
 
-    /// Returns the question for a member, or `None` if it is known that the member cannot store the writes.
-    fn question_for(&self, members: &Members, slot: MemberSlot, request: &SurveyRequest) -> Option<Message> {
-        let (nonce, knows_logs) = (request.nonce, answers_about_logs(members, slot));
-        if request.asks_for_disk {
-            (knows_logs && self.survey.answers.mark(slot) != NO_FOLDER).then(|| Question { nonce }.into())
-        } else if knows_logs && self.survey.logs.len() > 1 {
+    /// Returns the question for a member, or `None` if it has confirmed, or is known to be unable to store the writes.
+    fn question_for(&self, slot: MemberSlot, knows_logs: bool) -> Option<Message> {
+        let SurveyRequest { nonce, asks_for_disk, .. } = self.request?;
+        if self.has_confirmed(slot) {
+            None
+        } else if asks_for_disk {
+            (knows_logs && self.answers.mark(slot) != NO_FOLDER).then(|| Question { nonce }.into())
+        } else if knows_logs && self.logs.len() > 1 {
             Some(Question { nonce }.into())
         } else {
             Some(Message::Survey { nonce })
         }
     }
 
-    /// Whether a member has answered that it holds all writes up to a version.
-    fn has_confirmed(&self, slot: MemberSlot, version: u64) -> bool {
-        let answers = &self.survey.answers;
-        answers.mark(slot) == 0 && answers.get(slot).is_some_and(|progress| progress.complete >= version)
+    /// Returns the present request, if it has this nonce.
+    fn request_with(&self, nonce: u32) -> Option<SurveyRequest> {
+        self.request.filter(|request| request.nonce == nonce)
     }
 
-    fn holds_surveyed_logs(&self) -> bool {
-        self.survey.logs.iter().all(|log| self.watermark(log.owner, log.life) >= log.version)
+    /// Returns the question about the first log, unless another survey has begun.
+    pub(super) fn question(&self, nonce: u32) -> Option<RawSurvey> {
+        self.request_with(nonce).map(|request| RawSurvey::new(nonce, request.write.owner, request.write.life))
     }
 
-    /// Returns the status with which this node would answer its own survey.
-    fn own_status(&self, request: &SurveyRequest) -> Status {
-        if request.asks_for_disk && (request.own_ticket.is_some() || self.kept.is_none()) {
-            self.status_of(request.own_ticket)
-        } else if self.holds_surveyed_logs() && !request.asks_for_disk {
-            Status::Confirmed
-        } else {
-            Status::Lacks
-        }
-    }
-
-    pub(crate) fn write_survey_of_logs(&self, nonce: u32, writer: &mut Writer<'_>) {
-        if let Some(request) = self.survey.request.filter(|request| request.nonce == nonce) {
-            let written = SurveyOfLogs::write(writer, nonce, request.asks_for_disk, &self.survey.logs);
+    /// Writes the question about all logs, unless another survey has begun.
+    pub fn write_question_of_logs(&self, nonce: u32, writer: &mut Writer<'_>) {
+        if let Some(request) = self.request_with(nonce) {
+            let written = SurveyOfLogs::write(writer, nonce, request.asks_for_disk, &self.logs);
             debug_assert!(written, "the datagram is still empty");
         }
     }
 
-    /// Takes the answer of a member to this node's survey of logs.
-    pub(crate) fn on_logs_surveyed(&mut self, cx: &mut Context, sender: Sender, raw: &RawLogsSurveyed) {
-        let request = self.survey.request.filter(|request| request.nonce == raw.surveyed().nonce());
-        let (Some(request), Some(slot), Some(status)) = (request, sender.slot, raw.status()) else {
-            cx.counters.late_answers += 1;
-            return;
-        };
-        // The confirmation of a snapshot may overtake the first answer.
-        if self.has_confirmed(slot, request.version) {
-            return;
+    /// Records a member's answer to the question about the first log.
+    pub(super) fn on_answer(&mut self, from: Option<MemberSlot>, nonce: u32, theirs: &Progress) -> Reply {
+        let (Some(request), Some(slot)) = (self.request_with(nonce), from) else { return Reply::Late };
+        if self.answers.set(slot, theirs) {
+            Reply::about(request.write, theirs.complete, theirs.state)
+        } else {
+            Reply::Late
         }
-        let theirs = raw.surveyed().get();
-        if !self.survey.answers.set(slot, &as_confirmed(theirs, request.version, status)) {
-            cx.counters.late_answers += 1;
-            return;
+    }
+
+    /// Records a member's answer to the question about all logs.
+    pub(super) fn on_answer_of_logs(&mut self, from: Option<MemberSlot>, raw: &RawLogsSurveyed) -> Reply {
+        let (request, theirs) = (self.request_with(raw.surveyed().nonce()), raw.surveyed().get());
+        let (Some(request), Some(slot), Some(status)) = (request, from, raw.status()) else { return Reply::Late };
+        // The confirmation of a snapshot may overtake the first answer.
+        if self.has_confirmed(slot) {
+            return Reply::Noted;
+        }
+        if !self.answers.set(slot, &as_confirmed(theirs, request.write.version, status)) {
+            return Reply::Late;
         }
         let mark = match status {
-            Status::Confirmed => return,
+            Status::Confirmed => return Reply::Noted,
             Status::Lacks | Status::Storing => UNCONFIRMED,
             Status::NoFolder => NO_FOLDER,
             Status::DiskFails => DISK_FAILS,
         };
-        self.survey.answers.set_mark(slot, mark);
+        self.answers.set_mark(slot, mark);
         let (index, complete) = raw.lacking();
-        if let Some(log) = self.survey.logs.get(usize::from(index)).filter(|_| status == Status::Lacks) {
-            self.send_page_of_ended_entries(cx, sender, *log, &Progress { complete, ..theirs });
+        match self.logs.get(usize::from(index)) {
+            Some(write) if status == Status::Lacks => Reply::about(*write, complete, theirs.state),
+            Some(_) | None => Reply::Noted,
         }
     }
 
     /// Removes the answer of the member at a slot, because the member has come up. It may have restarted, and then it
     /// has lost everything that it held. Or it may be another member than the one that had the slot before.
-    pub(in crate::state) fn forget_answer(&mut self, slot: MemberSlot) {
-        self.survey.answers.remove(slot);
+    pub fn forget_answer(&mut self, slot: MemberSlot) {
+        self.answers.remove(slot);
     }
 
-    pub(crate) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
-        let request = self.survey.request.filter(|request| request.nonce == nonce);
-        let question = request.map(|request| RawSurvey::new(nonce, request.owner, request.generation));
-        if let Some(question) = question.or_else(|| self.question_of_check(cx, nonce)) {
-            cx.put(writer, Kind::Survey, &question);
+    /// Returns the answer of a member.
+    pub(super) fn answer_of(&self, slot: MemberSlot) -> Option<Progress> {
+        self.answers.get(slot)
+    }
+
+    /// Whether a member has answered that it holds all writes.
+    pub(super) fn has_confirmed(&self, slot: MemberSlot) -> bool {
+        let holds = |(request, theirs): (SurveyRequest, Progress)| theirs.complete >= request.write.version;
+        self.answers.mark(slot) == 0 && self.request.zip(self.answers.get(slot)).is_some_and(holds)
+    }
+
+    /// Returns the reason why a member cannot confirm a survey about disks.
+    pub(super) fn inability_of(&self, slot: MemberSlot, knows_logs: bool) -> Option<Inability> {
+        match self.answers.mark(slot) {
+            _ if !knows_logs => Some(Inability::OlderVersion),
+            NO_FOLDER => Some(Inability::NoFolder),
+            DISK_FAILS => Some(Inability::DiskFails),
+            _ => None,
         }
     }
 
-    /// Answers the survey of another member.
-    pub(crate) fn on_survey_request(&mut self, cx: &mut Context, sender: Sender, raw: &RawSurvey) {
-        if sender.slot.is_none() || cx.phase() != Phase::Joined {
-            return;
+    /// Returns the status with which this node would answer its own survey. `kept` is `None` without a data folder.
+    pub(super) fn own_status(&self, holds_logs: bool, kept: Option<&Kept>) -> Status {
+        if !self.asks_for_disk() {
+            return if holds_logs { Status::Confirmed } else { Status::Lacks };
         }
-        let complete = self.watermark(NodeId::from_u64(raw.owner.get()), raw.life.get());
-        let message = Message::Surveyed { nonce: raw.nonce.get(), complete };
-        let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
-        cx.counters.budget_held += u64::from(!queued);
+        let ticket = self.request.and_then(|request| request.own_ticket);
+        kept.map_or(Status::NoFolder, |kept| ticket.map_or(Status::Lacks, |ticket| kept.status_of(ticket)))
     }
-
-    pub(crate) fn write_surveyed(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (nonce, complete): (u32, u64),
-        rumors: u64,
-        writer: &mut Writer<'_>,
-    ) {
-        let progress = Progress { complete, ..self.own_progress(members, rumors) };
-        cx.put(writer, Kind::Surveyed, &RawSurveyed::new(nonce, &progress));
-    }
-
-    /// Returns this node's own answer to the survey. `rumors` is the fingerprint of its rumors.
-    pub(crate) fn own_progress(&self, members: &Members, rumors: u64) -> Progress {
-        let progress = Progress { complete: 0, membership: members.fingerprint.root(), rumors, state: self.root() };
-        let Some(request) = &self.survey.request else { return progress };
-        let complete = self.watermark(request.owner, request.generation);
-        as_confirmed(Progress { complete, ..progress }, request.version, self.own_status(request))
-    }
-
-    /// Takes the answer of a member to this node's survey.
-    pub(crate) fn on_surveyed(&mut self, cx: &mut Context, members: &Members, sender: Sender, raw: &RawSurveyed) {
-        if self.on_answer_to_check(cx, members, sender, (raw.nonce(), raw.get())) {
-            return;
-        }
-        let is_current = self.survey.request.is_some_and(|request| request.nonce == raw.nonce());
-        let slot = sender.slot.filter(|_| is_current);
-        if slot.is_some_and(|slot| self.survey.answers.set(slot, &raw.get())) {
-            self.send_page_of_ended_entries(cx, sender, self.survey.logs[0], &raw.get());
-        } else {
-            // The answer belongs to an earlier survey, or the member has joined since the present survey began.
-            cx.counters.late_answers += 1;
-        }
-    }
-
-    /// Sends a page to a member that reports too low a version although its fingerprint equals this node's. It lacks
-    /// only entries that expired or were garbage-collected before they reached it, so anti-entropy finds no difference.
-    /// The page, even an empty one, tells it that these versions are not missing.
-    fn send_page_of_ended_entries(&mut self, cx: &mut Context, sender: Sender, write: Stamp, theirs: &Progress) {
-        let Stamp { owner, life: generation, version } = write;
-        if theirs.complete >= version || theirs.state != self.root() {
-            return;
-        }
-        let store = &self.store;
-        let Some(log) = store.find_log(owner, generation).filter(|log| store.log(*log).complete >= version) else {
-            return;
-        };
-        // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
-        let last = store.last_up_to(log, version);
-        if last.is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled) {
-            self.send_state_pages(cx, sender, StateWant { owner, life: generation, after: theirs.complete });
-        }
-    }
-
-    /// Returns the members that cannot confirm the last survey about their disks.
-    pub(crate) fn unable_to_store<'a>(
-        &'a self,
-        cx: &'a Context,
-        members: &'a Members,
-    ) -> impl Iterator<Item = (NodeId, Inability)> + 'a {
-        let request = self.survey.request.filter(|request| request.asks_for_disk);
-        let own = request.and_then(|request| match self.own_status(&request) {
-            Status::NoFolder => Some((cx.me.id, Inability::NoFolder)),
-            Status::DiskFails => Some((cx.me.id, Inability::DiskFails)),
-            Status::Lacks | Status::Confirmed | Status::Storing => None,
-        });
-        let others = surveyed_slots(members).take_while(move |_| request.is_some()).filter_map(|slot| {
-            let inability = match self.survey.answers.mark(slot) {
-                _ if !answers_about_logs(members, slot) => Inability::OlderVersion,
-                NO_FOLDER => Inability::NoFolder,
-                DISK_FAILS => Inability::DiskFails,
-                _ => return None,
-            };
-            Some((members.table.get(slot).id, inability))
-        });
-        own.into_iter().chain(others)
-    }
-
-    /// Returns the progress of the last survey.
-    pub(crate) fn coverage(&self, cx: &Context, members: &Members) -> Option<Coverage> {
-        let request = self.survey.request?;
-        let SurveyRequest { owner, generation, version, sent: asked, .. } = request;
-        let others = surveyed_slots(members).filter(|slot| self.has_confirmed(*slot, version)).count();
-        let held = others + usize::from(self.own_status(&request) == Status::Confirmed);
-        let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
-        debug_assert!(held as u32 <= of);
-        // If the timer is not armed, the survey has ended, and this node asks no member any more.
-        let running = (held as u32) < of && cx.is_armed(Timer::Survey);
-        Some(Coverage {
-            owner,
-            life: generation,
-            version,
-            held: held as u32,
-            of,
-            asked,
-            running,
-            settle: members.timing.settle,
-        })
-    }
-
-    /// Returns the other members that are up, each with its answer to the last survey.
-    pub(crate) fn survey_answers<'a>(
-        &'a self,
-        members: &'a Members,
-    ) -> impl Iterator<Item = (NodeId, Option<Progress>)> + 'a {
-        surveyed_slots(members).map(|slot| (members.table.get(slot).id, self.survey.answers.get(slot)))
-    }
-}
-
-/// Whether the member at a slot and this node both know the survey of logs.
-fn answers_about_logs(members: &Members, slot: MemberSlot) -> bool {
-    [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
 }
 
 /// Lowers the version in an answer to less than the version asked for, unless the status confirms the write.
-fn as_confirmed(progress: Progress, version: u64, status: Status) -> Progress {
+pub(super) fn as_confirmed(progress: Progress, version: u64, status: Status) -> Progress {
     let last = if status == Status::Confirmed { u64::MAX } else { version.saturating_sub(1) };
     Progress { complete: progress.complete.min(last), ..progress }
 }
 
-/// Returns the slots of the other members that are up.
-fn surveyed_slots(members: &Members) -> impl Iterator<Item = MemberSlot> + '_ {
-    members
-        .table
-        .used_slots(LOCAL_SLOT.next())
-        .filter(|slot| members.table.at(*slot).is_some() && members.is_reachable(*slot))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NONCE: u32 = 9;
+    const WRITE: Stamp = Stamp { owner: NodeId::from_u64(1), life: 1, version: 7 };
+    const PEER: MemberSlot = MemberSlot::FIRST;
+
+    /// Returns a survey that has asked one member.
+    fn begun(asks_for_disk: bool) -> Survey {
+        let mut survey = Survey::new(300);
+        survey.begin(NONCE, Logs::from_iter([WRITE]), asks_for_disk);
+        assert!(survey.ask_round(1, |_| Some(true), |_, _| true));
+        survey
+    }
+
+    fn holding(complete: u64) -> Progress {
+        Progress { complete, ..Progress::default() }
+    }
+
+    #[test]
+    fn only_a_current_answer_with_the_write_confirms() {
+        let cases = [
+            (PEER, NONCE, 7, Reply::Noted, "it holds the write"),
+            (PEER, NONCE, 6, Reply::Lacks { write: WRITE, complete: 6, root: 0 }, "it lacks the write"),
+            (PEER, NONCE + 1, 7, Reply::Late, "it answers another survey"),
+            (PEER.next(), NONCE, 7, Reply::Late, "it was not asked"),
+        ];
+        for (slot, nonce, complete, reply, reason) in cases {
+            let mut survey = begun(false);
+            assert_eq!(survey.on_answer(Some(slot), nonce, &holding(complete)), reply, "{reason}");
+            assert_eq!(survey.has_confirmed(slot), reply == Reply::Noted, "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_member_is_asked_for_its_disk_while_it_may_still_confirm() {
+        let cases: [(&[Status], bool, &str); 4] = [
+            (&[Status::Storing], true, "the snapshot is on its way"),
+            (&[Status::DiskFails], true, "it tries again"),
+            (&[Status::NoFolder], false, "it never will"),
+            (&[Status::Confirmed, Status::Storing], false, "the confirmation has overtaken the first answer"),
+        ];
+        for (answers, is_asked, reason) in cases {
+            let mut survey = begun(true);
+            for status in answers {
+                survey.on_answer_of_logs(Some(PEER), &RawLogsSurveyed::new(NONCE, &holding(7), *status, (0, 0)));
+            }
+            assert_eq!(survey.question_for(PEER, true).is_some(), is_asked, "{reason}");
+        }
+    }
+
+    #[test]
+    fn rounds_are_bounded_in_size_and_number() {
+        let mut survey = begun(false);
+        assert!(survey.ask_round(300, |_| Some(true), |_, _| true));
+        assert_eq!(survey.sent(), 1 + ASKED_PER_INTERVAL as u64);
+        assert!((3..INTERVALS_MAX).all(|_| survey.ask_round(300, |_| None, |_, _| true)));
+        assert!(!survey.ask_round(300, |_| None, |_, _| true));
+    }
 }
