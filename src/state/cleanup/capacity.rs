@@ -16,15 +16,13 @@ use crate::context::{Context, Setting};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::Contribution;
-use crate::state::keys::write::{Room, ttl_ms};
+use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, ttl_ms};
 use crate::state::shared::values::Held;
 use crate::state::spread::receive_pages::Replaced;
 use crate::state::store::{Full, LogId, Store};
 use crate::types::{NodeId, Refusal, Span};
 use crate::wire::{Draft, Nature};
 
-/// Each writer of a shared key adds an entry, so members may write such entries up to this many eighths of the limits.
-const WITH_WRITERS_EIGHTHS: usize = 11;
 /// A value of up to this many bytes may overwrite a shorter one in a full store.
 const LEEWAY: usize = 16;
 
@@ -43,10 +41,12 @@ impl States {
     ) -> Result<(), Refusal> {
         loop {
             let within_limits = if room == Room::ToWrite { self.room_to_write(cx, draft, replaced) } else { Ok(()) };
-            let Err(full) = within_limits.and_then(|()| self.room_to_hold(draft, replaced)) else { return Ok(()) };
+            let Err(full) = within_limits.and_then(|()| room_to_hold(&self.store, draft, replaced)) else {
+                return Ok(());
+            };
             if !self.forget_older_tombstones(cx, members, replaced) {
                 self.note_refusal(cx, members);
-                return Err(self.full_refusal(cx, full));
+                return Err(full_refusal(cx, full));
             }
         }
     }
@@ -93,7 +93,7 @@ impl States {
         // A checkpoint evicts the logs of writers, and the replaced entries must stay until the new one is stored.
         let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
         let may_evict = !replaced.iter().any(is_of_writer);
-        while self.room_to_hold(draft, replaced).is_err() {
+        while room_to_hold(&self.store, draft, replaced).is_err() {
             let has_freed = self.forget_older_tombstones(cx, members, replaced)
                 || may_evict && self.make_room_for_checkpoint(cx, log);
             if !has_freed {
@@ -104,16 +104,11 @@ impl States {
         true
     }
 
-    /// Checks whether the store has room for a write that replaces the entries in the slots `replaced`.
-    fn room_to_hold(&self, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
-        self.store.check_room_replacing(replaced.len() as u32, self.stored_len_of(replaced), draft.text_len())
-    }
-
     /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces
     /// is always permitted.
     fn room_to_write(&self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
         let (store, limits) = (&self.store, &cx.params.limits);
-        let (freed, bytes) = (self.stored_len_of(replaced), draft.text_len());
+        let (freed, bytes) = (stored_len_of(&self.store, replaced), draft.text_len());
         let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
         let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
         let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
@@ -126,19 +121,6 @@ impl States {
             return Ok(());
         };
         if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
-    }
-
-    /// Whether the limits permit this node to write this many new attributes.
-    #[cfg(feature = "net")]
-    pub(in crate::state) const fn permits_new_keys(&self, limits: &crate::config::Limits, new: usize) -> bool {
-        let max = limits.state_keys as usize;
-        self.store.key_count() as usize + new <= max
-            && self.store.len() as usize + new <= max * WITH_WRITERS_EIGHTHS / 8
-    }
-
-    /// Returns the number of bytes that the entries in the slots `replaced` take.
-    fn stored_len_of(&self, replaced: &Replaced) -> usize {
-        replaced.iter().map(|slot| self.store.stored_len(*slot)).sum()
     }
 
     /// Forgets the tombstones that are at least half as old as the oldest one, except for those in `kept`. Returns
@@ -198,4 +180,14 @@ impl States {
         };
         cx.report_too_small(setting, members.named(sender), u64::from(ours) + 1);
     }
+}
+
+/// Checks whether the store has room for a write that replaces the entries in the slots `replaced`.
+fn room_to_hold(store: &Store, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
+    store.check_room_replacing(replaced.len() as u32, stored_len_of(store, replaced), draft.text_len())
+}
+
+/// Returns the number of bytes that the entries in the slots `replaced` take.
+fn stored_len_of(store: &Store, replaced: &Replaced) -> usize {
+    replaced.iter().map(|slot| store.stored_len(*slot)).sum()
 }

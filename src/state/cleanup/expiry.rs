@@ -4,7 +4,7 @@ use crate::bounded::EntrySlot;
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::store::{Entry, EntryStage, LogKind};
+use crate::state::store::{Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 use crate::wire::STATE_BUCKETS;
 
@@ -25,7 +25,7 @@ impl States {
             EntryStage::Free | EntryStage::Superseded => return,
         };
         let end = self.ends_at(cx, slot, &entry);
-        let stranded_check = self.is_after_gap(cx, slot).then(|| now + settle);
+        let stranded_check = self.store.is_after_gap(cx.me.id, slot).then(|| now + settle);
         match settling.into_iter().chain(end).chain(stranded_check).min() {
             Some(due) => {
                 debug_assert!(now <= due, "a step that is due was taken before");
@@ -39,14 +39,9 @@ impl States {
         self.arm_deadlines(cx);
     }
 
-    /// Returns the age at which an entry ends: its time to live, or for a tombstone its retention time.
-    fn lifetime(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Span> {
-        self.store.ttl(slot).into_iter().chain(entry.is_tombstone().then_some(cx.params.tombstone_retention)).min()
-    }
-
     /// Returns the time at which an entry lapses or is removed, but no time in the past.
     pub(in crate::state) fn ends_at(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
-        let lifetime = self.lifetime(cx, slot, entry)?;
+        let lifetime = lifetime(&self.store, cx, slot, entry)?;
         let end = match self.estimates.certain_end(slot, lifetime) {
             Some(certain) if self.estimates.has_lapsed(slot) => certain,
             Some(_) | None => entry.born.at_age(lifetime),
@@ -57,7 +52,8 @@ impl States {
     /// Whether the true age of an entry may be below its lifetime, whatever its
     /// [estimate](crate::state::disk::estimates).
     fn may_have_time_left(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> bool {
-        let end = self.lifetime(cx, slot, entry).and_then(|lifetime| self.estimates.certain_end(slot, lifetime));
+        let end =
+            lifetime(&self.store, cx, slot, entry).and_then(|lifetime| self.estimates.certain_end(slot, lifetime));
         end.is_some_and(|end| cx.now() < end)
     }
 
@@ -94,7 +90,7 @@ impl States {
                     if entry.is_shared() && !entry.is_tombstone() {
                         self.remove_replaced_by_expired(cx, members, slot);
                     }
-                    if !self.still_holds(slot, &entry) {
+                    if !self.store.still_holds(slot, &entry) {
                         continue;
                     }
                     if self.may_have_time_left(cx, slot, &entry) {
@@ -119,12 +115,6 @@ impl States {
         self.arm_deadlines(cx);
     }
 
-    /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their
-    /// slots.
-    pub(in crate::state) fn still_holds(&self, slot: EntrySlot, entry: &Entry) -> bool {
-        self.store.get(slot).is_held() && self.store.get(slot).write_id() == entry.write_id()
-    }
-
     /// Whether an entry follows a gap that will probably never be filled: the owner is not up or its zone is
     /// unreachable, and the log is not being fetched. Such an entry cannot be forwarded, because a page must have all
     /// entries in its range (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison brings the entry
@@ -137,15 +127,7 @@ impl States {
         let (owner, generation) = (log.owner, log.generation);
         let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.is_unreachable(owner));
         let is_away = !log.owner_is_up || is_unreachable();
-        self.is_after_gap(cx, slot) && is_away && self.fetching.gaps.find(owner, generation).is_none()
-    }
-
-    /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
-    /// of this node's present generation.
-    pub(in crate::state) fn is_after_gap(&self, cx: &Context, slot: EntrySlot) -> bool {
-        let entry = self.store.get(slot);
-        let log = self.store.log(entry.log());
-        entry.version() > log.complete && !(log.owner == cx.me.id && log.owner_is_up)
+        self.store.is_after_gap(cx.me.id, slot) && is_away && self.fetching.gaps.find(owner, generation).is_none()
     }
 
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
@@ -175,7 +157,7 @@ impl States {
         let log = store.get(slot).log();
         let record = store.log(log);
         let is_unknown = record.owner != cx.me.id && members.table.find(record.owner).is_none();
-        if !self.is_intact(slot) {
+        if !self.store.is_intact(slot) {
             self.drop_corrupt(cx, members, slot);
         } else if is_unknown && !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention {
             // The owner has been down for longer than dead members are remembered, so drop its ephemeral entries.
@@ -195,12 +177,6 @@ impl States {
             cx.counters.state_sums_mended += 1;
             self.note_root_change(now, root);
         }
-    }
-
-    /// Whether an entry still matches the hash that its owner gave it.
-    pub(in crate::state) fn is_intact(&self, slot: EntrySlot) -> bool {
-        let log = self.store.log(self.store.get(slot).log());
-        self.store.draft(slot).is_whole(log.owner, log.generation)
     }
 
     /// Removes an entry that a memory error has damaged. If the entry is another member's, the whole log counts as
@@ -232,4 +208,9 @@ impl States {
             (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);
         }
     }
+}
+
+/// Returns the age at which an entry ends: its time to live, or for a tombstone its retention time.
+fn lifetime(store: &Store, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Span> {
+    store.ttl(slot).into_iter().chain(entry.is_tombstone().then_some(cx.params.tombstone_retention)).min()
 }

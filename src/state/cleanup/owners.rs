@@ -44,7 +44,7 @@ impl States {
             }
             Some(_) | None => added?,
         };
-        let is_up = self.is_owner_up(cx, members, owner, generation);
+        let is_up = is_owner_up(cx, members, owner, generation);
         self.store.set_owner_up(log, is_up);
         Some(log)
     }
@@ -65,15 +65,6 @@ impl States {
                 break;
             }
         }
-    }
-
-    /// Whether an owner is up in this generation. This node itself always counts as up.
-    fn is_owner_up(&self, cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
-        let slot = if owner == cx.me.id { Some(LOCAL_SLOT) } else { members.table.find(owner) };
-        slot.is_some_and(|slot| {
-            let member = members.table.get(slot);
-            (slot == LOCAL_SLOT || member.state.is_up()) && member.incarnation.generation() == generation
-        })
     }
 
     /// Releases an empty log whose owner had already gone at the time `before`. If there are several, takes the one
@@ -125,7 +116,7 @@ impl States {
         let member = members.table.get(slot);
         let (id, generation) = (member.id, member.incarnation.generation());
         let mut previous = None;
-        while let Some(log) = self.next_log_of(id, previous) {
+        while let Some(log) = self.store.next_log_of(id, previous) {
             previous = Some(log);
             let log_generation = self.store.log(log).generation;
             self.store.set_owner_up(log, log_generation == generation);
@@ -151,7 +142,7 @@ impl States {
         }
         let root = self.root();
         let mut previous = None;
-        while let Some(log) = self.next_log_of(id, previous) {
+        while let Some(log) = self.store.next_log_of(id, previous) {
             previous = Some(log);
             self.store.set_owner_up(log, false);
             let record = self.store.log_mut(log);
@@ -169,17 +160,12 @@ impl States {
             return;
         }
         let mut previous = None;
-        while let Some(log) = self.next_log_of(id, previous) {
+        while let Some(log) = self.store.next_log_of(id, previous) {
             previous = Some(log);
             self.store.set_owner_up(log, false);
             self.store.log_mut(log).owner_down_since = now;
             self.drop_ephemeral_entries(log);
         }
-    }
-
-    /// Returns the next log of an owner after `previous`, in the order of slots.
-    fn next_log_of(&self, id: NodeId, previous: Option<LogSlot>) -> Option<LogSlot> {
-        self.store.logs_in(id, id).filter(|log| previous.is_none_or(|previous| *log > previous)).min()
     }
 
     /// Drops the ephemeral entries of a log, and records that the log lacks them now.
@@ -197,4 +183,13 @@ impl States {
             }
         }
     }
+}
+
+/// Whether an owner is up in this generation. This node itself always counts as up.
+fn is_owner_up(cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
+    let slot = if owner == cx.me.id { Some(LOCAL_SLOT) } else { members.table.find(owner) };
+    slot.is_some_and(|slot| {
+        let member = members.table.get(slot);
+        (slot == LOCAL_SLOT || member.state.is_up()) && member.incarnation.generation() == generation
+    })
 }

@@ -56,7 +56,7 @@ impl States {
         while let Some(log) = self.store.first_log_from(at) {
             at = log.next();
             let is_named = self.store.log(log).id().kind() == LogKind::Named;
-            if is_named && !self.is_own_log(cx, log) && Some(log) != command_log {
+            if is_named && !self.store.is_own_log(cx.me.id, log) && Some(log) != command_log {
                 self.forget_log(cx, log);
             }
         }
@@ -74,7 +74,7 @@ impl States {
         while let Some(slot) = self.store.first_held_from(at) {
             at = slot.next();
             let log = self.store.get(slot).log();
-            if self.store.key(slot) == RESET_KEY && !self.is_own_log(cx, log) {
+            if self.store.key(slot) == RESET_KEY && !self.store.is_own_log(cx.me.id, log) {
                 self.forget_log(cx, log);
             }
         }
@@ -82,17 +82,11 @@ impl States {
         let mut at = LogSlot::FIRST;
         while let Some(log) = self.store.first_log_from(at) {
             at = log.next();
-            if self.is_own_log(cx, log) {
+            if self.store.is_own_log(cx.me.id, log) {
                 self.gossip_log_again(log);
                 cx.arm_gossip_round();
             }
         }
-    }
-
-    /// Whether a log is of this node's present generation.
-    fn is_own_log(&self, cx: &Context, log: LogSlot) -> bool {
-        let record = self.store.log(log);
-        record.owner == cx.me.id && record.owner_is_up
     }
 
     /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.
@@ -108,7 +102,7 @@ impl States {
 
     /// Drops all entries of a log, except for the command to reset.
     fn forget_log(&mut self, cx: &mut Context, log: LogSlot) {
-        debug_assert!(!self.is_own_log(cx, log), "no other member could restore these entries");
+        debug_assert!(!self.store.is_own_log(cx.me.id, log), "no other member could restore these entries");
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);

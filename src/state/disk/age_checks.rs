@@ -6,6 +6,7 @@ use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
+use crate::state::spread::receive_pages::is_expired;
 use crate::state::store::{Born, Stamp};
 use crate::types::{BootId, NodeId, Span};
 use crate::wire::WholePage;
@@ -170,7 +171,7 @@ impl States {
     fn set_age(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, age: Span) {
         self.store.get_mut(slot).born = Born::ago(cx.now(), age);
         self.store.mark_changed(slot);
-        if self.estimates.has_lapsed(slot) && !self.is_expired(cx, &self.store.draft(slot), age) {
+        if self.estimates.has_lapsed(slot) && !is_expired(cx, &self.store.draft(slot), age) {
             self.estimates.set_lapsed(slot, false);
             if !self.store.get(slot).is_tombstone() {
                 self.emit_changed(cx, slot, false);

@@ -12,6 +12,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
 use crate::state::messages::fold_notes::RawFoldNotes;
+use crate::state::spread::receive_pages::is_expired;
 use crate::state::store::{Born, CopiedLog, Log, Stamp, Store};
 use crate::state::{MemberRequests, States};
 use crate::types::{Instant, NodeId, Span};
@@ -145,10 +146,10 @@ impl States {
         put(out, Kind::Page, &[&[0; 1 + HEAD]]);
         let (mut before, mut count, mut checks, mut visited, mut cursor) = (base, 1, 0_u64, 0, None);
         while let Some(slot) = next {
-            if !self.is_intact(slot) {
+            if !self.store.is_intact(slot) {
                 return Err(slot);
             }
-            let mut entry = self.wire_entry(now, slot);
+            let mut entry = self.store.wire_entry(now, slot);
             if entry.draft.version > last {
                 break;
             }
@@ -253,7 +254,7 @@ impl States {
             let age = Span::millis(u64::from(age_ms).saturating_add(down.as_millis()));
             self.store.get_mut(slot).born = Born::ago(cx.now(), age);
             // An entry after a gap keeps its deadline, until which a member may supply the missing versions.
-            if !self.is_after_gap(cx, slot) || self.is_expired(cx, &entry.draft, age) {
+            if !self.store.is_after_gap(cx.me.id, slot) || is_expired(cx, &entry.draft, age) {
                 self.deadlines.set(cx.now(), slot, cx.now());
             }
         }

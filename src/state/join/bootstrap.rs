@@ -297,7 +297,7 @@ impl States {
         while let Some((log, after)) = self.next_log_after(at) {
             let Some(rest) = left.checked_sub(HEAD) else { return at };
             let record = self.store.log(log);
-            let upto = self.page_extent(now, log, (after, record.complete), None, rest).upto;
+            let upto = self.store.page_extent(now, log, (after, record.complete), None, rest).upto;
             if upto <= after {
                 // The next entry does not fit, or is damaged. If it is the first one in the datagram, another datagram
                 // would not help, so skip the rest of the log.
@@ -312,7 +312,7 @@ impl States {
                 // receiver would have to request the second one again too.
                 let whole = (after, record.complete);
                 let fits_next = begin_of_log > from
-                    && self.page_extent(now, log, whole, None, room.saturating_sub(HEAD)).upto == record.complete;
+                    && self.store.page_extent(now, log, whole, None, room.saturating_sub(HEAD)).upto == record.complete;
                 return if fits_next { begin_of_log } else { at };
             }
             left = rest - self.entries_len(now, log, after, upto);
@@ -325,7 +325,7 @@ impl States {
         let mut before = after;
         let mut len = 0;
         for slot in self.store.entries_after(log, after) {
-            let entry = self.wire_entry(now, slot);
+            let entry = self.store.wire_entry(now, slot);
             if entry.draft.version > upto {
                 break;
             }

@@ -52,7 +52,7 @@ impl States {
             return SlotContent::Vacant;
         }
         let properties = AttributeEntry {
-            stamp: self.stamp_of(slot),
+            stamp: self.store.stamp_of(slot),
             plain_hash: store.is_plain(slot).then_some(entry.check),
             is_tombstone: entry.is_tombstone(),
             is_durable: !entry.is_ephemeral(),

@@ -2,7 +2,7 @@
 
 use crate::bounded::EntrySlot;
 use crate::context::Context;
-use crate::events::{Event, Key, StateRef};
+use crate::events::{Event, StateRef};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::store::{LogId, Stamp};
@@ -45,11 +45,11 @@ impl States {
     }
 
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are
-    /// [held back](States::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
+    /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(&self, slot: EntrySlot) -> bool {
         !self.store.key(slot).starts_with(&[0])
-            && !self.is_pending(self.stamp_of(slot).log())
-            && !self.is_held_back(slot)
+            && !self.is_pending(self.store.stamp_of(slot).log())
+            && !self.store.is_held_back(slot)
             && !self.estimates.has_lapsed(slot)
     }
 
@@ -74,7 +74,7 @@ impl States {
             return None;
         }
         let draft = store.draft(slot);
-        let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
+        let Stamp { owner, life: generation, version } = self.store.shown_stamp(slot);
         Some(StateView {
             owner,
             life: generation,
@@ -92,12 +92,12 @@ impl States {
     /// Emits [`Event::Changed`] if the key is watched. `removed` says that the key has no value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
         if self.is_watched(slot) {
-            cx.emit(Event::Changed(self.state_ref(slot, removed)));
+            cx.emit(Event::Changed(self.store.state_ref(slot, removed)));
         }
         #[cfg(feature = "net")]
         if let Some(mut tapped) = self.tapped.take() {
             if tapped.watches.matches(self.store.key(slot)) && self.is_shown(slot) {
-                tapped.note(self.state_ref(slot, removed));
+                tapped.note(self.store.state_ref(slot, removed));
             }
             self.tapped = Some(tapped);
         }
@@ -121,25 +121,11 @@ impl States {
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
             if self.store.get(slot).is_ephemeral() && !self.store.get(slot).is_tombstone() && self.is_watched(slot) {
-                cx.emit(Event::Changed(StateRef { follows_owner: true, ..self.state_ref(slot, generation.is_none()) }));
+                cx.emit(Event::Changed(StateRef {
+                    follows_owner: true,
+                    ..self.store.state_ref(slot, generation.is_none())
+                }));
             }
-        }
-    }
-
-    /// Describes the key in a slot for an event.
-    pub(in crate::state) fn state_ref(&self, slot: EntrySlot, removed: bool) -> StateRef {
-        let entry = self.store.get(slot);
-        let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
-        let key = Key::new(self.store.key(slot)).expect("the length was checked when the entry arrived");
-        StateRef {
-            owner,
-            life: generation,
-            version,
-            key,
-            removed,
-            shared: entry.is_shared(),
-            slot,
-            follows_owner: false,
         }
     }
 

@@ -5,10 +5,15 @@ use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::{Dot, Removals, elements_of};
+use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
+use crate::state::spread::receive_pages::replaced_by;
 use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
-use crate::types::{Class, Incarnation, MergeRule, NodeId, Phase, Refusal, Span};
+use crate::types::{Class, Incarnation, MergeRule, Phase, Refusal, Span};
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, StateWant};
+
+/// Each writer of a shared key adds an entry, so members may write such entries up to this many eighths of the limits.
+pub(in crate::state) const WITH_WRITERS_EIGHTHS: usize = 11;
 
 /// A write to one of this node's own keys.
 #[derive(Clone, Copy)]
@@ -82,11 +87,6 @@ impl States {
         if self.watches.add(prefix) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
     }
 
-    /// Returns the maximum length of the value of a key, in bytes.
-    pub(in crate::state) fn value_len_max(&self, cx: &Context, key: &[u8]) -> usize {
-        (cx.params.limits.state_value as usize).min(TEXT_LEN_MAX - key.len())
-    }
-
     /// Writes an entry to this node's [named log](LogKind::Named).
     pub(in crate::state) fn write_own(
         &mut self,
@@ -98,7 +98,7 @@ impl States {
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         check_phase(cx)?;
-        let (got, max) = (value.len(), self.value_len_max(cx, key));
+        let (got, max) = (value.len(), value_len_max(cx, key));
         if got > max {
             return Err(Refusal::ValueTooLong { got, max });
         }
@@ -124,7 +124,7 @@ impl States {
         }
         let id = self.store.log(log).id();
         let mut draft = Draft { version, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
-        let replaced = self.replaced_by(log, &draft).unwrap_or_default();
+        let replaced = replaced_by(&self.store, log, &draft).unwrap_or_default();
         // A tombstone that replaces a durable value is durable too. Otherwise it would end with this node, and the
         // value could come back from a member that had missed the removal.
         let replaces_durable = replaced.iter().any(|slot| !self.store.get(*slot).is_ephemeral());
@@ -136,14 +136,13 @@ impl States {
         self.make_room(cx, members, &draft, &replaced, room)?;
         debug_assert!(self.store.find_version(log, version).is_none(), "no version is used twice");
         let born = Born::ago(now, Span::ZERO);
-        let slot =
-            self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| self.full_refusal(cx, full))?;
+        let slot = self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| full_refusal(cx, full))?;
         debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
         self.store.log_mut(log).complete = version;
         cx.counters.state_written +=
             u64::from(id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer());
         self.on_entry_stored(cx, members, slot, None);
-        self.schedule_round_within(cx, Span::ZERO);
+        schedule_round_within(cx, Span::ZERO);
         self.writers.note_write(id);
         let (unsent, want) =
             (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.generation, after: version - 1 });
@@ -172,7 +171,7 @@ impl States {
     /// checkpoint is ignored if it is implausibly far above it.
     pub(crate) fn last_written_generation(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let (store, me) = (&self.store, cx.me.id);
-        let in_logs = Incarnation::new(self.last_generation_of(me).unwrap_or(0), 0);
+        let in_logs = Incarnation::new(self.store.last_generation_of(me).unwrap_or(0), 0);
         let held = store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
         let named = held.flat_map(|held| {
             let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
@@ -185,23 +184,9 @@ impl States {
         generations.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
     }
 
-    /// Returns the highest generation among the logs of an owner.
-    pub(crate) fn last_generation_of(&self, owner: NodeId) -> Option<u32> {
-        self.store.logs_in(owner, owner).map(|log| self.store.log(log).generation).max()
-    }
-
     /// Returns the error for a write that needs a new log when no slot is free.
     pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
         Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
-    }
-
-    /// Returns the refusal of a write for which there is no room, with the setting that limits the room.
-    pub(in crate::state) fn full_refusal(&self, cx: &Context, full: Full) -> Refusal {
-        let limits = &cx.params.limits;
-        match full {
-            Full::Entries => Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys },
-            Full::Bytes => Refusal::StateFull { what: "limits.state_bytes", max: limits.state_bytes },
-        }
     }
 
     /// Returns the log of this node's present generation, and adds it if there is none.
@@ -210,7 +195,7 @@ impl States {
         let log = self.log_of(cx, members, cx.me.id, generation).ok_or(Self::no_log_refusal(cx))?;
         // No version may be used twice. So the next version must also be higher than those of the entries that this
         // node has lost and received back from other members.
-        let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
+        let last = self.store.last_version(log);
         let record = self.store.log_mut(log);
         record.complete = record.complete.max(last);
         Ok(log)
@@ -263,7 +248,7 @@ impl States {
         let entry: Entry = *self.store.get(slot);
         let (key, value) = self.store.key_value(slot);
         let (key_len, len) = (key.len(), key.len() + value.len());
-        if len > self.scratch.len() || !self.is_intact(slot) {
+        if len > self.scratch.len() || !self.store.is_intact(slot) {
             return false;
         }
         let mut scratch = core::mem::take(&mut self.scratch);
@@ -275,5 +260,19 @@ impl States {
         let written = self.write_own(cx, members, key, value, entry.nature(), ttl);
         self.scratch = scratch;
         written.is_ok()
+    }
+}
+
+/// Returns the maximum length of the value of a key, in bytes.
+pub(in crate::state) fn value_len_max(cx: &Context, key: &[u8]) -> usize {
+    (cx.params.limits.state_value as usize).min(TEXT_LEN_MAX - key.len())
+}
+
+/// Returns the refusal of a write for which there is no room, with the setting that limits the room.
+pub(in crate::state) fn full_refusal(cx: &Context, full: Full) -> Refusal {
+    let limits = &cx.params.limits;
+    match full {
+        Full::Entries => Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys },
+        Full::Bytes => Refusal::StateFull { what: "limits.state_bytes", max: limits.state_bytes },
     }
 }

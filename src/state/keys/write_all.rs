@@ -1,14 +1,14 @@
 //! Writes several attributes at once: all of them, or none if one is refused.
 
 use super::groups::{COMMIT_KEY, MARKER_KEY, plain};
-use super::write::{Room, check_key, check_phase};
+use super::write::{Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::receive_pages::Replaced;
-use crate::state::store::Full;
+use crate::state::store::{Full, Store};
 use crate::types::{Class, Refusal};
 use crate::wire::Nature;
 
@@ -37,10 +37,10 @@ impl States {
         let log = self.own_log(cx, members)?;
         let reserved: [AttributeChange<'a>; 2] = [(MARKER_KEY, Some(&[])), (COMMIT_KEY, Some(&[0; 8]))];
         let reserved = &reserved[..if is_group || self.writes_groups { 2 } else { 0 }];
-        while let Err(full) = self.room_for_all(cx, changes.clone().chain(reserved.iter().copied())) {
+        while let Err(full) = room_for_all(&self.store, cx, changes.clone().chain(reserved.iter().copied())) {
             if !self.forget_older_tombstones(cx, members, &Replaced::new()) {
                 self.note_refusal(cx, members);
-                return Err(self.full_refusal(cx, full));
+                return Err(full_refusal(cx, full));
             }
         }
         if is_group && !self.writes_groups {
@@ -58,29 +58,39 @@ impl States {
         self.commit(cx, members, Class::Urgent);
         Ok(())
     }
+}
 
-    /// Checks that the limits permit the changes together, and that the store has room for them in any order.
-    fn room_for_all<'a>(&self, cx: &Context, changes: impl Iterator<Item = AttributeChange<'a>>) -> Result<(), Full> {
-        let (store, limits) = (&self.store, &cx.params.limits);
-        let (mut new_keys, mut grown, mut shrunk) = (0, 0, 0);
-        for (key, value) in changes {
-            let held = store.find(cx.me.id, key).map(|slot| store.stored_len(slot));
-            if held.is_none() && value.is_none() {
-                continue;
-            }
-            let (before, after) = (held.unwrap_or(0), key.len() + value.map_or(0, <[u8]>::len));
-            new_keys += usize::from(held.is_none());
-            grown += after.saturating_sub(before);
-            shrunk += before.saturating_sub(after);
+/// Whether the limits permit this node to write this many new attributes.
+const fn permits_new_keys(store: &Store, limits: &Limits, new: usize) -> bool {
+    let max = limits.state_keys as usize;
+    store.key_count() as usize + new <= max && store.len() as usize + new <= max * WITH_WRITERS_EIGHTHS / 8
+}
+
+/// Checks that the limits permit the changes together, and that the store has room for them in any order.
+fn room_for_all<'a>(
+    store: &Store,
+    cx: &Context,
+    changes: impl Iterator<Item = AttributeChange<'a>>,
+) -> Result<(), Full> {
+    let limits = &cx.params.limits;
+    let (mut new_keys, mut grown, mut shrunk) = (0, 0, 0);
+    for (key, value) in changes {
+        let held = store.find(cx.me.id, key).map(|slot| store.stored_len(slot));
+        if held.is_none() && value.is_none() {
+            continue;
         }
-        if new_keys > 0 && !self.permits_new_keys(limits, new_keys) {
-            Err(Full::Entries)
-        } else if grown > shrunk && store.bytes_used() + grown - shrunk > limits.state_bytes as usize
-            || grown > store.bytes_left(limits)
-        {
-            Err(Full::Bytes)
-        } else {
-            Ok(())
-        }
+        let (before, after) = (held.unwrap_or(0), key.len() + value.map_or(0, <[u8]>::len));
+        new_keys += usize::from(held.is_none());
+        grown += after.saturating_sub(before);
+        shrunk += before.saturating_sub(after);
+    }
+    if new_keys > 0 && !permits_new_keys(store, limits, new_keys) {
+        Err(Full::Entries)
+    } else if grown > shrunk && store.bytes_used() + grown - shrunk > limits.state_bytes as usize
+        || grown > store.bytes_left(limits)
+    {
+        Err(Full::Bytes)
+    } else {
+        Ok(())
     }
 }

@@ -14,10 +14,8 @@ use crate::bounded::{LogSlot, MemberSlot, TRANSMISSIONS_MAX};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::messages::state_fetch::{MissingState, StateFetch};
-use crate::state::shared::writer_logs::member_behind;
-use crate::state::spread::gossip::{FETCH_SINCE, MAYBE_REMOVED};
-use crate::state::store::{EntryStage, LogKind};
+use crate::state::messages::state_fetch::{FETCH_SINCE, MissingState, StateFetch};
+use crate::state::store::{EntryStage, LogKind, MAYBE_REMOVED};
 use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use crate::wire::{Kind, RawStateWant, StateWant, Writer};
 
@@ -165,7 +163,7 @@ impl States {
         let Some(generation) = sender.slot.map(|slot| members.table.get(slot).incarnation.generation()) else { return };
         let Some(log) = self.store.find_log(sender.id, generation) else { return };
         let complete = self.store.log(log).complete;
-        let last = self.store.last_up_to(log, u64::MAX).map_or(0, |slot| self.store.get(slot).version());
+        let last = self.store.last_version(log);
         if last > complete && self.fetching.gaps.find(sender.id, generation).is_none() {
             // If the table of gaps is full, the next comparison leads to another attempt.
             let _is_recorded = self.add_listed_missing(sender, (sender.id, generation), (complete, last));
@@ -284,7 +282,7 @@ impl States {
     ) -> Option<MemberSlot> {
         let owner = members
             .table
-            .find(member_behind(&self.store, owner))
+            .find(self.store.member_behind(owner))
             .filter(|slot| *slot != former && can_supply(members, *slot));
         owner.or_else(|| {
             let mut peer = [MemberSlot::NONE];
@@ -364,9 +362,7 @@ impl States {
     fn ask_owners_instead(&mut self, members: &Members, supplier: MemberSlot) {
         let may_ask = |slot: &MemberSlot| can_supply(members, *slot) && !members.is_far(*slot);
         let store = &self.store;
-        self.fetching
-            .gaps
-            .ask_owners(supplier, |owner| members.table.find(member_behind(store, owner)).filter(may_ask));
+        self.fetching.gaps.ask_owners(supplier, |owner| members.table.find(store.member_behind(owner)).filter(may_ask));
     }
 
     /// Writes the request for the missing versions that the receiver should have.

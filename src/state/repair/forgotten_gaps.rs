@@ -52,7 +52,7 @@ impl GapSearch {
             if !log.owner_is_up || log.owner == me || log.id().kind() != LogKind::Named {
                 continue;
             }
-            let last = store.last_up_to(slot, u64::MAX).map_or(0, |entry| store.get(entry).version());
+            let last = store.last_version(slot);
             if last > log.complete && gaps.find(log.owner, log.generation).is_none() {
                 has_added |= gaps.add_missing((log.owner, log.generation), (log.complete, last), supplier);
             }

@@ -5,7 +5,7 @@ use crate::bounded::LogSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::state::States;
-use crate::state::spread::gossip::STATE_PAGE_HEAD;
+use crate::state::store::STATE_PAGE_HEAD;
 use crate::wire::{Kind, RawStateWant, StateWant, Writer};
 
 impl States {
@@ -83,12 +83,12 @@ impl States {
         }
         let Some(room) = writer.remaining().checked_sub(STATE_PAGE_HEAD) else { return false };
         let mut base = after;
-        if self.page_extent(now, log, (after, complete), None, room).upto < complete {
+        if self.store.page_extent(now, log, (after, complete), None, room).upto < complete {
             if !writer.is_empty() {
                 return false;
             }
             let earliest = self.store.first_after(log, after);
-            let first = self.first_of_last_that_fit(now, earliest, complete, room);
+            let first = self.store.first_of_last_that_fit(now, earliest, complete, room);
             base = first.map_or(after, |slot| self.store.previous_version(slot).max(after));
         }
         if self.write_state_page(cx, members, writer, log, (base, complete), None).is_none() {

@@ -42,7 +42,7 @@ impl States {
         }
         for slot in store.contributions(key).filter(|slot| *slot != settled) {
             let has_copies = || Contribution::read(store.value(slot)).is_some_and(|held| held.has_only_copies());
-            if new.supersedes(&self.stamp_of(slot)) || has_copies() {
+            if new.supersedes(&self.store.stamp_of(slot)) || has_copies() {
                 self.deadlines.set(now, slot, now);
             }
         }
@@ -127,13 +127,13 @@ impl States {
 
     /// Whether this node still writes to the log of an entry.
     fn is_in_open_log(&self, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
-        let log = self.stamp_of(slot).log();
+        let log = self.store.stamp_of(slot).log();
         self.writers.is_open(log) || log == Self::named_log(cx, members)
     }
 
     /// Whether all members should have an entry: it has settled, and its log has no gap before it.
     pub(super) fn is_at_all_members(&self, cx: &Context, slot: EntrySlot) -> bool {
-        self.store.get(slot).stage() == EntryStage::Settled && !self.is_after_gap(cx, slot)
+        self.store.get(slot).stage() == EntryStage::Settled && !self.store.is_after_gap(cx.me.id, slot)
     }
 
     /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once
@@ -187,7 +187,7 @@ impl States {
         let now = cx.now();
         let entry = *self.store.get(slot);
         debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
-        debug_assert!(!self.is_held_back(slot), "an entry that does not count yet cannot be obsolete");
+        debug_assert!(!self.store.is_held_back(slot), "an entry that does not count yet cannot be obsolete");
         self.drop_for_good(now, slot);
         let log = self.store.log_mut(entry.log());
         if log.is_empty() && !log.owner_is_up {
@@ -209,7 +209,7 @@ impl States {
         let entry = *self.store.get(expired);
         self.retract_unseen_targets(cx, members, expired);
         for _ in 0..REMOVED_WITH_EXPIRED_MAX {
-            if !self.still_holds(expired, &entry) {
+            if !self.store.still_holds(expired, &entry) {
                 return;
             }
             let Some(slot) = self.replaced_by_expired(expired) else { return };
@@ -293,7 +293,8 @@ impl States {
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let Some(key) = Key::new(self.store.key(slot)) else { return false };
         let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
-        let written = self.write_to_log(cx, members, self.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
+        let written =
+            self.write_to_log(cx, members, self.store.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
         cx.counters.state_refused += u64::from(written.is_err());
         written.is_ok()
     }

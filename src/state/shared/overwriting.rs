@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
+use crate::state::keys::write::value_len_max;
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
@@ -169,7 +170,7 @@ impl States {
     ) -> Result<(), Refusal> {
         let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
         let mut scratch = self.take_scratch();
-        let max = self.value_len_max(cx, key);
+        let max = value_len_max(cx, key);
         let len = ContributionWriter::with(&head, &mut scratch[..max], &[])
             .and_then(|mut writer| (self.name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len()));
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
@@ -204,7 +205,8 @@ impl States {
     /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
     fn may_be_held_elsewhere(&self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
         let log = self.store.find_log(stamp.owner, stamp.life);
-        let has_entry = || self.store.contributions(key).any(|slot| self.stamp_of(slot).has_same_generation(stamp));
+        let has_entry =
+            || self.store.contributions(key).any(|slot| self.store.stamp_of(slot).has_same_generation(stamp));
         let is_gone = log.is_none_or(|log| self.writer_slot(members, log).is_none());
         !self.is_void(stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
     }

@@ -203,7 +203,7 @@ impl States {
         let is_final = |held: &Held<'_>| {
             self.is_closed(held.stamp.log())
                 && !self.store.log(log_of(held)).owner_is_up
-                && !self.is_after_gap(cx, held.slot)
+                && !self.store.is_after_gap(cx.me.id, held.slot)
                 && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(key, &stamp))
         };
         self.counting(key).filter(|held| is_set(held) && is_final(held)).for_each(|held| spent.insert(log_of(&held)));

@@ -104,11 +104,11 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 
 impl States {
     /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
-    /// tombstones, for entries that [wait for earlier versions](States::is_held_back), and for those of a checkpoint
+    /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for those of a checkpoint
     /// that is not installed.
     pub(in crate::state) fn held_at(&self, slot: EntrySlot) -> Option<Held<'_>> {
-        let (entry, stamp) = (self.store.get(slot), self.stamp_of(slot));
-        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.is_held_back(slot) {
+        let (entry, stamp) = (self.store.get(slot), self.store.stamp_of(slot));
+        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.store.is_held_back(slot) {
             return None;
         }
         let (key, value) = self.store.key_value(slot);
@@ -247,10 +247,10 @@ impl States {
         let rule = self.held_at(slot).map(|held| held.head.rule);
         let merges =
             rule != Some(MergeRule::Conflict) && self.contributions_to(key).all(|held| Some(held.head.rule) == rule);
-        let is_sum = self.stamp_of(slot).log().kind() == LogKind::Checkpoint;
+        let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
         if !merges && !is_sum && matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
             cx.counters.state_conflicts += 1;
-            let conflict = self.state_ref(slot, false);
+            let conflict = self.store.state_ref(slot, false);
             cx.emit(Event::Conflict(conflict));
         }
     }
@@ -261,7 +261,7 @@ impl States {
         key: &'a [u8],
     ) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
         self.judged(key).map(|(held, is_superseded)| SharedContribution {
-            stamp: self.shown_stamp(held.slot),
+            stamp: self.store.shown_stamp(held.slot),
             rule: held.head.rule,
             absent: held.head.absent,
             dominated: held.head.retracts || is_superseded,

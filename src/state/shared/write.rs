@@ -6,9 +6,8 @@ use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::encoding::element_len_max;
-use crate::state::encoding::{ContributionHead, ContributionWriter, LOGICAL_BITS};
-use crate::state::keys::write::{check_key, check_phase};
+use crate::state::encoding::{ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
+use crate::state::keys::write::{check_key, check_phase, value_len_max};
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
@@ -124,7 +123,7 @@ impl States {
         encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Encoded, Refusal>,
     ) -> Result<bool, Refusal> {
         let mut scratch = self.take_scratch();
-        let room = self.value_len_max(cx, write.key);
+        let room = value_len_max(cx, write.key);
         let encoded = encode(self, cx, &mut scratch[..room]);
         let result = encoded.and_then(|Encoded { len, is_whole }| {
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };

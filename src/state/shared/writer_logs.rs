@@ -16,18 +16,17 @@
 use arrayvec::ArrayVec;
 
 use super::SharedOp;
-use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
+use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::keys::write::Room;
-use crate::state::store::{LogId, LogKind, Stamp, Store};
-use crate::types::{BootId, MergeRule, NodeId, Refusal, Span};
+use crate::state::store::{HEADER_KEY, LogId, LogKind};
+use crate::types::{MergeRule, NodeId, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
 
 /// The protocol version from which on members write shared keys to logs of their own, and fold them.
 const FOLDS_SINCE: u8 = 4;
-const HEADER_KEY: &[u8] = b"\0writer";
 /// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
 /// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
@@ -136,27 +135,6 @@ pub(crate) fn era_at(wall_ms: u64) -> u32 {
     (wall_ms / 1_000).min(CLOCK_ERA_MAX) as u32
 }
 
-/// The process that writes a log, as the log's header states it.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct Writer {
-    pub id: NodeId,
-    pub boot: BootId,
-    generation: u32,
-}
-
-fn header_of(store: &Store, owner: NodeId) -> Option<Writer> {
-    let (id, rest) = store.value(store.find(owner, HEADER_KEY)?).split_first_chunk()?;
-    let (boot, generation) = rest.split_first_chunk()?;
-    let (id, boot) = (NodeId::from_u64(u64::from_le_bytes(*id)), BootId::from_u64(u64::from_le_bytes(*boot)));
-    Some(Writer { id, boot, generation: u32::from_le_bytes(*generation.first_chunk()?) })
-}
-
-/// Returns the id of the member that writes the log with this owner id. Logs of shared keys have made-up owner ids, and
-/// their first entry says who writes them. Returns `owner` itself if there is no such entry.
-pub(in crate::state) fn member_behind(store: &Store, owner: NodeId) -> NodeId {
-    header_of(store, owner).map_or(owner, |writer| writer.id)
-}
-
 impl States {
     /// Sets the wall clock for the logs of this process.
     #[cfg(feature = "net")]
@@ -196,13 +174,7 @@ impl States {
         };
         // A former process with the same boot id may have used an id. There are more candidates than logs.
         let mut ids = (opened..=opened + u64::from(self.store.log_count())).map(with_number);
-        ids.find(|id| self.is_unused(*id)).unwrap_or(with_number(opened))
-    }
-
-    /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under
-    /// reserved keys.
-    pub(in crate::state) fn is_unused(&self, id: LogId) -> bool {
-        self.store.logs_in(id.owner, id.owner).next().is_none()
+        ids.find(|id| self.store.is_unused(*id)).unwrap_or(with_number(opened))
     }
 
     /// Makes a log that was just written the open log for its [`Role`].
@@ -245,15 +217,10 @@ impl States {
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
     }
 
-    /// Returns the writer from the header of a writer log.
-    pub(in crate::state) fn writer_of(&self, log: LogId) -> Option<Writer> {
-        log.kind().is_of_writer().then(|| header_of(&self.store, log.owner))?
-    }
-
     /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
     pub(in crate::state) fn writer_slot(&self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
         let record = self.store.log(log);
-        let Some(writer) = self.writer_of(record.id()) else {
+        let Some(writer) = self.store.writer_of(record.id()) else {
             return members.table.find(record.owner).filter(|_| record.owner_is_up);
         };
         let is_up =
@@ -261,26 +228,8 @@ impl States {
         members.table.find(writer.id).filter(is_up)
     }
 
-    /// Returns the internal ids of the writes to shared keys that the program sees under the id `shown`.
-    pub(in crate::state) fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
-        let is_of_writer = move |id: LogId| {
-            self.writer_of(id).is_some_and(|writer| (writer.id, writer.generation) == (shown.owner, shown.life))
-        };
-        let logs = self.store.logs().filter(move |log| is_of_writer(self.store.log(*log).id()));
-        let slots = logs.filter_map(move |log| self.store.find_version(log, shown.version.saturating_add(1)));
-        slots.filter(|slot| self.store.get(*slot).is_shared()).map(|slot| self.stamp_of(slot))
-    }
-
     /// Whether a log is this node's named log, or one of its recent writer logs.
     pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
         log == Self::named_log(cx, members) || self.writers.recent.contains(&log)
-    }
-
-    /// Returns the id under which the program sees a write. For a log of shared keys, it has the member's id and
-    /// generation instead of the log's. The version is then one less, because the log's first entry is hidden.
-    pub(in crate::state) fn shown_stamp(&self, slot: EntrySlot) -> Stamp {
-        let stamp = self.stamp_of(slot);
-        let version = stamp.version - 1;
-        self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.generation, version })
     }
 }

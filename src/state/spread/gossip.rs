@@ -4,17 +4,11 @@ use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::config::Sends;
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
-use crate::state::store::{EntryStage, Log, SENDS_DONE};
+use crate::state::messages::state_fetch::FETCH_SINCE;
+use crate::state::store::{Log, PageExtent, SENDS_DONE, STATE_PAGE_HEAD, Store};
 use crate::state::{States, UrgentPush};
-use crate::types::{Class, Instant, Span};
-use crate::wire::{Kind, RawStatePage, SECTION_HEADER, STATE_ENTRY_MAX, StateEntry, StateHead, Writer};
-
-/// The maximum number of entries in a page. A page is a section of a datagram. Each section counts its records in one
-/// byte, and the head of the page is one of the records.
-const ENTRIES_MAX: usize = u8::MAX as usize - 1;
-
-/// The number of bytes that a page takes in a datagram before its first entry.
-pub(in crate::state) const STATE_PAGE_HEAD: usize = SECTION_HEADER + size_of::<RawStatePage>();
+use crate::types::{Class, Span};
+use crate::wire::{Kind, STATE_ENTRY_MAX, StateHead, Writer};
 
 /// While the budget for eager pushes is spent, this node tries this many times per gossip interval to push urgent
 /// changes.
@@ -29,17 +23,6 @@ pub(in crate::state) struct WrittenPage {
     pub last: Option<EntrySlot>,
 }
 
-/// The part of a log that fits into a page.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct PageExtent {
-    /// The slot of the first entry of the page.
-    first: Option<EntrySlot>,
-    /// The last version that the page covers. Nothing fits if this is the version after which the page begins.
-    pub upto: u64,
-    /// The slot of an entry that a memory error has damaged. The page ends before it.
-    corrupt: Option<EntrySlot>,
-}
-
 /// The reason for which changes are written into a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Occasion {
@@ -50,31 +33,6 @@ enum Occasion {
 }
 
 impl States {
-    /// Returns how often this node sends each change. By default, only one change in
-    /// [`Config::one_miss_in`](crate::Config::one_miss_in) then misses a member, which gets it by anti-entropy once it
-    /// has [settled](crate::state).
-    pub(super) fn sends_per_entry(&mut self, cx: &mut Context, members: &Members) -> u32 {
-        let sends = match cx.params.sends {
-            Sends::Derived => members.timing.sends,
-            Sends::Times(n) => n,
-            // `Entry::sends` never reaches this number by counting, so the entry is sent for ever.
-            Sends::Endless => return u32::from(SENDS_DONE),
-        };
-        sends.min(crate::bounded::TRANSMISSIONS_MAX)
-    }
-
-    /// Schedules a gossip round, because there are changes to send. If gossip rounds have stopped, the first one comes
-    /// at a random time within `wait_max`, unless all rounds of this node have a fixed phase.
-    pub(in crate::state) fn schedule_round_within(&mut self, cx: &mut Context, wait_max: Span) {
-        let now = cx.now();
-        if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
-            let within = wait_max.as_micros() as u32;
-            let wait = if within == 0 { 0 } else { cx.rng.below(within) };
-            cx.arm(Timer::Gossip, cx.next_round().min(now + Span::micros(u64::from(wait))));
-        }
-        cx.arm_gossip_round();
-    }
-
     /// Whether there are changes to send in gossip rounds, and this node sends changes unasked.
     pub(crate) fn has_state_to_send(&self, cx: &Context) -> bool {
         self.pushes_state(cx) && !self.has_gossiped_all()
@@ -131,7 +89,7 @@ impl States {
         room_left: usize,
     ) -> bool {
         let now = cx.now();
-        let (sends, receiver_id) = (self.sends_per_entry(cx, members), members.table.get(receiver).id);
+        let (sends, receiver_id) = (sends_per_entry(cx, members), members.table.get(receiver).id);
         while writer.remaining() > room_left {
             let Some((log, times)) = self.gossip_queue.least_sent(class as usize) else { return true };
             self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
@@ -143,7 +101,7 @@ impl States {
             if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver.number() + 1 {
                 // The receiver has written these entries, or has sent the latest of them to this node. So it should
                 // have them already, and they count as sent.
-                self.count_sends(log, base, upto);
+                self.store.count_sends(log, base, upto);
                 self.gossip_queue.add_to_burst(log);
                 self.gossip_queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
                 continue;
@@ -151,8 +109,8 @@ impl States {
             let continues = record.burst == self.burst;
             let base = if continues { record.burst_upto } else { base };
             let Some(room) = writer.remaining().checked_sub(STATE_PAGE_HEAD) else { return false };
-            let extent = self.page_extent(now, log, (base, upto), None, room);
-            if self.note_unfitting_entry(now, writer, base, &extent) {
+            let extent = self.store.page_extent(now, log, (base, upto), None, room);
+            if self.store.note_unfitting_entry(now, writer, base, &extent) {
                 // The first entry is too long for any datagram to this receiver. Send its first piece, so that the
                 // receiver requests the others. Then send the later entries of the log, if the receiver accepts pages
                 // after a gap. Otherwise continue with the next log.
@@ -162,11 +120,11 @@ impl States {
                 let first = extent.first.map(|slot| self.store.get(slot).version());
                 let announced = extent.first.map_or(0, |slot| self.write_piece(now, writer, slot, (base, 0)).0);
                 if let Some(version) = first.filter(|_| announced > 0) {
-                    cx.counters.state_told += self.count_sends(log, base, version);
+                    cx.counters.state_told += self.store.count_sends(log, base, version);
                 }
                 let takes_gaps = members.table.get(receiver).protocol.1 >= FETCH_SINCE;
                 if let Some(first) = first.filter(|first| takes_gaps && *first < upto) {
-                    self.count_sends(log, base, first);
+                    self.store.count_sends(log, base, first);
                     let record = self.store.log_mut(log);
                     (record.burst, record.burst_upto) = (self.burst, first);
                 } else {
@@ -175,7 +133,7 @@ impl States {
                 }
                 continue;
             }
-            if extent.upto < upto && !continues && self.skip_older_changes(cx, members, log) {
+            if extent.upto < upto && !continues && skip_older_changes(&mut self.store, cx, members, log) {
                 continue;
             }
             let Some(page) = self.write_page_extent(cx, members, writer, log, base, extent) else { return false };
@@ -186,7 +144,7 @@ impl States {
             } else {
                 self.gossip_queue.add_to_burst(log);
             }
-            cx.counters.state_told += self.count_sends(log, base, page.upto);
+            cx.counters.state_told += self.store.count_sends(log, base, page.upto);
             self.gossip_queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
         }
         false
@@ -216,64 +174,6 @@ impl States {
         (self.store.get(first).version() <= upto).then_some((before, upto))
     }
 
-    /// If the changes of a log do not all fit into one datagram, stops sending the older ones in gossip rounds. A
-    /// member that lacks them requests them, as fast as it can receive them (see `fetch`). Returns whether there were
-    /// such changes.
-    fn skip_older_changes(&mut self, cx: &mut Context, members: &Members, log: LogSlot) -> bool {
-        let now = cx.now();
-        let store = &self.store;
-        let room = cx.params.max_datagram - members.overhead() - STATE_PAGE_HEAD;
-        let Some(first) = self.first_of_last_that_fit(now, store.entries_to_gossip(log).next(), u64::MAX, room) else {
-            return false;
-        };
-        let version = store.get(first).version();
-        let skipped_any = store.entries_to_gossip(log).next() != Some(first);
-        self.store.end_gossip_while(log, |entry| entry.version() < version);
-        skipped_any
-    }
-
-    /// Returns the first slot of the longest suffix that fits into `room` bytes, among the entries from the slot `from`
-    /// up to the version `upto`. The last entry is always included, even if it does not fit.
-    pub(in crate::state) fn first_of_last_that_fit(
-        &self,
-        now: Instant,
-        from: Option<EntrySlot>,
-        upto: u64,
-        room: usize,
-    ) -> Option<EntrySlot> {
-        let store = &self.store;
-        let len = |slot: EntrySlot| self.wire_entry(now, slot).wire_len(store.previous_version(slot));
-        let (mut first, mut next, mut total) = (from?, from, 0);
-        while let Some(slot) = next.filter(|slot| store.get(*slot).version() <= upto) {
-            total += len(slot);
-            while total > room && first != slot {
-                total -= len(first);
-                first = store.next_in_log(first)?;
-            }
-            next = store.next_in_log(slot);
-        }
-        Some(first)
-    }
-
-    /// Counts one more transmission for each entry after the version `base` and up to `upto`. Returns the number of
-    /// these entries.
-    fn count_sends(&mut self, log: LogSlot, base: u64, upto: u64) -> u64 {
-        let mut entries = 0;
-        let mut next = self.store.first_after(log, base);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            let entry = self.store.get_mut(slot);
-            if entry.version() > upto {
-                break;
-            }
-            if entry.sends < MAYBE_REMOVED - 1 {
-                entry.sends += 1;
-            }
-            entries += 1;
-        }
-        entries
-    }
-
     /// Writes a page with all entries of a log after the version `base` and up to `upto`, as far as there is room.
     /// Returns how far the page reaches, or `None` if not even one entry fits. Checks once more that each entry is what
     /// its owner wrote (rule R20 in `docs/rules.md`). `at_base` is the slot of the entry with the version `base`, if
@@ -289,12 +189,12 @@ impl States {
     ) -> Option<WrittenPage> {
         let now = cx.now();
         let room = writer.remaining().checked_sub(STATE_PAGE_HEAD)?;
-        let extent = self.page_extent(now, log, (base, upto), at_base, room);
-        self.note_unfitting_entry(now, writer, base, &extent);
+        let extent = self.store.page_extent(now, log, (base, upto), at_base, room);
+        self.store.note_unfitting_entry(now, writer, base, &extent);
         self.write_page_extent(cx, members, writer, log, base, extent)
     }
 
-    /// Writes the part of a log that [`Self::page_extent`] has found to fit.
+    /// Writes the part of a log that [`Store::page_extent`](crate::state::store::Store::page_extent) has found to fit.
     fn write_page_extent(
         &mut self,
         cx: &mut Context,
@@ -317,7 +217,7 @@ impl States {
         cx.counters.sent_one(Kind::StatePage);
         let (mut before, mut last, mut next) = (base, None, extent.first);
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
-            let entry = self.wire_entry(now, slot);
+            let entry = self.store.wire_entry(now, slot);
             let written = entry.write(before, writer);
             debug_assert!(written, "room was counted");
             (before, last, next) = (entry.draft.version, Some(slot), self.store.next_in_log(slot));
@@ -325,70 +225,9 @@ impl States {
         Some(WrittenPage { upto, last })
     }
 
-    /// If a page stays empty because its first entry does not fit, records in the writer how long a datagram with only
-    /// this entry would be. Returns whether that is longer than any datagram to this receiver.
-    fn note_unfitting_entry(&self, now: Instant, writer: &mut Writer<'_>, base: u64, extent: &PageExtent) -> bool {
-        let first = extent.first.filter(|_| extent.upto <= base && extent.corrupt.is_none());
-        first
-            .is_some_and(|slot| writer.note_entry_left_out(STATE_PAGE_HEAD + self.wire_entry(now, slot).wire_len(base)))
-    }
-
-    /// Returns how far the entries of a log after the version `base` and up to `upto` fit into `room` bytes. No version
-    /// in this range may be missing here, because receivers drop the entries that a page does not have (rule R13 in
-    /// `docs/rules.md`). `at_base` is the slot of the entry with the version `base`, if the caller knows it.
-    pub(in crate::state) fn page_extent(
-        &self,
-        now: Instant,
-        log: LogSlot,
-        (base, upto): (u64, u64),
-        at_base: Option<EntrySlot>,
-        room: usize,
-    ) -> PageExtent {
-        let (mut left, mut before) = (room, base);
-        let (store, &Log { owner, generation, .. }) = (&self.store, self.store.log(log));
-        let is_there = |slot: &EntrySlot| {
-            store.try_get(*slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, base))
-        };
-        let (in_front, first) = match at_base.filter(is_there) {
-            Some(at_base) => (Some(at_base), store.next_in_log(at_base)),
-            None => store.neighbours(log, base),
-        };
-        // The first entry of the page was found as the successor of the entry in front of it. If a memory error has
-        // changed the version of the entry in front, the page would lack some entries. So check that entry too.
-        let in_front = in_front.filter(|slot| !store.draft(*slot).is_whole(owner, generation));
-        if in_front.is_some() {
-            return PageExtent { first, upto: base, corrupt: in_front };
-        }
-        let mut next = first;
-        for nth in 0.. {
-            let Some(slot) = next else { break };
-            let entry = self.wire_entry(now, slot);
-            if !entry.draft.is_whole(owner, generation) {
-                return PageExtent { first, upto: before, corrupt: Some(slot) };
-            }
-            if entry.draft.version > upto {
-                break;
-            }
-            let Some(rest) = left.checked_sub(entry.wire_len(before)).filter(|_| nth < ENTRIES_MAX) else {
-                return PageExtent { first, upto: before, corrupt: None };
-            };
-            (left, before, next) = (rest, entry.draft.version, store.next_in_log(slot));
-        }
-        PageExtent { first, upto, corrupt: None }
-    }
-
     /// Whether no version of a log after `base` and up to `upto` is missing here.
     pub(super) fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
         upto <= log.complete || self.fetching.gaps.is_held((log.owner, log.generation), (base, upto))
-    }
-
-    /// Returns an entry in its wire form. The age is left out if the entry has [settled](crate::state) and never
-    /// expires.
-    pub(in crate::state) fn wire_entry(&self, now: Instant, slot: EntrySlot) -> StateEntry<'_> {
-        let entry = self.store.get(slot);
-        let lasting = entry.stage() == EntryStage::Settled && !entry.has_ttl() && !entry.is_tombstone();
-        let age_ms = (!lasting).then(|| u32::try_from(entry.born.age(now).as_millis()).unwrap_or(u32::MAX));
-        StateEntry { draft: self.store.draft(slot), age_ms }
     }
 
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.
@@ -451,11 +290,42 @@ impl States {
     }
 }
 
-/// The protocol version from which on members answer a state-fetch, and accept pages that begin after a gap. Members of
-/// version 1 know only state-wants, which ask for everything after a version.
-pub(in crate::state) const FETCH_SINCE: u8 = 2;
+/// Returns how often this node sends each change. By default, only one change in
+/// [`Config::one_miss_in`](crate::Config::one_miss_in) then misses a member, which gets it by anti-entropy once it
+/// has [settled](crate::state).
+pub(super) fn sends_per_entry(cx: &Context, members: &Members) -> u32 {
+    let sends = match cx.params.sends {
+        Sends::Derived => members.timing.sends,
+        Sends::Times(n) => n,
+        // `Entry::sends` never reaches this number by counting, so the entry is sent for ever.
+        Sends::Endless => return u32::from(SENDS_DONE),
+    };
+    sends.min(crate::bounded::TRANSMISSIONS_MAX)
+}
 
-/// A sentinel in [`Entry::sends`](crate::state::store::Entry::sends) for an entry that a peer no longer has, while this
-/// node lacks some versions of the log. Either the key was removed, or one of the missing writes has replaced it. So
-/// the entry stays until all missing versions have arrived.
-pub(in crate::state) const MAYBE_REMOVED: u8 = SENDS_DONE - 1;
+/// Schedules a gossip round, because there are changes to send. If gossip rounds have stopped, the first one comes
+/// at a random time within `wait_max`, unless all rounds of this node have a fixed phase.
+pub(in crate::state) fn schedule_round_within(cx: &mut Context, wait_max: Span) {
+    let now = cx.now();
+    if cx.params.gossip_phase.is_none() && !cx.is_armed(Timer::Gossip) {
+        let within = wait_max.as_micros() as u32;
+        let wait = if within == 0 { 0 } else { cx.rng.below(within) };
+        cx.arm(Timer::Gossip, cx.next_round().min(now + Span::micros(u64::from(wait))));
+    }
+    cx.arm_gossip_round();
+}
+
+/// If the changes of a log do not all fit into one datagram, stops sending the older ones in gossip rounds. A
+/// member that lacks them requests them, as fast as it can receive them (see `fetch`). Returns whether there were
+/// such changes.
+fn skip_older_changes(store: &mut Store, cx: &mut Context, members: &Members, log: LogSlot) -> bool {
+    let now = cx.now();
+    let room = cx.params.max_datagram - members.overhead() - STATE_PAGE_HEAD;
+    let Some(first) = store.first_of_last_that_fit(now, store.entries_to_gossip(log).next(), u64::MAX, room) else {
+        return false;
+    };
+    let version = store.get(first).version();
+    let skipped_any = store.entries_to_gossip(log).next() != Some(first);
+    store.end_gossip_while(log, |entry| entry.version() < version);
+    skipped_any
+}

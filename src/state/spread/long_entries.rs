@@ -5,6 +5,7 @@
 //! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
 //! again.
 
+use super::receive_pages::{is_own_present_log, is_plausible_page};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot, boxed_slice};
 use crate::config::Limits;
 use crate::context::{Context, Sender};
@@ -87,7 +88,7 @@ impl States {
         (base, first): (u64, u8),
     ) -> (u8, bool) {
         let record = self.store.log(self.store.get(slot).log());
-        let entry = self.wire_entry(now, slot);
+        let entry = self.store.wire_entry(now, slot);
         let upto = entry.draft.version;
         debug_assert!(self.has_all_between(record, (base, upto)), "receivers drop what a page omits");
         let head = StateHead {
@@ -120,7 +121,7 @@ impl States {
         }
         self.on_page_from(cx, members, sender.slot);
         let Some(log) = self.log_of_piece(cx, members, sender, piece) else { return };
-        if self.store.log(log).lost && self.is_own_present_log(cx, members, owner, generation) {
+        if self.store.log(log).lost && is_own_present_log(cx, members, owner, generation) {
             // A memory error has destroyed an entry somewhere in this log.
             self.request_damaged_log(sender, log);
         }
@@ -176,10 +177,10 @@ impl States {
     ) -> Option<LogSlot> {
         let ((owner, generation), (_, upto)) = (piece.log(), piece.versions());
         let held = self.store.find_log(owner, generation);
-        if self.is_own_present_log(cx, members, owner, generation) {
+        if is_own_present_log(cx, members, owner, generation) {
             return if self.note_unwritten(cx, members, sender, generation, upto) { None } else { held };
         }
-        if !self.is_plausible_page(cx, members, held, (owner, generation), upto) {
+        if !is_plausible_page(&self.store, cx, members, held, (owner, generation), upto) {
             return None;
         }
         held.or_else(|| self.log_for_page(cx, members, (owner, generation)))

@@ -3,6 +3,7 @@
 //! Usually such a page has nothing new. But it can show that another process has written under this node's name, that
 //! the sender has dropped or ignored an entry, or it can supply an entry that a memory error has destroyed here.
 
+use super::receive_pages::source_of;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
@@ -12,11 +13,6 @@ use crate::types::NodeId;
 use crate::wire::{StateEntry, WholePage};
 
 impl States {
-    /// Whether a log belongs to this node's own name, and to its present generation or a later one.
-    pub(super) fn is_own_present_log(&self, cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
-        owner == cx.me.id && cx.is_member() && generation >= members.table.get(LOCAL_SLOT).incarnation.generation()
-    }
-
     /// Handles a page under this node's own name, from its present generation or a later one. If the page has writes
     /// that this node never made, another process with the same name has made them, and no member remembered that when
     /// this node joined. This node then takes a higher generation and writes its entries again (rules R1 and R9 in
@@ -99,7 +95,7 @@ impl States {
         page: &WholePage<'_>,
     ) {
         self.on_page_from(cx, members, sender.slot);
-        let source = self.source_of(members, sender, page);
+        let source = source_of(members, sender, page);
         for entry in page.entries() {
             let _result = self.apply_entry(cx, members, log, &entry, &source);
         }

@@ -6,6 +6,7 @@
 //! its header shows whether the fingerprints are equal now. This ping does not serve failure detection: if no ack
 //! comes, nobody is suspected.
 
+use super::gossip::sends_per_entry;
 use crate::bounded::MemberSlot;
 use crate::config::Sends;
 use crate::context::{Context, Message};
@@ -75,7 +76,7 @@ impl States {
     /// from that of a peer. It asks in as many rounds as a node that pushes would use to send a change.
     pub(in crate::state) fn begin_pulling(&mut self, cx: &mut Context, members: &Members) {
         if cx.params.state_mode == Mode::Pull {
-            self.pull_rounds_left = self.sends_per_entry(cx, members);
+            self.pull_rounds_left = sends_per_entry(cx, members);
             cx.arm_gossip_round();
         }
     }

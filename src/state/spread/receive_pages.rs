@@ -8,17 +8,17 @@
 //! Writer logs and checkpoints have a stricter rule, because every removal raises their floor. If a page omits an entry
 //! above the floor, that entry was only superseded, by a write that may never arrive. So the entry stays until its
 //! successor arrives, and a node that has neither accepts it. Otherwise the crash of a writer could lose all its
-//! earlier additions to a counter. For the same reason, entries after a gap are [held back](States::is_held_back).
+//! earlier additions to a counter. For the same reason, entries after a gap are [held back](crate::state::store::Store::is_held_back).
 
 use arrayvec::ArrayVec;
 
-use super::gossip::MAYBE_REMOVED;
+use super::gossip::schedule_round_within;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender, Timer};
-use crate::members::Members;
+use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Contribution;
-use crate::state::store::{Born, Log, LogId, LogKind, SENDS_DONE, Stamp};
+use crate::state::store::{Born, Log, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
 
@@ -88,7 +88,7 @@ impl States {
             cx.counters.state_corrupt += 1;
             return;
         };
-        if self.is_own_present_log(cx, members, head.owner, head.life) {
+        if is_own_present_log(cx, members, head.owner, head.life) {
             self.on_own_generation(cx, members, sender, page);
             self.handle_omitted_entries(cx, members, page);
             self.commit(cx, members, Class::Normal);
@@ -103,13 +103,15 @@ impl States {
         }
         let held = self.store.find_log(head.owner, head.life);
         // A snapshot needs no plausibility check, because this node has accepted its entries before.
-        if !self.is_restoring() && !self.is_plausible_page(cx, members, held, (head.owner, head.life), head.upto) {
+        if !self.is_restoring()
+            && !is_plausible_page(&self.store, cx, members, held, (head.owner, head.life), head.upto)
+        {
             return;
         }
         self.on_page_from(cx, members, sender.slot);
         if let Some(log) = held.or_else(|| self.log_for_page(cx, members, (head.owner, head.life))) {
             if self.estimates.is_in_doubt() && !self.is_restoring() {
-                self.compare_ages(cx, members, (sender, self.source_of(members, sender, page).transit), page);
+                self.compare_ages(cx, members, (sender, source_of(members, sender, page).transit), page);
             }
             self.apply_to_log(cx, members, sender, log, page);
             self.install_if_complete(cx, members, log);
@@ -150,7 +152,7 @@ impl States {
         let record = self.store.log(log);
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
         // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
-        let floor = if head.partial || self.is_about_to_end(log, head.floor) { 0 } else { head.floor };
+        let floor = if head.partial || self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete, owner_is_up) = (record.needed_after(floor), record.complete, record.owner_is_up);
         if head.base > needed || self.fetching.gaps.find(head.owner, head.life).is_some() {
             self.apply_page_with_gaps(cx, members, sender, log, page, needed);
@@ -178,43 +180,6 @@ impl States {
         debug_assert!(complete <= log.complete, "a page never lowers the watermark");
         log.floor = log.floor.max(floor.min(head.upto).min(log.complete));
         self.note_root_change(now, root);
-    }
-
-    /// Whether the sender has forgotten more versions (up to `floor`) only because an entry has expired there a little
-    /// earlier than here. The log need not be fetched again then.
-    fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
-        let record = self.store.log(log);
-        floor > record.floor
-            && record.id().kind() != LogKind::Named
-            && self.store.find_version(log, floor).is_some_and(|slot| self.store.get(slot).has_ttl())
-    }
-
-    /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
-    /// this node has it. An implausible page is counted, and its sender is reported.
-    ///
-    /// This catches only gross errors. The owner corrects the others: see [`States::raise_above_unwritten`].
-    pub(super) fn is_plausible_page(
-        &self,
-        cx: &mut Context,
-        members: &Members,
-        held: Option<LogSlot>,
-        (owner, generation): (NodeId, u32),
-        upto: u64,
-    ) -> bool {
-        let Some(log) = held else {
-            let is_plausible = members.is_plausible_generation(cx, owner, generation);
-            if !is_plausible {
-                cx.note_implausible_claim();
-            }
-            return is_plausible;
-        };
-        let &Log { complete, complete_before_refetch, .. } = self.store.log(log);
-        let known = complete.max(complete_before_refetch);
-        let is_plausible = known == 0 || upto <= known + PLAUSIBLE_AHEAD;
-        if !is_plausible {
-            cx.note_implausible_version();
-        }
-        is_plausible
     }
 
     /// Applies a page of a log that has gaps: versions that are missing here, although later ones are held or are in
@@ -264,13 +229,6 @@ impl States {
         self.note_root_change(now, root);
     }
 
-    /// Returns the facts about a page that are needed to apply each of its entries.
-    pub(super) fn source_of(&self, members: &Members, sender: Sender, page: &WholePage<'_>) -> PageSource {
-        let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
-        let floor = if page.head().partial { 0 } else { page.head().floor };
-        PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2, floor }
-    }
-
     /// Drops entries that are held here and missing from the page. The sender has everything up to the end of the page,
     /// so these entries were superseded or removed, or have expired (rules R13 and R14 in `docs/rules.md`). If the log
     /// has gaps, only marks these entries, because a gap may have a later write of the same key. Adds to
@@ -305,7 +263,7 @@ impl States {
                 Some(_) | None if head.lost || entry.is_ephemeral() && head.partial => continue,
                 Some(_) | None if version > head.floor && self.store.log(log).id().kind() != LogKind::Named => continue,
                 // The key is not gone: the page has a later write of it.
-                Some(_) | None if self.is_replaced_by(slot, log, page) => continue,
+                Some(_) | None if self.store.is_replaced_by(slot, log, page) => continue,
                 Some(_) | None => {}
             }
             if let Some(index) = gaps {
@@ -317,15 +275,6 @@ impl States {
             }
             self.drop_omitted(cx, slot);
         }
-    }
-
-    /// Whether a page has a later write of the same key that will be applied.
-    fn is_replaced_by(&self, slot: EntrySlot, log: LogSlot, page: &WholePage<'_>) -> bool {
-        let store = &self.store;
-        let (held, shared, complete) = (store.key(slot), store.get(slot).is_shared(), store.log(log).complete);
-        page.entries()
-            .map(|entry| entry.draft)
-            .any(|draft| draft.version > complete && draft.key == held && draft.nature.shared == shared)
     }
 
     /// Applies the entries of a page that are above the [watermark](crate::state) or in `reused_versions`. Returns
@@ -341,7 +290,7 @@ impl States {
     ) -> bool {
         let now = cx.now();
         let head = page.head();
-        let source = self.source_of(members, sender, page);
+        let source = source_of(members, sender, page);
         let mut any_new = false;
         let advances = watermark == Watermark::Advances;
         let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
@@ -381,7 +330,7 @@ impl States {
             self.on_new_entry_from(sender.slot);
             // The page has brought something new. Begin the next gossip round early, so that a change spreads as fast
             // as in a cluster whose members also pull changes.
-            self.schedule_round_within(cx, cx.params.gossip_interval / 2);
+            schedule_round_within(cx, cx.params.gossip_interval / 2);
         } else {
             cx.counters.state_known += 1;
         }
@@ -401,7 +350,7 @@ impl States {
         let draft = &entry.draft;
         let settle = members.settle_time();
         let age = entry.age_ms.map_or(settle, |ms| Span::millis(u64::from(ms)) + source.transit);
-        let (is_timed, is_expired) = (draft.ttl_ms > 0 || draft.nature.removed, self.is_expired(cx, draft, age));
+        let (is_timed, is_expired) = (draft.ttl_ms > 0 || draft.nature.removed, is_expired(cx, draft, age));
         let is_estimate =
             is_timed && draft.nature.durable && self.may_be_estimate(cx, members, source.sender.boot, age);
         if is_expired && !is_estimate {
@@ -431,7 +380,7 @@ impl States {
             self.emit_changed(cx, slot, true);
             self.drop_entry(now, slot);
         }
-        let Some(replaced) = self.replaced_by(log, draft) else { return EntryResult::Old };
+        let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
         let record = self.store.log(log);
         // A version at or below the floor that is not stored was superseded or removed. This is true only up to the
         // watermark, because later versions may not have arrived yet.
@@ -471,61 +420,93 @@ impl States {
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
     }
+}
 
-    /// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
-    /// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
-    /// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
-    pub(in crate::state) fn replaced_by(&self, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
-        let store = &self.store;
-        let record = store.log(log);
-        let (owner, generation) = (record.owner, record.generation);
-        let mut replaced = Replaced::new();
-        if !draft.nature.shared {
-            if let Some(slot) = store.find(owner, draft.key) {
-                let other = store.get(slot);
-                let is_newer = (generation, draft.version) > (store.log(other.log()).generation, other.version());
-                is_newer.then(|| replaced.push(slot))?;
-            }
-            return Some(replaced);
+/// Whether an entry of this age has expired, or is a tombstone whose retention time is over.
+pub(in crate::state) fn is_expired(cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
+    draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
+        || draft.nature.removed && age >= cx.params.tombstone_retention
+}
+
+/// Returns the facts about a page that are needed to apply each of its entries.
+pub(super) fn source_of(members: &Members, sender: Sender, page: &WholePage<'_>) -> PageSource {
+    let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
+    let floor = if page.head().partial { 0 } else { page.head().floor };
+    PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2, floor }
+}
+
+/// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
+/// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
+/// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
+pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
+    let record = store.log(log);
+    let (owner, generation) = (record.owner, record.generation);
+    let mut replaced = Replaced::new();
+    if !draft.nature.shared {
+        if let Some(slot) = store.find(owner, draft.key) {
+            let other = store.get(slot);
+            let is_newer = (generation, draft.version) > (store.log(other.log()).generation, other.version());
+            is_newer.then(|| replaced.push(slot))?;
         }
-        let new = Contribution::read(draft.value);
-        let stamp = Stamp { owner, life: generation, version: draft.version };
-        let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
-        for slot in store.contributions(draft.key) {
-            let other = self.stamp_of(slot);
-            if other.owner != owner {
-                continue;
-            }
-            // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
-            if is_held_back != self.is_held_back(slot) && other.has_same_generation(&stamp) {
-                continue;
-            }
-            let held = Contribution::read(store.value(slot));
-            let superseded =
-                other.covers(&stamp) || other.life > generation && held.is_some_and(|held| held.supersedes(&stamp));
-            if superseded {
-                return None;
-            }
-            let replaces =
-                other.life == generation || other.life < generation && new.is_some_and(|new| new.supersedes(&other));
-            // If the new contribution replaces more earlier ones than the list has room for, the others stay.
-            if replaces && replaced.try_push(slot).is_err() {
-                break;
-            }
+        return Some(replaced);
+    }
+    let new = Contribution::read(draft.value);
+    let stamp = Stamp { owner, life: generation, version: draft.version };
+    let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
+    for slot in store.contributions(draft.key) {
+        let other = store.stamp_of(slot);
+        if other.owner != owner {
+            continue;
         }
-        Some(replaced)
+        // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
+        if is_held_back != store.is_held_back(slot) && other.has_same_generation(&stamp) {
+            continue;
+        }
+        let held = Contribution::read(store.value(slot));
+        let superseded =
+            other.covers(&stamp) || other.life > generation && held.is_some_and(|held| held.supersedes(&stamp));
+        if superseded {
+            return None;
+        }
+        let replaces =
+            other.life == generation || other.life < generation && new.is_some_and(|new| new.supersedes(&other));
+        // If the new contribution replaces more earlier ones than the list has room for, the others stay.
+        if replaces && replaced.try_push(slot).is_err() {
+            break;
+        }
     }
+    Some(replaced)
+}
 
-    /// Returns the stamp of the entry in a slot: its owner, generation and version.
-    pub(in crate::state) fn stamp_of(&self, slot: EntrySlot) -> Stamp {
-        let entry = self.store.get(slot);
-        let log = self.store.log(entry.log());
-        Stamp { owner: log.owner, life: log.generation, version: entry.version() }
+/// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
+/// this node has it. An implausible page is counted, and its sender is reported.
+///
+/// This catches only gross errors. The owner corrects the others: see [`States::on_state_fetch`].
+pub(super) fn is_plausible_page(
+    store: &Store,
+    cx: &mut Context,
+    members: &Members,
+    held: Option<LogSlot>,
+    (owner, generation): (NodeId, u32),
+    upto: u64,
+) -> bool {
+    let Some(log) = held else {
+        let is_plausible = members.is_plausible_generation(cx, owner, generation);
+        if !is_plausible {
+            cx.note_implausible_claim();
+        }
+        return is_plausible;
+    };
+    let &Log { complete, complete_before_refetch, .. } = store.log(log);
+    let known = complete.max(complete_before_refetch);
+    let is_plausible = known == 0 || upto <= known + PLAUSIBLE_AHEAD;
+    if !is_plausible {
+        cx.note_implausible_version();
     }
+    is_plausible
+}
 
-    /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.
-    pub(in crate::state) fn is_expired(&self, cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
-        draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
-            || draft.nature.removed && age >= cx.params.tombstone_retention
-    }
+/// Whether a log belongs to this node's own name, and to its present generation or a later one.
+pub(super) fn is_own_present_log(cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
+    owner == cx.me.id && cx.is_member() && generation >= members.table.get(LOCAL_SLOT).incarnation.generation()
 }

@@ -4,6 +4,7 @@
 //! An entry after a gap in a writer log is *held back*: it is invisible and replaces nothing until the gap is filled.
 //! If that never happens, the entry cannot be forwarded and is dropped, and its predecessor stays valid.
 
+use super::gossip::sends_per_entry;
 use super::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
@@ -28,7 +29,7 @@ impl States {
         let settle = members.settle_time();
         let entry = *self.store.get(slot);
         let class = entry.nature().class;
-        let sends = self.sends_per_entry(cx, members);
+        let sends = sends_per_entry(cx, members);
         let old = entry.born.age(now) >= settle;
         let sends_before = match from {
             Some(_) if !cx.is_member() => u32::from(SENDS_DONE),
@@ -51,7 +52,7 @@ impl States {
         if from.is_none() || self.store.log(entry.log()).owner_is_up || !entry.is_ephemeral() {
             self.emit_changed(cx, slot, entry.is_tombstone());
         }
-        if entry.is_shared() && !self.is_held_back(slot) {
+        if entry.is_shared() && !self.store.is_held_back(slot) {
             self.on_contribution_counts(cx, members, slot, from.is_some());
         }
         if from.is_some() {
@@ -67,12 +68,6 @@ impl States {
         if is_received && cx.is_member() {
             self.report_if_late(cx, slot);
         }
-    }
-
-    /// Whether an entry is *held back*: it follows a gap in a writer log, and has no effect until the gap is filled.
-    pub(in crate::state) fn is_held_back(&self, slot: EntrySlot) -> bool {
-        let (entry, log) = (self.store.get(slot), self.store.log(self.store.get(slot).log()));
-        entry.version() > log.complete && log.id().kind().is_of_writer()
     }
 
     /// Records that no version of a log up to `to` is missing. Entries that were waiting for these versions now take
@@ -103,7 +98,7 @@ impl States {
                 self.on_superseded(cx, members, former, old, (log, entry.born));
             }
             // A malformed earlier entry may have listed this entry as overwritten, so that it was just dropped.
-            if !self.still_holds(slot, &entry) {
+            if !self.store.still_holds(slot, &entry) {
                 continue;
             }
             self.emit_changed(cx, slot, entry.is_tombstone());
@@ -136,7 +131,10 @@ impl States {
     ) -> Result<EntrySlot, Full> {
         let record = self.store.log(log);
         let new = Stamp { owner: record.owner, life: record.generation, version: draft.version };
-        debug_assert!(replaced.iter().all(|slot| self.stamp_of(*slot) < new), "a later write replaces earlier ones");
+        debug_assert!(
+            replaced.iter().all(|slot| self.store.stamp_of(*slot) < new),
+            "a later write replaces earlier ones"
+        );
         if draft.nature.shared && !replaced.is_empty() {
             self.drop_targets(cx, &replaced, Contribution::read(draft.value).as_ref());
         }
@@ -196,11 +194,11 @@ impl States {
     /// Removes an entry that this node has found to be useless, and raises the [floor](crate::state) of its log. The
     /// floor makes other members drop the entry too, so every local clean-up that does so must come through here.
     ///
-    /// An entry that is [held back](States::is_held_back) has not replaced its predecessor yet, and a floor above the
+    /// An entry that is [held back](crate::state::store::Store::is_held_back) has not replaced its predecessor yet, and a floor above the
     /// gap would show the missing versions as removed. So its version counts as missing again instead.
     pub(in crate::state) fn drop_for_good(&mut self, now: Instant, slot: EntrySlot) {
         let entry = *self.store.get(slot);
-        if self.is_held_back(slot) {
+        if self.store.is_held_back(slot) {
             self.forget_gaps(entry.log());
         } else {
             let log = self.store.log_mut(entry.log());

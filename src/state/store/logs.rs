@@ -2,6 +2,7 @@
 
 use super::Store;
 use super::log::Log;
+use super::log_id::LogId;
 use crate::bounded::LogSlot;
 use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED, state_bucket_of};
@@ -104,5 +105,27 @@ impl Store {
     #[must_use]
     pub const fn log_count(&self) -> u32 {
         self.log_count
+    }
+
+    /// Returns the highest generation among the logs of an owner.
+    pub fn last_generation_of(&self, owner: NodeId) -> Option<u32> {
+        self.logs_in(owner, owner).map(|log| self.log(log).generation).max()
+    }
+
+    /// Returns the next log of an owner after `previous`, in the order of slots.
+    pub fn next_log_of(&self, id: NodeId, previous: Option<LogSlot>) -> Option<LogSlot> {
+        self.logs_in(id, id).filter(|log| previous.is_none_or(|previous| *log > previous)).min()
+    }
+
+    /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under
+    /// reserved keys.
+    pub fn is_unused(&self, id: LogId) -> bool {
+        self.logs_in(id.owner, id.owner).next().is_none()
+    }
+
+    /// Returns the version of the last entry of a log, which may follow a gap, or 0 if it has none.
+    #[must_use]
+    pub fn last_version(&self, log: LogSlot) -> u64 {
+        self.last_up_to(log, u64::MAX).map_or(0, |slot| self.get(slot).version())
     }
 }

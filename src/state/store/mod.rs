@@ -1,6 +1,6 @@
 //! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `sums`
 //! maintains the [fingerprint](crate::state), `tracking` records changes for snapshots, and `changed` for
-//! views.
+//! views. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. A shared key has one entry for each contribution.
@@ -17,18 +17,23 @@ mod log;
 mod log_id;
 mod logs;
 mod order;
+mod pages;
+mod queries;
 mod stamp;
 mod sums;
 #[cfg(test)]
 mod tests;
 mod tracking;
+mod writers;
 
 pub(crate) use born::Born;
 pub(crate) use entry::{Entry, EntryStage, SENDS_DONE};
 pub(crate) use log::Log;
 pub(crate) use log_id::{LogId, LogKind};
+pub(crate) use pages::{MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
 pub use stamp::Stamp;
 pub(crate) use tracking::CopiedLog;
+pub(crate) use writers::{HEADER_KEY, LogWriter};
 
 use crate::bounded::{Arena, EntrySlot, Index, LogSlot, SlotSet, boxed_slice};
 use crate::config::Limits;

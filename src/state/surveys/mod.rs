@@ -31,7 +31,7 @@ impl States {
         check_phase(cx)?;
         // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
         // it.
-        let mut logs: Logs = self.writes_shown_as(write).take(LOGS_MAX / 2).collect();
+        let mut logs: Logs = self.store.writes_shown_as(write).take(LOGS_MAX / 2).collect();
         if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
             logs.insert(0, write);
         }
