@@ -1,9 +1,10 @@
 //! Passes calls of the node and of the checkpoints on to the one mechanism that answers them. The documentation is there.
 
 use super::States;
+use super::disk::Ticket;
 use super::store::{LogId, LogWriter, Stamp};
 use crate::bounded::EntrySlot;
-use crate::types::NodeId;
+use crate::types::{BootId, NodeId};
 use crate::wire::Writer;
 
 impl States {
@@ -29,5 +30,39 @@ impl States {
 
     pub(super) fn writer_of(&self, log: LogId) -> Option<LogWriter> {
         self.store.writer_of(log)
+    }
+
+    pub(super) fn is_stored(&self, ticket: Ticket) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.is_stored(ticket))
+    }
+
+    pub(crate) fn is_snapshot_awaited(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.is_awaited())
+    }
+
+    pub(crate) fn note_not_stored(&mut self) {
+        if let Some(kept) = &mut self.kept {
+            kept.note_failure();
+        }
+    }
+
+    pub(crate) fn is_copy_spoiled(&self) -> bool {
+        self.store.is_copy_spoiled()
+    }
+
+    pub(crate) fn abandon_copy(&mut self) {
+        self.store.stop_copy();
+    }
+
+    pub(crate) fn add_witness_of_ages(&mut self, id: NodeId, boot: BootId) {
+        self.estimates.add_witness(id, boot);
+    }
+
+    pub(crate) fn has_estimates(&self) -> bool {
+        self.estimates.has_any()
+    }
+
+    pub(crate) fn inherit_doubt(&mut self) {
+        self.estimates.note_source();
     }
 }

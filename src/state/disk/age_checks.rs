@@ -1,37 +1,20 @@
 //! Asks members for the ages of the entries that have [estimates](super::estimates), and applies their answers. The
 //! question is an ordinary request for versions, so members of all protocol versions answer it.
 
-use super::estimates::Round;
-use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
+use super::estimates::Estimates;
+use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::receive_pages::is_expired;
-use crate::state::store::{Born, Stamp};
-use crate::types::{BootId, NodeId, Span};
+use crate::state::store::{Born, LogId, Stamp};
+use crate::types::{BootId, Rng, Span};
 use crate::wire::WholePage;
 
-/// The maximum number of logs that are requested at once. The table of gaps must keep room for real ones.
-const LOGS_AT_ONCE: usize = 64;
 /// A round looks this many times in a gossip interval whether the requested logs have arrived.
 const POLLS: u32 = 4;
 
 impl States {
-    /// Notes a process that was up when the restored snapshot was written.
-    pub(crate) fn add_witness_of_ages(&mut self, id: NodeId, boot: BootId) {
-        self.estimates.add_witness(id, boot);
-    }
-
-    /// Whether the age of any entry may be an estimate.
-    pub(crate) fn has_estimates(&self) -> bool {
-        self.estimates.has_any()
-    }
-
-    /// Notes that the seed of this node has estimates.
-    pub(crate) fn inherit_doubt(&mut self) {
-        self.estimates.note_source();
-    }
-
     /// Begins to ask for ages, because this node has become a member. That is not needed if all its entries come from a
     /// seed that knows their true ages.
     pub(crate) fn begin_checking_ages(&mut self, cx: &mut Context, has_seed: bool) {
@@ -45,7 +28,7 @@ impl States {
     /// Schedules further rounds, because a member has come up.
     pub(crate) fn ask_newcomer_for_ages(&mut self, cx: &mut Context) {
         self.estimates.note_newcomer();
-        if self.has_estimates() && cx.is_member() {
+        if self.estimates.has_any() && cx.is_member() {
             cx.arm_earlier(Timer::AgeCheck, cx.now() + cx.params.gossip_interval);
         }
     }
@@ -63,85 +46,36 @@ impl States {
         if !self.estimates.is_in_doubt() || !cx.is_member() {
             return;
         }
-        let (now, pause) = (cx.now(), cx.params.revive_interval);
-        if let Some(round) = self.estimates.round() {
-            if self.continue_round(cx, members, round) {
-                return;
+        let (now, pause, poll) = (cx.now(), cx.params.revive_interval, cx.params.gossip_interval / POLLS);
+        if let Some(peer) = self.estimates.asked_member() {
+            // The next logs are requested once the last ones have arrived.
+            let gaps = &mut self.fetching.gaps;
+            if gaps.has_any_from(peer) {
+                return cx.arm(Timer::AgeCheck, now + poll);
+            }
+            let request = |log: LogId, versions| gaps.add_missing((log.owner, log.generation), versions, peer);
+            if self.estimates.request_next(&self.store, request) {
+                self.continue_fetching(cx, members);
+                return cx.arm(Timer::AgeCheck, now + poll);
             }
             self.estimates.end_round(now + pause);
         }
-        let has_estimates = self.has_estimates() && self.store.logs().any(|log| self.estimated_versions(log).is_some());
-        if !has_estimates {
-            self.estimates.note_none_left();
-        }
-        let next_round_at = if members.up_count() > 1 && has_estimates { self.estimates.next_round_at() } else { None };
+        let next_round_at = if self.estimates.recount(&self.store) && members.up_count() > 1 {
+            self.estimates.next_round_at()
+        } else {
+            None
+        };
         match next_round_at {
             Some(at) if at > now => cx.arm(Timer::AgeCheck, at),
             Some(_) => {
-                self.begin_round(cx, members, is_stranded);
-                let wait = if self.estimates.round().is_some() { cx.params.gossip_interval / POLLS } else { pause };
-                cx.arm(Timer::AgeCheck, now + wait);
+                let has_begun = begin_round(&mut self.estimates, &mut cx.rng, members, is_stranded);
+                cx.arm(Timer::AgeCheck, now + if has_begun { poll } else { pause });
             }
             None if is_stranded || !self.folds.has_caught_up || members.absent_before(cx, self.joined_at).is_some() => {
                 cx.arm(Timer::AgeCheck, now + pause);
             }
             None => self.accept_estimates(cx),
         }
-    }
-
-    /// Begins a round with a witness if one is up, and otherwise with a random member.
-    fn begin_round(&mut self, cx: &mut Context, members: &Members, is_stranded: bool) {
-        let is_witness = |slot: MemberSlot| {
-            let member = members.table.get(slot);
-            !is_stranded && self.estimates.witnesses().contains(&(member.id, member.boot))
-        };
-        let witnesses = self.estimates.witnesses().iter().filter_map(|(id, _)| members.table.find(*id));
-        let usable = witnesses.filter(|slot| members.roster.is_up(*slot) && is_witness(*slot));
-        let near = usable.clone().filter(|slot| !members.is_far(*slot));
-        let mut peer = [MemberSlot::NONE];
-        if let Some(slot) = near.chain(usable).find(|slot| members.is_reachable(*slot)) {
-            self.estimates.begin_round(members.peer_at(slot), true);
-        } else if members.roster.sample(&mut cx.rng, &mut peer, |slot| members.is_reachable(slot)) == 1 {
-            self.estimates.begin_round(members.peer_at(peer[0]), false);
-        }
-    }
-
-    /// Requests the next logs once the last ones have arrived. Returns `false` if the round is over.
-    fn continue_round(&mut self, cx: &mut Context, members: &Members, round: Round) -> bool {
-        if !self.fetching.gaps.has_any_from(round.peer.0) {
-            let Some(first) = round.next_log else { return false };
-            let next = self.request_estimated(first, round.peer.0);
-            self.estimates.continue_round_at(next);
-            self.continue_fetching(cx, members);
-        }
-        cx.arm(Timer::AgeCheck, cx.now() + cx.params.gossip_interval / POLLS);
-        true
-    }
-
-    /// Requests the entries with estimates in some logs from the slot `from` on. Returns the slot at which to continue.
-    fn request_estimated(&mut self, mut from: LogSlot, peer: MemberSlot) -> Option<LogSlot> {
-        let mut requested = 0;
-        while requested < LOGS_AT_ONCE {
-            let log = self.store.first_log_from(from)?;
-            if let Some(versions) = self.estimated_versions(log) {
-                let id = self.store.log(log).id();
-                if !self.fetching.gaps.add_missing((id.owner, id.generation), versions, peer) {
-                    break;
-                }
-                requested += 1;
-            }
-            from = log.next();
-        }
-        Some(from)
-    }
-
-    /// Returns the version before the first entry of a log that has an estimate, and the version of the last one.
-    fn estimated_versions(&self, log: LogSlot) -> Option<(u64, u64)> {
-        let (store, complete) = (&self.store, self.store.log(log).complete);
-        let estimated = store.entries_after(log, 0).filter(|slot| self.estimates.is_estimated(*slot));
-        let mut versions = estimated.map(|slot| store.get(slot).version()).take_while(|version| *version <= complete);
-        let first = versions.next()?;
-        Some((first - 1, versions.last().unwrap_or(first)))
     }
 
     /// Corrects the estimates of the entries that a member's page has too. `transit` is the time that the page took.
@@ -200,4 +134,22 @@ impl States {
         let is_live = |slot: &EntrySlot| self.store.get(*slot).is_held() && !self.estimates.has_lapsed(*slot);
         self.store.used_slots().filter(is_live).count() as u32
     }
+}
+
+/// Begins a round with a witness if one is up, and otherwise with a random member. Returns `false` if there is none.
+fn begin_round(estimates: &mut Estimates, rng: &mut Rng, members: &Members, is_stranded: bool) -> bool {
+    let is_witness = |slot: MemberSlot| {
+        let member = members.table.get(slot);
+        !is_stranded && estimates.witnesses().contains(&(member.id, member.boot))
+    };
+    let witnesses = estimates.witnesses().iter().filter_map(|(id, _)| members.table.find(*id));
+    let usable = witnesses.filter(|slot| members.roster.is_up(*slot) && is_witness(*slot));
+    let near = usable.clone().filter(|slot| !members.is_far(*slot));
+    let mut peer = [MemberSlot::NONE];
+    if let Some(slot) = near.chain(usable).find(|slot| members.is_reachable(*slot)) {
+        estimates.begin_round(members.peer_at(slot), true);
+    } else if members.roster.sample(rng, &mut peer, |slot| members.is_reachable(slot)) == 1 {
+        estimates.begin_round(members.peer_at(peer[0]), false);
+    }
+    estimates.asked_member().is_some()
 }

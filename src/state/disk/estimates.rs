@@ -14,10 +14,13 @@
 use arrayvec::ArrayVec;
 
 use crate::bounded::{EntrySlot, LogSlot, Marks, MemberSlot};
+use crate::state::store::{LogId, Store};
 use crate::types::{BootId, Instant, NodeId, Span};
 
 /// The number of rounds after the last news. One is not enough: the member may have its ages from this node.
 const ROUNDS: u8 = 3;
+/// The maximum number of logs that are requested at once. The table of gaps must keep room for real ones.
+const LOGS_AT_ONCE: usize = 64;
 /// The maximum number of processes that a node remembers as witnesses.
 const WITNESSES_MAX: usize = 16;
 
@@ -45,10 +48,12 @@ struct Doubt {
 
 /// One pass over all logs, in which the entries with estimates are fetched again from one member.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Round {
-    pub peer: (MemberSlot, BootId),
+struct Round {
+    /// The slot and the instance of the member.
+    slot: MemberSlot,
+    boot: BootId,
     /// The next log to request, or `None` after the last one.
-    pub next_log: Option<LogSlot>,
+    next_log: Option<LogSlot>,
     is_witness: bool,
     is_answered: bool,
 }
@@ -81,11 +86,22 @@ impl Estimates {
         self.doubt.as_ref().is_some_and(|doubt| doubt.has_any)
     }
 
-    /// Notes that no entry has an estimate any more.
-    pub(super) fn note_none_left(&mut self) {
+    /// Looks whether any entry of the store still has an estimate, and returns the result.
+    pub(super) fn recount(&mut self, store: &Store) -> bool {
+        let has_any = self.has_any() && store.logs().any(|log| self.estimated_versions(store, log).is_some());
         if let Some(doubt) = &mut self.doubt {
-            doubt.has_any = false;
+            doubt.has_any = has_any;
         }
+        has_any
+    }
+
+    /// Returns the version before the first entry of a log that has an estimate, and the version of the last one.
+    fn estimated_versions(&self, store: &Store, log: LogSlot) -> Option<(u64, u64)> {
+        let complete = store.log(log).complete;
+        let estimated = store.entries_after(log, 0).filter(|slot| self.is_estimated(*slot));
+        let mut versions = estimated.map(|slot| store.get(slot).version()).take_while(|version| *version <= complete);
+        let first = versions.next()?;
+        Some((first - 1, versions.last().unwrap_or(first)))
     }
 
     /// Notes that the entries come from a snapshot, or from a member that has estimates.
@@ -152,7 +168,7 @@ impl Estimates {
 
     /// Whether the ages from this process are true.
     pub fn trusts(&self, sender: BootId) -> bool {
-        self.round().is_some_and(|round| round.is_witness && round.peer.1 == sender)
+        self.round().is_some_and(|round| round.is_witness && round.boot == sender)
     }
 
     /// Returns the age that an estimated entry has from now on, given `ours` and the age at the process `sender`.
@@ -164,7 +180,7 @@ impl Estimates {
         ours.min(theirs)
     }
 
-    pub(super) fn round(&self) -> Option<Round> {
+    fn round(&self) -> Option<Round> {
         self.doubt.as_ref()?.round
     }
 
@@ -173,16 +189,40 @@ impl Estimates {
         self.doubt.as_ref().filter(|doubt| doubt.rounds_left > 0).map(|doubt| doubt.next_round_at)
     }
 
-    pub(super) fn begin_round(&mut self, peer: (MemberSlot, BootId), is_witness: bool) {
+    pub(super) fn begin_round(&mut self, (slot, boot): (MemberSlot, BootId), is_witness: bool) {
         if let Some(doubt) = &mut self.doubt {
-            doubt.round = Some(Round { peer, next_log: Some(LogSlot::FIRST), is_witness, is_answered: false });
+            debug_assert!(doubt.round.is_none(), "one member is asked at a time");
+            doubt.round = Some(Round { slot, boot, next_log: Some(LogSlot::FIRST), is_witness, is_answered: false });
         }
     }
 
-    pub(super) fn continue_round_at(&mut self, next_log: Option<LogSlot>) {
-        if let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) {
-            round.next_log = next_log;
+    /// Returns the member of the present round.
+    pub(super) fn asked_member(&self) -> Option<MemberSlot> {
+        self.round().map(|round| round.slot)
+    }
+
+    /// Calls `request` with the estimated versions of the next logs of the round, until it returns `false`. Returns
+    /// `false` if the round had passed the last log before.
+    pub(super) fn request_next(&mut self, store: &Store, mut request: impl FnMut(LogId, (u64, u64)) -> bool) -> bool {
+        let Some(first) = self.round().and_then(|round| round.next_log) else { return false };
+        let (mut from, mut requested) = (Some(first), 0);
+        while requested < LOGS_AT_ONCE {
+            let Some(log) = from.and_then(|from| store.first_log_from(from)) else {
+                from = None;
+                break;
+            };
+            if let Some(versions) = self.estimated_versions(store, log) {
+                if !request(store.log(log).id(), versions) {
+                    break;
+                }
+                requested += 1;
+            }
+            from = Some(log.next());
         }
+        if let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) {
+            round.next_log = from;
+        }
+        true
     }
 
     /// Notes that a member has sent a page.

@@ -6,17 +6,23 @@
 use arrayvec::ArrayVec;
 
 use super::Ticket;
-use super::stored_surveys::WaitingSurveys;
-use crate::bounded::EntrySlot;
-use crate::config::Limits;
-use crate::context::Context;
-use crate::members::Members;
-use crate::state::States;
-use crate::state::messages::survey_of_logs::Status;
-use crate::types::NodeId;
+use crate::context::Sender;
+use crate::state::messages::survey_of_logs::{Answer, Status};
+use crate::state::store::Stamp;
 
 /// The maximum number of logs in [`Kept::gapped`].
 const GAPPED_MAX: usize = 16;
+
+/// The maximum number of surveys that wait for a snapshot. Further members have to ask again.
+const WAITING_MAX: usize = 64;
+
+/// A survey whose writes are held, and whose answer waits for a snapshot.
+#[derive(Clone, Copy, Debug)]
+struct WaitingSurvey {
+    asker: Sender,
+    answer: Answer,
+    ticket: Ticket,
+}
 
 /// The progress of snapshots, relative to the changes of the store.
 #[derive(Debug, Default)]
@@ -31,26 +37,25 @@ pub(in crate::state) struct Kept {
     ended_changes: Option<u64>,
     /// The logs that had a gap in the last snapshot, with their watermarks. Filling a gap needs a new snapshot, even if
     /// it adds no durable entry.
-    gapped: ArrayVec<(NodeId, u32, u64), GAPPED_MAX>,
+    gapped: ArrayVec<Stamp, GAPPED_MAX>,
     /// Whether the last attempt to store a snapshot has failed.
     pub is_failing: bool,
-    /// The slot of the last entry that the present snapshot has visited.
-    pub cursor: Option<EntrySlot>,
     /// Whether a snapshot is being restored.
     pub is_restoring: bool,
-    pub surveys: WaitingSurveys,
+    /// The surveys that wait for a snapshot, at most one of each member.
+    surveys: ArrayVec<WaitingSurvey, WAITING_MAX>,
 }
 
 impl Kept {
-    /// Notes that the present snapshot has entries after a gap in a log.
-    pub(super) fn note_gap(&mut self, owner: NodeId, generation: u32, complete: u64) {
-        self.gapped.retain(|(other, its_generation, _)| (*other, *its_generation) != (owner, generation));
-        let _has_enough = self.gapped.try_push((owner, generation, complete));
+    /// Notes that the present snapshot has entries after a gap in a log, which has no gap up to `complete`.
+    pub(super) fn note_gap(&mut self, complete: Stamp) {
+        self.gapped.retain(|other| other.log() != complete.log());
+        let _has_enough = self.gapped.try_push(complete);
     }
 
     /// Returns whether the writes in the requested snapshot `ticket` are on disk.
     pub const fn status_of(&self, ticket: Ticket) -> Status {
-        if self.stored >= ticket.0 {
+        if self.is_stored(ticket) {
             Status::Confirmed
         } else if self.is_failing {
             Status::DiskFails
@@ -74,91 +79,111 @@ impl Kept {
         self.awaited = self.awaited.max(self.ended);
         Ticket(self.ended)
     }
-}
-
-impl States {
-    /// Allocates the memory for snapshots.
-    pub(crate) fn keep_snapshots(&mut self, limits: &Limits) {
-        self.store.track(limits);
-        self.kept = Some(Box::default());
-    }
-
-    /// Whether this node keeps snapshots.
-    pub(crate) const fn keeps_snapshots(&self) -> bool {
-        self.kept.is_some()
-    }
-
-    /// Whether the pages that are being applied come from a snapshot.
-    pub(in crate::state) fn is_restoring(&self) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.is_restoring)
-    }
-
-    /// Makes a snapshot due as soon as possible. Returns its ticket, or `None` if this node keeps no snapshots.
-    pub(crate) fn request_snapshot(&mut self) -> Option<Ticket> {
-        Some(self.kept.as_mut()?.request())
-    }
 
     /// Whether the snapshot for a ticket, or a later one, is on disk.
-    pub(in crate::state) fn is_stored(&self, ticket: Ticket) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.stored >= ticket.0)
+    pub const fn is_stored(&self, ticket: Ticket) -> bool {
+        self.stored >= ticket.0
     }
 
     /// Whether a requested snapshot is not on disk yet.
-    pub(crate) fn is_snapshot_awaited(&self) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.awaited > kept.stored)
+    pub const fn is_awaited(&self) -> bool {
+        self.awaited > self.stored
     }
 
-    /// Whether the store differs from the last stored snapshot.
-    pub(crate) fn has_unstored(&self) -> bool {
-        self.kept.as_ref().is_some_and(|kept| {
-            kept.stored < kept.ended
-                || kept.ended_changes != Some(self.store.durable_changes())
-                || kept
-                    .gapped
-                    .iter()
-                    .any(|(owner, generation, complete)| self.watermark(*owner, *generation) != *complete)
-        })
+    /// Whether a store with this number of durable changes and these watermarks differs from the last stored snapshot.
+    pub(super) fn has_unstored(&self, changes: u64, watermark: impl Fn(&Stamp) -> u64) -> bool {
+        self.stored < self.ended
+            || self.ended_changes != Some(changes)
+            || self.gapped.iter().any(|complete| watermark(complete) != complete.version)
     }
 
-    /// Begins to copy the store into a snapshot.
-    pub(crate) fn begin_copy(&mut self) {
-        self.store.begin_copy();
-        if let Some(kept) = &mut self.kept {
-            if !kept.gapped.is_empty() {
-                kept.ended_changes = None;
+    /// Notes that a snapshot begins.
+    pub(super) fn begin(&mut self) {
+        if !self.gapped.is_empty() {
+            self.ended_changes = None;
+        }
+        self.gapped.clear();
+    }
+
+    /// Notes that a snapshot has ended, and equals the store after this number of durable changes.
+    pub(super) fn end(&mut self, changes: u64) {
+        debug_assert!(self.ended_changes.is_none_or(|before| before <= changes), "the count never falls");
+        (self.ended, self.ended_changes) = (self.ended + 1, Some(changes));
+    }
+
+    /// Notes that the last snapshot that has ended is on disk. Calls `confirm` for each survey that has waited for it.
+    pub(super) fn note_stored(&mut self, mut confirm: impl FnMut(Sender, Answer)) {
+        debug_assert!(self.stored <= self.ended && self.awaited <= self.ended + 1);
+        (self.stored, self.is_failing) = (self.ended, false);
+        self.surveys.retain(|waiting| {
+            let is_stored = waiting.ticket.0 <= self.stored;
+            if is_stored {
+                confirm(waiting.asker, waiting.answer);
             }
-            kept.gapped.clear();
-            kept.cursor = None;
-        }
-    }
-
-    /// Notes that a snapshot has ended, and equals the store.
-    pub(crate) fn end_copy(&mut self) {
-        if let Some((kept, tracker)) = self.kept.as_mut().zip(self.store.tracker.as_mut()) {
-            (kept.ended, kept.ended_changes, tracker.is_copying) = (kept.ended + 1, Some(tracker.changes), false);
-        }
-    }
-
-    /// Notes that the last snapshot that has ended is on disk.
-    pub(crate) fn note_stored(&mut self, cx: &mut Context, members: &Members) {
-        if let Some(kept) = &mut self.kept {
-            (kept.stored, kept.is_failing) = (kept.ended, false);
-        }
-        self.answer_waiting_surveys(cx, members);
-    }
-
-    /// Ends the copy for a snapshot that cannot be stored.
-    pub(crate) fn abandon_copy(&mut self) {
-        if let Some(tracker) = &mut self.store.tracker {
-            tracker.is_copying = false;
-        }
+            !is_stored
+        });
     }
 
     /// Notes that the disk has failed. Earlier snapshots count no longer, since the folder may be gone.
-    pub(crate) fn note_not_stored(&mut self) {
-        if let Some(kept) = &mut self.kept {
-            let awaited = if kept.awaited > kept.stored { kept.awaited } else { 0 };
-            (kept.awaited, kept.stored, kept.is_failing) = (awaited, 0, true);
+    pub const fn note_failure(&mut self) {
+        let awaited = if self.is_awaited() { self.awaited } else { 0 };
+        (self.awaited, self.stored, self.is_failing) = (awaited, 0, true);
+    }
+
+    /// Returns the disk status of surveyed writes that are in memory. If they are not on disk yet, requests a snapshot,
+    /// after which `confirmation` is sent.
+    pub(super) fn store_for(&mut self, asker: Sender, confirmation: Answer, changes: u64) -> Status {
+        let is_same =
+            |waiting: &&WaitingSurvey| (waiting.asker.boot, waiting.answer.nonce) == (asker.boot, confirmation.nonce);
+        let earlier = self.surveys.iter().find(is_same).map(|waiting| waiting.ticket);
+        let ticket = earlier.unwrap_or_else(|| self.request_entries(changes));
+        let status = self.status_of(ticket);
+        if status != Status::Confirmed {
+            self.surveys.retain(|waiting| waiting.asker.id != asker.id);
+            let _asks_again = self.surveys.try_push(WaitingSurvey { asker, answer: confirmation, ticket });
         }
+        status
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::NodeId;
+
+    /// Returns the record after one snapshot of a store with 5 changes was stored.
+    fn stored(gap: Option<Stamp>) -> Kept {
+        let mut kept = Kept::default();
+        kept.gapped.extend(gap);
+        kept.end(5);
+        kept.note_stored(|_, _| ());
+        kept
+    }
+
+    #[test]
+    fn the_last_snapshot_confirms_only_what_it_has() {
+        let gap = Stamp { owner: NodeId::from_u64(1), life: 1, version: 3 };
+        let cases = [
+            (None, 5, Status::Confirmed, "nothing has changed"),
+            (None, 6, Status::Storing, "the store has changed"),
+            (Some(gap), 5, Status::Storing, "the gap may have been filled"),
+        ];
+        for (gap, changes, status, reason) in cases {
+            let mut kept = stored(gap);
+            let ticket = kept.request_entries(changes);
+            assert_eq!((kept.status_of(ticket), kept.is_awaited()), (status, status == Status::Storing), "{reason}");
+            assert_eq!(kept.has_unstored(changes, |_| 4), status == Status::Storing, "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_failure_voids_earlier_snapshots() {
+        let mut kept = stored(None);
+        let ticket = kept.request_entries(5);
+        kept.note_failure();
+        assert_eq!((kept.status_of(ticket), kept.is_awaited()), (Status::DiskFails, false));
+        kept.end(5);
+        kept.note_stored(|_, _| ());
+        assert_eq!(kept.status_of(ticket), Status::Confirmed);
     }
 }

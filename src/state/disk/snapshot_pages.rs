@@ -7,6 +7,8 @@
 
 use zerocopy::{FromBytes, IntoBytes};
 
+use super::estimates::Estimates;
+use super::kept::Kept;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -36,66 +38,57 @@ pub(crate) enum PageFault {
     NoBytes,
 }
 
-impl States {
-    /// Whether the snapshot in progress has to start over, because further records cannot express a change.
-    pub(crate) fn is_copy_spoiled(&self) -> bool {
-        self.store.tracker.as_ref().is_some_and(|tracker| tracker.is_spoiled)
-    }
+/// Copies the store into a snapshot, one record at a time.
+pub(super) struct Copier<'a> {
+    pub store: &'a mut Store,
+    pub kept: &'a mut Kept,
+    pub estimates: &'a Estimates,
+    pub now: Instant,
+}
 
-    /// Takes one step of copying the store, which appends at most one record to `out`. Returns `false` if the snapshot
-    /// is up to date. Removals come first, so that restoring never needs more room than the store has.
-    pub(crate) fn copy_next(&mut self, cx: &mut Context, members: &Members, out: &mut Vec<u8>) -> bool {
-        let Some(tracker) = &mut self.store.tracker else { return false };
+impl Copier<'_> {
+    /// Appends at most one record to `out`. Returns `Ok(false)` if the snapshot is up to date, and `Err` with the slot of
+    /// a damaged entry. Removals come first, so that restoring never needs more room than the store has.
+    pub fn step(&mut self, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
+        let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         if let Some(removal) = tracker.removals.pop() {
             let Stamp { owner, life: generation, version } = removal.write;
             let (owner, generation, key_hash) =
                 (owner.as_u64().into(), generation.into(), removal.key_hash.as_u64().into());
             let raw = RawRemoval { owner, generation, version: RawSequence::new(version), key_hash };
             put(out, Kind::Removal, &[raw.as_bytes()]);
-            return true;
+            return Ok(true);
         }
-        let Some(log) = tracker.touched.nth(0) else { return false };
+        let Some(log) = tracker.touched.nth(0) else { return Ok(false) };
         let mut copied = *tracker.log(log);
-        let step = if self.store.has_log(log) { self.copy_log(cx.now(), log, &mut copied, out) } else { Ok(false) };
-        let Some(tracker) = &mut self.store.tracker else { return false };
+        let step = if self.store.has_log(log) { self.copy_log(log, &mut copied, out) } else { Ok(false) };
+        let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         *tracker.log(log) = copied;
-        match step {
-            Ok(true) => {}
-            Ok(false) => drop(tracker.touched.pop()),
-            Err(corrupt) => {
-                tracker.is_spoiled = true;
-                self.drop_corrupt(cx, members, corrupt);
-            }
+        tracker.is_spoiled |= step.is_err();
+        if !step? {
+            tracker.touched.pop();
         }
-        true
+        Ok(true)
     }
 
     /// Appends the next record of a log. Returns `Ok(false)` if the log is fully copied, and `Err` with the slot of an
     /// entry that a memory error has damaged.
-    fn copy_log(
-        &mut self,
-        now: Instant,
-        log: LogSlot,
-        copied: &mut CopiedLog,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, EntrySlot> {
+    fn copy_log(&mut self, log: LogSlot, copied: &mut CopiedLog, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
         let Log { owner, generation, complete, complete_before_refetch, floor, partial, lost, .. } =
             *self.store.log(log);
         // A log that is being fetched again lacks only ephemeral entries.
         let watermark = complete.max(complete_before_refetch);
         let next = self.next_to_copy(log, copied.complete);
         if watermark > copied.complete {
-            copied.complete = self.copy_page(now, (log, next), (copied.complete, watermark), copied, out)?;
+            copied.complete = self.copy_page((log, next), (copied.complete, watermark), copied, out)?;
             return Ok(true);
         }
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         tracker.is_spoiled |= watermark < copied.complete;
         if let Some(slot) = self.next_after_gap(log, next) {
             let version = self.store.get(slot).version();
-            self.copy_page(now, (log, Some(slot)), (version - 1, version), copied, out)?;
-            if let Some(kept) = &mut self.kept {
-                kept.note_gap(owner, generation, complete);
-            }
+            self.copy_page((log, Some(slot)), (version - 1, version), copied, out)?;
+            self.kept.note_gap(Stamp { owner, life: generation, version: complete });
             return Ok(true);
         }
         let partial = partial || complete < watermark || copied.has_skipped || copied.partial;
@@ -115,7 +108,7 @@ impl States {
             let entry = self.store.get(*slot);
             entry.is_held() && entry.write_id() == (log, after)
         };
-        match self.kept.as_ref().and_then(|kept| kept.cursor).filter(is_there) {
+        match self.store.tracker.as_ref().and_then(|tracker| tracker.cursor).filter(is_there) {
             Some(slot) => self.store.next_in_log(slot),
             None => self.store.first_after(log, after),
         }
@@ -133,7 +126,6 @@ impl States {
     /// Returns the version with which the page ends, which is at most `last`.
     fn copy_page(
         &mut self,
-        now: Instant,
         (log, mut next): (LogSlot, Option<EntrySlot>),
         (base, last): (u64, u64),
         copied: &mut CopiedLog,
@@ -149,11 +141,12 @@ impl States {
             if !self.store.is_intact(slot) {
                 return Err(slot);
             }
-            let mut entry = self.store.wire_entry(now, slot);
+            let mut entry = self.store.wire_entry(self.now, slot);
             if entry.draft.version > last {
                 break;
             }
-            if let Some(end) = cursor.filter(|_| visited == PAGE_ENTRIES || out.len() - begin >= PAGE_BYTES) {
+            let is_full = visited == PAGE_ENTRIES || out.len() - begin >= PAGE_BYTES;
+            if let (Some(end), true) = (cursor, is_full) {
                 head.upto = self.store.get(end).version();
                 break;
             }
@@ -179,12 +172,14 @@ impl States {
         out[begin + RECORD_HEAD + 1..][..HEAD].copy_from_slice(head.with_checks(checks).as_bytes());
         close(out, begin);
         copied.has_page = true;
-        if let Some(kept) = &mut self.kept {
-            kept.cursor = cursor;
+        if let Some(tracker) = &mut self.store.tracker {
+            tracker.cursor = cursor;
         }
         Ok(head.upto)
     }
+}
 
+impl States {
     /// Prepares for the pages of a snapshot.
     pub(crate) fn begin_restore(&mut self, cx: &mut Context, pledges: &[u8], was_handed_over: bool) {
         if let Some(kept) = &mut self.kept {

@@ -50,6 +50,8 @@ pub struct Tracker {
     pub touched: SetQueue<LogSlot>,
     /// The copied entries that are gone.
     pub removals: Vec<Removal>,
+    /// The slot of the last entry that the copy has visited.
+    pub cursor: Option<EntrySlot>,
     /// The copied part of each log, by slot.
     logs: Vec<CopiedLog>,
     /// One bit for each slot. It is set if the copy has the entry.
@@ -88,6 +90,7 @@ impl Store {
             is_spoiled: false,
             touched: SetQueue::new(Self::log_slots(limits)),
             removals: Vec::with_capacity(REMOVALS_MAX),
+            cursor: None,
             logs: Vec::with_capacity(Self::log_slots(limits)),
             entries: boxed_slice(Self::entry_slots(limits).div_ceil(64), 0),
         }));
@@ -102,13 +105,25 @@ impl Store {
     /// Begins to track a new, empty snapshot. All logs are marked as not copied.
     pub fn begin_copy(&mut self) {
         let Some(tracker) = &mut self.tracker else { return };
-        (tracker.is_copying, tracker.is_spoiled) = (true, false);
+        (tracker.is_copying, tracker.is_spoiled, tracker.cursor) = (true, false, None);
         tracker.removals.clear();
         tracker.logs.clear();
         tracker.entries[..self.records.entries.len().div_ceil(64)].fill(0);
         for (log, _) in (0..).zip(&self.records.logs).filter(|(_, record)| record.in_use) {
             tracker.touched.push(LogSlot::new(log));
         }
+    }
+
+    /// Stops tracking the snapshot, because it has ended or cannot be stored.
+    pub fn stop_copy(&mut self) {
+        if let Some(tracker) = &mut self.tracker {
+            tracker.is_copying = false;
+        }
+    }
+
+    /// Whether the snapshot in progress has to start over, because further records cannot express a change.
+    pub fn is_copy_spoiled(&self) -> bool {
+        self.tracker.as_ref().is_some_and(|tracker| tracker.is_spoiled)
     }
 
     /// Whether a log slot is in use. Panics if it was never used.
