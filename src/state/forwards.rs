@@ -2,9 +2,11 @@
 
 use super::States;
 use super::disk::Ticket;
+use super::join::bootstrap::FirstCopy;
 use super::store::{LogId, LogWriter, Stamp};
-use crate::bounded::EntrySlot;
-use crate::types::{BootId, NodeId};
+use crate::bounded::{EntrySlot, MemberSlot};
+use crate::context::Context;
+use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::Writer;
 
 impl States {
@@ -64,5 +66,37 @@ impl States {
 
     pub(crate) fn inherit_doubt(&mut self) {
         self.estimates.note_source();
+    }
+
+    pub(crate) const fn walks_state(&self) -> bool {
+        matches!(self.first_copy, FirstCopy::Walking(_))
+    }
+
+    pub(crate) fn checked_peer(&self) -> Option<MemberSlot> {
+        self.peer_check.peer()
+    }
+
+    pub(crate) fn is_peer_silent(&self, now: Instant, patience: Span) -> bool {
+        self.peer_check.is_silent(now, patience)
+    }
+
+    pub(crate) fn peer_answered_at(&self) -> Option<Instant> {
+        self.peer_check.answered_at()
+    }
+
+    pub(crate) fn take_agreed_peer(&mut self) -> Option<BootId> {
+        self.peer_check.take_agreed()
+    }
+
+    pub(crate) const fn end_peer_check(&mut self) {
+        self.peer_check.end();
+    }
+
+    pub(super) fn restart_peer_check(&mut self, cx: &Context) {
+        self.peer_check.restart(&self.store, cx.me.id);
+    }
+
+    pub(crate) const fn repaired_at(&self) -> Instant {
+        self.sync.repaired_at
     }
 }

@@ -61,8 +61,7 @@ use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage, StateWant};
 use checkpoints::Folds;
 use disk::estimates::Estimates;
 use disk::kept::Kept;
-use join::bootstrap::Walk;
-use join::bootstrap_gaps::MissingRanges;
+use join::bootstrap::FirstCopy;
 use join::peer_check::PeerCheck;
 use keys::watch::Watches;
 use repair::fetch::Fetching;
@@ -108,8 +107,7 @@ pub(crate) struct States {
     gossip_queue: TransmitQueue<{ Class::ALL.len() }, LogSlot>,
     sync: SyncStatus,
     pub store: Store,
-    /// The progress of copying the state of a member before joining.
-    walk: Option<Walk>,
+    first_copy: FirstCopy,
     /// Whether the copy of a member's state was complete when this node last joined.
     pub is_copy_complete: bool,
     /// Whether the entries come from a snapshot, so that this node fetches only the changes when it joins.
@@ -118,8 +116,7 @@ pub(crate) struct States {
     kept: Option<Box<Kept>>,
     /// The entries whose age rests on a wall clock.
     estimates: Estimates,
-    /// The check whether a member holds the same state, if one is in progress.
-    peer_check: Option<PeerCheck>,
+    peer_check: PeerCheck,
     /// The time at which this node's fingerprint last changed.
     root_changed_at: Instant,
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
@@ -147,8 +144,6 @@ pub(crate) struct States {
     scratch: Box<[u8]>,
     /// The reassembly buffer for an entry that is too long for one datagram.
     assembly: Assembly,
-    /// The parts of the state that were lost on the way while this node copied it before joining.
-    missing_ranges: MissingRanges,
     pub requests: MemberRequests,
     /// How old changes of keys were when they arrived.
     pub change_age: Histogram,
@@ -198,14 +193,13 @@ impl States {
             serving: Serving::new(),
             log_marks: Marks::new(Store::log_slots(limits)),
             slot_marks: Marks::new(Store::entry_slots(limits)),
-            walk: None,
+            first_copy: FirstCopy::Idle,
             is_copy_complete: false,
             is_restored: false,
             kept: None,
             estimates: Estimates::new(Store::entry_slots(limits), now),
-            peer_check: None,
+            peer_check: PeerCheck::default(),
             assembly: Assembly::new(limits, now),
-            missing_ranges: MissingRanges::default(),
             catch_up_left: 0,
             survey: Survey::new(limits.members as usize),
             scrub_slot: EntrySlot::FIRST,

@@ -53,7 +53,7 @@ impl States {
     pub(super) fn release_old_logs(&mut self, cx: &Context, members: &Members) {
         let recent = cx.now() - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
         // All restored logs are recent, and a search for each of them would take quadratic time.
-        let owners_max = if self.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
+        let owners_max = if self.first_copy.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
         // A log that has forgotten tombstones stays longer, because only its record shows a stale replica that a key
         // was removed.
         let ample = Store::own_logs_max(&cx.params.limits) / 2;

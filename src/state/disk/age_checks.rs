@@ -36,7 +36,7 @@ impl States {
     /// Whether an entry that arrives from this process with this age may have an estimate. An entry that has not settled
     /// cannot be much too old, and asking for it would hold up its spreading.
     pub(in crate::state) fn may_be_estimate(&self, cx: &Context, members: &Members, sender: BootId, age: Span) -> bool {
-        let is_old = || self.is_restoring() || age >= cx.uptime().max(members.settle_time());
+        let is_old = || self.first_copy.is_restoring() || age >= cx.uptime().max(members.settle_time());
         self.estimates.is_in_doubt() && !self.estimates.trusts(sender) && is_old()
     }
 

@@ -40,8 +40,6 @@ pub(in crate::state) struct Kept {
     gapped: ArrayVec<Stamp, GAPPED_MAX>,
     /// Whether the last attempt to store a snapshot has failed.
     pub is_failing: bool,
-    /// Whether a snapshot is being restored.
-    pub is_restoring: bool,
     /// The surveys that wait for a snapshot, at most one of each member.
     surveys: ArrayVec<WaitingSurvey, WAITING_MAX>,
 }

@@ -31,11 +31,6 @@ impl States {
         self.kept.is_some()
     }
 
-    /// Whether the pages that are being applied come from a snapshot.
-    pub(in crate::state) fn is_restoring(&self) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.is_restoring)
-    }
-
     /// Makes a snapshot due as soon as possible. Returns its ticket, or `None` if this node keeps no snapshots.
     pub(crate) fn request_snapshot(&mut self) -> Option<Ticket> {
         Some(self.kept.as_mut()?.request())

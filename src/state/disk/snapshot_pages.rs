@@ -13,8 +13,9 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
+use crate::state::join::bootstrap::FirstCopy;
 use crate::state::messages::fold_notes::RawFoldNotes;
-use crate::state::spread::receive_pages::is_expired;
+use crate::state::spread::receive_pages::{PageResult, is_expired};
 use crate::state::store::{Born, CopiedLog, Log, Stamp, Store};
 use crate::state::{MemberRequests, States};
 use crate::types::{Instant, NodeId, Span};
@@ -182,9 +183,7 @@ impl Copier<'_> {
 impl States {
     /// Prepares for the pages of a snapshot.
     pub(crate) fn begin_restore(&mut self, cx: &mut Context, pledges: &[u8], was_handed_over: bool) {
-        if let Some(kept) = &mut self.kept {
-            kept.is_restoring = true;
-        }
+        self.first_copy = FirstCopy::Restoring;
         self.estimates.note_source();
         // No member can be asked for the versions in a gap.
         self.fetching.no_room_until = cx.now() + Span::nanos(1);
@@ -206,17 +205,15 @@ impl States {
         if page.drafts().any(|draft| draft.text_len() > len_max) {
             return Err(PageFault::TooLong);
         }
-        let before = (cx.counters.state_corrupt, cx.counters.state_refused);
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
-        self.on_state_page(cx, members, sender, page);
-        if cx.counters.state_corrupt > before.0 {
-            Err(PageFault::Damaged)
-        } else if cx.counters.state_refused == before.1 {
-            Ok(())
-        } else if self.store.is_full() || self.store.find_log(page.head().owner, page.head().life).is_none() {
-            Err(PageFault::NoSlot)
-        } else {
-            Err(PageFault::NoBytes)
+        let StateHead { owner, life, .. } = page.head();
+        match self.on_state_page(cx, members, sender, page) {
+            PageResult::Done => Ok(()),
+            PageResult::Damaged => Err(PageFault::Damaged),
+            PageResult::NoRoom if self.store.is_full() || self.store.find_log(owner, life).is_none() => {
+                Err(PageFault::NoSlot)
+            }
+            PageResult::NoRoom => Err(PageFault::NoBytes),
         }
     }
 
@@ -261,8 +258,6 @@ impl States {
         self.requests = MemberRequests::default();
         self.fetching.no_room_until = cx.now();
         self.is_restored = self.store.len() > 0;
-        if let Some(kept) = &mut self.kept {
-            kept.is_restoring = false;
-        }
+        self.first_copy = FirstCopy::Idle;
     }
 }

@@ -5,18 +5,19 @@
 //! a *span* between two cursors. Lost spans are requested again while the walk goes on, as with selective
 //! acknowledgements in TCP. Go-back-N would waste most of a window of 32 datagrams if one in five is lost.
 
+use core::net::SocketAddr;
+
 use arrayvec::ArrayVec;
 
-use super::bootstrap_gaps::MISSING_RANGES_MAX;
-use crate::bounded::LogSlot;
-use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
-use crate::members::Members;
-use crate::state::States;
-use crate::types::{BootId, DropReason, Instant, NodeId, Phase, Span};
-use crate::wire::{Kind, RawStatePage, RawStateSpan, RawStateWalk, SECTION_HEADER, StateHead, StatePoint, Writer};
+use super::bootstrap_gaps::{MISSING_RANGES_MAX, MissingRanges};
+use crate::config::Params;
+use crate::context::{Message, Outgoing, Receiver};
+use crate::state::store::Store;
+use crate::types::{BootId, Instant, Span};
+use crate::wire::{RawStateSpan, RawStateWalk, StateHead, StatePoint};
 
 /// The number of datagrams with replicated state that one request asks for.
-const WINDOW: u8 = 32;
+pub(super) const WINDOW: u8 = 32;
 /// After this many requests in succession that have brought nothing new, this node stops copying the state of a member.
 const FRUITLESS_MAX: u8 = 5;
 /// The maximum time for copying the state of a member, in hello intervals. After that, this node joins without the
@@ -26,16 +27,63 @@ const WALK_INTERVALS: u32 = 50;
 /// The wait for an answer is this many times as long as the time that the last answer took.
 const WAIT_FACTOR: u32 = 8;
 
+/// The source from which this node takes the whole state before it joins.
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nothing is allocated after the start")]
+pub(in crate::state) enum FirstCopy {
+    /// No copy is in progress. The node accepts pages only if it is a member.
+    Idle,
+    /// The pages come from a snapshot.
+    Restoring,
+    /// The pages come from a member.
+    Walking(Walk),
+}
+
+impl FirstCopy {
+    /// Whether the pages that are being applied come from a snapshot.
+    pub const fn is_restoring(&self) -> bool {
+        matches!(self, Self::Restoring)
+    }
+
+    /// Whether this node accepts the pages of a process although it is not a member yet.
+    pub fn accepts(&self, sender: BootId) -> bool {
+        match self {
+            Self::Idle => false,
+            Self::Restoring => true,
+            Self::Walking(walk) => walk.boot == sender,
+        }
+    }
+
+    /// Returns the walk, if one is in progress.
+    pub const fn walk(&mut self) -> Option<&mut Walk> {
+        match self {
+            Self::Idle | Self::Restoring => None,
+            Self::Walking(walk) => Some(walk),
+        }
+    }
+
+    /// Notes that an entry was not stored, so that the copy is incomplete.
+    pub const fn note_refusal(&mut self) {
+        if let Some(walk) = self.walk() {
+            walk.has_skipped = true;
+        }
+    }
+}
+
 /// The progress of copying the state of a member before this node joins.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Walk {
-    peer: (BootId, core::net::SocketAddr),
+#[derive(Debug)]
+pub(in crate::state) struct Walk {
+    /// The instance of the member.
+    boot: BootId,
+    addr: SocketAddr,
     /// The nonce of all requests of this walk.
     nonce: u64,
     /// The cookie that the member has given to this node. The member does not answer a stranger without it.
     cookie: u64,
-    /// The point up to which the state has arrived, apart from the parts in [`States::missing_ranges`].
+    /// The point up to which the state has arrived, apart from the parts in `missing`.
     copied_to: StatePoint,
+    /// The parts of the state that were lost on the way.
+    missing: MissingRanges,
     /// The point from which on the last request asked for state.
     last_requested_from: StatePoint,
     /// The number of the last datagram that has arrived. The datagrams of each answer are counted from 1.
@@ -48,323 +96,183 @@ pub(crate) struct Walk {
     timeout: Span,
     /// The end of the span in the datagram that is being read.
     span_end: Option<StatePoint>,
-    /// Whether the member has skipped entries of a span, because they are too long for one datagram.
+    /// Whether entries were left out: they are too long for one datagram, or this node had no room for them.
     has_skipped: bool,
-    /// The number of entries that this node had refused when the walk began.
-    refused_before: u64,
 }
 
-impl States {
-    /// Whether this node is copying the state of the sender. It then accepts the sender's pages, although it is not a
-    /// member yet. The pages of a snapshot are accepted in the same way.
-    pub(in crate::state) fn walks_state_with(&self, sender: Sender) -> bool {
-        self.walk.is_some_and(|walk| walk.peer.0 == sender.boot) || self.is_restoring()
-    }
+/// The result of the head of a span.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Arrival {
+    /// The time to wait for the next datagram. `None` if the span has nothing new, so that the timeout stays.
+    pub wait: Option<Span>,
+    /// Whether the next requests are due.
+    pub asks_again: bool,
+}
 
-    /// Begins to copy all entries that a member holds.
-    pub(crate) fn begin_state_walk(&mut self, cx: &mut Context, peer: (BootId, core::net::SocketAddr), cookie: u64) {
-        debug_assert_eq!(cx.phase(), Phase::Joining, "only a joining node copies all state");
-        let now = cx.now();
-        let nonce = cx.rng.next_u64();
-        let timeout = cx.params.ack_prior;
-        self.walk = Some(Walk {
-            peer,
+impl Walk {
+    pub(super) fn new(
+        now: Instant,
+        params: &Params,
+        (boot, addr): (BootId, SocketAddr),
+        nonce: u64,
+        cookie: u64,
+    ) -> Self {
+        Self {
+            boot,
+            addr,
             nonce,
             cookie,
             copied_to: StatePoint::START,
+            missing: MissingRanges::default(),
             last_requested_from: StatePoint::START,
             last_part: 0,
             fruitless: 0,
             began_at: now,
             requested_at: now,
-            timeout,
+            timeout: params.ack_prior,
             span_end: None,
             has_skipped: false,
-            refused_before: cx.counters.state_refused,
-        });
-        self.missing_ranges.clear();
-        cx.counters.state_walks += 1;
-        self.send_walk_requests(cx);
+        }
     }
 
-    /// Requests the lost parts of the state again, and also the next part unless too many were lost. Ends the copying
-    /// if it takes too long, or if several requests in succession have brought nothing new.
-    fn send_walk_requests(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        let Some(walk) = &mut self.walk else { return };
-        walk.fruitless += 1;
-        let late = now.since(walk.began_at) > cx.params.hello_interval * WALK_INTERVALS;
-        if walk.fruitless > FRUITLESS_MAX || late {
-            self.end_state_walk(cx);
-            return;
-        }
-        let lost = self.missing_ranges.iter().map(|range| (range.from, range.datagrams));
-        let continues = walk.copied_to < StatePoint::END && self.missing_ranges.len() <= MISSING_RANGES_MAX / 2;
-        let requested: ArrayVec<_, { MISSING_RANGES_MAX + 1 }> =
-            lost.chain(continues.then_some((walk.copied_to, WINDOW))).collect();
-        debug_assert!(!requested.is_empty(), "the copying ends when nothing is missing");
-        (walk.requested_at, walk.last_part) = (now, 0);
-        walk.last_requested_from = requested.last().map_or(walk.copied_to, |(from, _)| *from);
-        let ((boot, to), longest) = (walk.peer, cx.params.ack_prior);
-        let wait = (walk.timeout * (1 << (walk.fruitless - 1).min(FRUITLESS_MAX))).min(longest);
-        for (from, datagrams) in requested {
-            let message = Message::StateWalk { from, datagrams };
-            cx.push(Outgoing { to, receiver: Receiver::Stranger(Some(boot)), message });
-        }
-        cx.arm(Timer::StateWalk, now + wait);
-    }
-
-    pub(crate) fn write_state_walk(
+    /// Returns the requests for the lost parts of the state, and for the next part unless too many were lost, with the
+    /// time to wait for the answer. Returns `None` if the walk takes too long, or if several requests in succession have
+    /// brought nothing new.
+    pub(super) fn request(
         &mut self,
-        cx: &mut Context,
-        (from, datagrams): (StatePoint, u8),
-        writer: &mut Writer<'_>,
-    ) {
-        let Some(walk) = &self.walk else { return };
-        let request = RawStateWalk::new(walk.nonce, walk.cookie, from, datagrams);
-        cx.put(writer, Kind::StateWalk, &request);
+        now: Instant,
+        params: &Params,
+    ) -> Option<(impl Iterator<Item = Outgoing> + use<>, Span)> {
+        self.fruitless += 1;
+        if self.fruitless > FRUITLESS_MAX || now.since(self.began_at) > params.hello_interval * WALK_INTERVALS {
+            return None;
+        }
+        let lost = self.missing.iter().map(|range| (range.from, range.datagrams));
+        let continues = self.copied_to < StatePoint::END && self.missing.len() <= MISSING_RANGES_MAX / 2;
+        let requested: ArrayVec<_, { MISSING_RANGES_MAX + 1 }> =
+            lost.chain(continues.then_some((self.copied_to, WINDOW))).collect();
+        debug_assert!(!requested.is_empty(), "the copying ends when nothing is missing");
+        (self.requested_at, self.last_part) = (now, 0);
+        self.last_requested_from = requested.last().map_or(self.copied_to, |(from, _)| *from);
+        let (to, receiver) = (self.addr, Receiver::Stranger(Some(self.boot)));
+        let outgoing =
+            move |(from, datagrams)| Outgoing { to, receiver, message: Message::StateWalk { from, datagrams } };
+        Some((requested.into_iter().map(outgoing), (self.timeout * (1 << (self.fruitless - 1))).min(params.ack_prior)))
     }
 
-    pub(crate) fn on_state_walk_timer(&mut self, cx: &mut Context) {
-        self.send_walk_requests(cx);
+    /// Returns a request in its wire form.
+    pub(super) fn raw_request(&self, from: StatePoint, datagrams: u8) -> RawStateWalk {
+        RawStateWalk::new(self.nonce, self.cookie, from, datagrams)
     }
 
-    /// Stops copying the replicated state of another member if all of it has arrived and was applied.
-    pub(crate) fn finish_state_walk(&mut self, cx: &mut Context) {
-        if let Some(walk) = &mut self.walk {
-            let store = &self.store;
-            let has_arrived = |end: StatePoint| {
-                let reaches =
-                    |log| store.log(log).complete >= end.after || store.find_version(log, end.after).is_some();
-                end.owner == StatePoint::END.owner || store.find_log(end.owner, end.life).is_some_and(reaches)
-            };
-            walk.has_skipped |= !walk.span_end.take().is_none_or(has_arrived);
+    /// Records the head of a datagram with copied state, which says which part of the state the pages after it cover.
+    /// Returns `None` if it belongs to another walk.
+    pub(super) fn on_span(
+        &mut self,
+        now: Instant,
+        params: &Params,
+        sender: BootId,
+        span: &RawStateSpan,
+    ) -> Option<Arrival> {
+        if self.nonce != span.nonce() || self.boot != sender {
+            return None;
         }
-        if self.has_copied_all() {
-            self.end_state_walk(cx);
+        let (from, to, (part, _)) = (span.from(), span.to(), span.part());
+        self.span_end = Some(to);
+        let mut is_new = self.missing.fill(from, to);
+        if to > self.copied_to {
+            self.missing.add((self.copied_to, from), part.saturating_sub(self.last_part + 1).max(1));
+            (self.copied_to, self.last_part, is_new) = (to, part, true);
         }
+        if is_new {
+            if self.fruitless == 1 {
+                let took = now.since(self.requested_at) * WAIT_FACTOR;
+                self.timeout = took.clamp(params.ack_prior / WAIT_FACTOR, params.ack_prior);
+            }
+            self.fruitless = 0;
+        }
+        // After the last datagram of the answer, the next request follows, unless all of the state has arrived. In that
+        // case, the walk ends once the pages in this datagram have been applied.
+        let is_last = span.is_last() && from >= self.last_requested_from;
+        Some(Arrival { wait: is_new.then_some(self.timeout), asks_again: is_last && !self.has_copied_all() })
+    }
+
+    /// Handles a page that follows a gap in its log. `held` is the [watermark](crate::state). If the gap is a lost span,
+    /// the page is requested again with it, because only a page without a gap before it advances the watermark.
+    pub fn on_page_after_gap(&mut self, head: &StateHead, held: u64) {
+        let at = |after| StatePoint { owner: head.owner, life: head.life, after };
+        if self.missing.any_between(at(held), at(head.base)) {
+            self.missing.add((at(head.base), at(head.upto)), 1);
+        }
+    }
+
+    /// Checks that the pages of a datagram have reached the end of its span. Returns whether the walk is over.
+    pub(super) fn after_pages(&mut self, store: &Store) -> bool {
+        let has_arrived = |end: StatePoint| {
+            let reaches = |log| store.log(log).complete >= end.after || store.find_version(log, end.after).is_some();
+            end.owner == StatePoint::END.owner || store.find_log(end.owner, end.life).is_some_and(reaches)
+        };
+        self.has_skipped |= !self.span_end.take().is_none_or(has_arrived);
+        self.has_copied_all()
     }
 
     fn has_copied_all(&self) -> bool {
-        let at_end = self.walk.as_ref().is_some_and(|walk| walk.copied_to.owner == StatePoint::END.owner);
-        at_end && self.missing_ranges.is_empty()
+        self.copied_to.owner == StatePoint::END.owner && self.missing.is_empty()
     }
 
-    /// Handles a page of the walk that follows a gap in its log. `held` is the [watermark](crate::state). If the gap is
-    /// a lost span, the page is requested again with it, because only a page without a gap before it advances the
-    /// watermark.
-    pub(in crate::state) fn refetch_in_walk(&mut self, head: &StateHead, held: u64) {
-        let at = |after| StatePoint { owner: head.owner, life: head.life, after };
-        if self.missing_ranges.any_between(at(held), at(head.base)) {
-            self.missing_ranges.add((at(head.base), at(head.upto)), 1);
-        }
+    /// Whether all entries of the member have arrived, and were stored.
+    pub(super) fn is_complete(&self) -> bool {
+        self.has_copied_all() && !self.has_skipped && !self.missing.has_overflowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Config, Limits, Profile};
+    use crate::types::NodeId;
+
+    const NOW: Instant = Instant::from_nanos(1_000);
+    const BOOT: BootId = BootId::from_u64(1);
+
+    fn begun() -> (Walk, Params) {
+        let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(4)).expect("consistent");
+        (Walk::new(NOW, &params, (BOOT, SocketAddr::from(([10, 0, 0, 1], 1))), 7, 0), params)
     }
 
-    /// Stops copying the replicated state of another member, and lets this node join. Comparisons with other members
-    /// then repair what is still missing, and this node is not ready before that.
-    fn end_state_walk(&mut self, cx: &mut Context) {
-        let has_stored_all = |walk: Walk| !walk.has_skipped && walk.refused_before == cx.counters.state_refused;
-        self.is_copy_complete = self.has_copied_all()
-            && self.walk.is_some_and(has_stored_all)
-            && !self.missing_ranges.has_overflowed
-            && !self.fetching.is_under_way();
-        self.walk = None;
-        cx.disarm(Timer::StateWalk);
-        if cx.phase() == Phase::Joining {
-            self.requests.finish_joining = true;
-        }
-        self.begin_catching_up(cx);
+    #[test]
+    fn a_walk_ends_if_it_is_fruitless_or_late() {
+        let (mut walk, params) = begun();
+        assert!((0..FRUITLESS_MAX).all(|_| walk.request(NOW, &params).is_some()));
+        assert!(walk.request(NOW, &params).is_none());
+        let end = NOW + params.hello_interval * WALK_INTERVALS;
+        assert!(
+            begun().0.request(end, &params).is_some() && begun().0.request(end + Span::nanos(1), &params).is_none()
+        );
     }
 
-    /// Stops copying the replicated state of another member, because this node is a member itself now.
-    pub(crate) fn end_first_transfer(&mut self, cx: &mut Context) {
-        self.drop_state_walk(cx);
-        self.joined_at = cx.now();
-        if core::mem::take(&mut self.is_restored) {
-            self.begin_catching_up(cx);
-            cx.arm(Timer::StateComparison, cx.now() + cx.params.gossip_interval / 4);
-        }
-    }
-
-    /// Stops copying the replicated state of another member, because this node does not try to join any more.
-    pub(crate) fn drop_state_walk(&mut self, cx: &mut Context) {
-        self.walk = None;
-        cx.disarm(Timer::StateWalk);
-    }
-
-    /// Whether this node is copying the state of another member before it joins.
-    pub(crate) const fn walks_state(&self) -> bool {
-        self.walk.is_some()
-    }
-
-    /// Handles the head of a datagram with copied state. The head says which part of the state the pages after it
-    /// cover.
-    pub(crate) fn on_state_span(&mut self, cx: &mut Context, sender: Sender, span: &RawStateSpan) {
-        let now = cx.now();
-        let longest = cx.params.ack_prior;
-        let Some(walk) = self.walk.as_mut().filter(|w| w.nonce == span.nonce() && w.peer.0 == sender.boot) else {
-            cx.counters.late_answers += 1;
-            return;
-        };
-        debug_assert!(cx.is_armed(Timer::StateWalk), "no walk waits for ever");
-        let (from, to, (part, _)) = (span.from(), span.to(), span.part());
-        walk.span_end = Some(to);
-        let mut is_new = self.missing_ranges.fill(from, to);
-        if to > walk.copied_to {
-            self.missing_ranges.add((walk.copied_to, from), part.saturating_sub(walk.last_part + 1).max(1));
-            (walk.copied_to, walk.last_part, is_new) = (to, part, true);
-        }
-        if is_new {
-            if walk.fruitless == 1 {
-                let took = now.since(walk.requested_at) * WAIT_FACTOR;
-                walk.timeout = took.clamp(longest / WAIT_FACTOR, longest);
+    #[test]
+    fn a_copy_is_complete_only_without_losses() {
+        let middle = StatePoint { owner: NodeId::from_u64(5), life: 1, after: 0 };
+        let cases = [
+            (StatePoint::START, false, true, "all has arrived"),
+            (StatePoint::START, true, false, "an entry was refused"),
+            (middle, false, false, "the first span was lost"),
+        ];
+        for (from, is_refused, is_complete, reason) in cases {
+            let (mut walk, params) = begun();
+            let span = RawStateSpan::new(7, (from, StatePoint::END), (2, 2));
+            assert_eq!(walk.on_span(NOW, &params, BootId::from_u64(2), &span), None, "another process has sent it");
+            assert_eq!(
+                walk.on_span(NOW, &params, BOOT, &span).map(|it| it.asks_again),
+                Some(from == middle),
+                "{reason}"
+            );
+            let mut copy = FirstCopy::Walking(walk);
+            if is_refused {
+                copy.note_refusal();
             }
-            walk.fruitless = 0;
-        }
-        let is_last = span.is_last() && from >= walk.last_requested_from;
-        let wait = walk.timeout;
-        if is_new {
-            cx.arm(Timer::StateWalk, now + wait);
-        }
-        // After the last datagram of the answer, send the next request, unless all of the state has arrived. In that
-        // case, `finish_state_walk` ends the copying once the pages in this datagram have been applied.
-        if is_last && !self.has_copied_all() {
-            self.send_walk_requests(cx);
-        }
-    }
-
-    /// Handles the request of a joining node for a part of the state.
-    pub(crate) fn on_state_walk(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        raw: &RawStateWalk,
-    ) -> Result<(), DropReason> {
-        let now = cx.now();
-        if cx.phase() != Phase::Joined {
-            return Err(DropReason::NotRunning);
-        }
-        if sender.slot.is_none() && !members.join.cookies.check(now, sender.addr, sender.boot, raw.cookie()) {
-            return Err(DropReason::BadCookie);
-        }
-        if !cx.admit_stranger(sender.addr) {
-            return Err(DropReason::OverBudget);
-        }
-        let parts = raw.datagrams().min(WINDOW);
-        cx.answer(sender, Message::StateSpan { nonce: raw.nonce(), from: raw.from(), part: 1, parts })
-    }
-
-    /// Writes one datagram of the state that another node copies: all entries from a point on, as many as fit. Then
-    /// queues the next datagram of the answer, which has at most `parts` datagrams.
-    pub(crate) fn write_state_span(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        outgoing: &Outgoing,
-        (nonce, from, part, parts): (u64, StatePoint, u8, u8),
-        writer: &mut Writer<'_>,
-    ) {
-        let now = cx.now();
-        let room = writer.remaining().saturating_sub(SECTION_HEADER + size_of::<RawStateSpan>());
-        let to = self.span_end(now, from, room);
-        debug_assert!(from < to, "a receiver drops an empty span");
-        let parts = if to.owner == StatePoint::END.owner { part } else { parts };
-        let more = part < parts && cx.admit_stranger(outgoing.to);
-        let parts = if more { parts } else { part };
-        debug_assert!(0 < part && part <= parts);
-        cx.put(writer, Kind::StateSpan, &RawStateSpan::new(nonce, (from, to), (part, parts)));
-        let mut at = from;
-        while let Some((log, after)) = self.next_log_after(at).filter(|_| at < to) {
-            let complete = self.store.log(log).complete;
-            let Some(page) = self.write_state_page(cx, members, writer, log, (after, complete), None) else {
-                break;
-            };
-            let record = self.store.log(log);
-            at = StatePoint { owner: record.owner, life: record.generation, after: page.upto };
-        }
-        if more {
-            let message = Message::StateSpan { nonce, from: to, part: part + 1, parts };
-            let queued = cx.push_answer(Outgoing { message, ..*outgoing });
-            cx.counters.budget_held += u64::from(!queued);
-        }
-    }
-
-    /// Returns how far the replicated state fits into `room` bytes, beginning at the point `from`.
-    fn span_end(&self, now: Instant, from: StatePoint, room: usize) -> StatePoint {
-        const HEAD: usize = SECTION_HEADER + size_of::<RawStatePage>();
-        let (mut at, mut left) = (from, room);
-        while let Some((log, after)) = self.next_log_after(at) {
-            let Some(rest) = left.checked_sub(HEAD) else { return at };
-            let record = self.store.log(log);
-            let upto = self.store.page_extent(now, log, (after, record.complete), None, rest).upto;
-            if upto <= after {
-                // The next entry does not fit, or is damaged. If it is the first one in the datagram, another datagram
-                // would not help, so skip the rest of the log.
-                let end_of_log =
-                    StatePoint { owner: record.owner, life: record.generation, after: record.complete.max(after + 1) };
-                return if at == from { end_of_log } else { at };
-            }
-            let begin_of_log = at;
-            at = StatePoint { owner: record.owner, life: record.generation, after: upto };
-            if upto < record.complete {
-                // If the log fits into one datagram, do not split it between two. If the first part were lost, the
-                // receiver would have to request the second one again too.
-                let whole = (after, record.complete);
-                let fits_next = begin_of_log > from
-                    && self.store.page_extent(now, log, whole, None, room.saturating_sub(HEAD)).upto == record.complete;
-                return if fits_next { begin_of_log } else { at };
-            }
-            left = rest - self.entries_len(now, log, after, upto);
-        }
-        StatePoint::END
-    }
-
-    /// Returns the length in bytes of the entries of a log after the version `after` and up to `upto`.
-    fn entries_len(&self, now: Instant, log: LogSlot, after: u64, upto: u64) -> usize {
-        let mut before = after;
-        let mut len = 0;
-        for slot in self.store.entries_after(log, after) {
-            let entry = self.store.wire_entry(now, slot);
-            if entry.draft.version > upto {
-                break;
-            }
-            len += entry.wire_len(before);
-            before = entry.draft.version;
-        }
-        len
-    }
-
-    /// Returns the first log that has entries after a point of the state, and the version after which these entries
-    /// begin. The state is in the order of owner, generation and version.
-    fn next_log_after(&self, at: StatePoint) -> Option<(LogSlot, u64)> {
-        let store = &self.store;
-        let has_more = |log: &LogSlot| {
-            let record = store.log(*log);
-            let same = (record.owner, record.generation) == (at.owner, at.life);
-            let later = (record.owner, record.generation) > (at.owner, at.life);
-            let after = if same { at.after } else { 0 };
-            // Include an empty log that has forgotten tombstones: it keeps the joiner from accepting removed entries
-            // from a returning member.
-            (!record.is_empty() || record.floor > 0) && (later || same) && record.complete > after
-        };
-        // Search one range of owner ids after the other, so that not all logs are read. The first range has one log on
-        // average, and each further one is twice as wide.
-        let mut width = (u64::MAX / u64::from(store.log_count().max(1))).max(1);
-        let mut first = at.owner.as_u64();
-        loop {
-            let last = first.saturating_add(width);
-            let next = store.logs_in(NodeId::from_u64(first), NodeId::from_u64(last)).filter(has_more);
-            let next = next.min_by_key(|log| (store.log(*log).owner, store.log(*log).generation));
-            if let Some(log) = next {
-                let record = store.log(log);
-                let same = (record.owner, record.generation) == (at.owner, at.life);
-                return Some((log, if same { at.after } else { 0 }));
-            }
-            if last == u64::MAX {
-                return None;
-            }
-            (first, width) = (last, width.saturating_mul(2));
+            assert_eq!(copy.walk().map(|walk| walk.is_complete()), Some(is_complete), "{reason}");
         }
     }
 }

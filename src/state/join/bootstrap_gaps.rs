@@ -11,35 +11,31 @@ pub(super) const MISSING_RANGES_MAX: usize = 32;
 
 /// A lost part of the copied state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) struct MissingRange {
-    pub(in crate::state) from: StatePoint,
+pub(super) struct MissingRange {
+    pub(super) from: StatePoint,
     to: StatePoint,
     /// The estimated number of datagrams that were lost in this range.
-    pub(in crate::state) datagrams: u8,
+    pub(super) datagrams: u8,
 }
 
 /// The lost parts, sorted by owner, generation and version. This is the order in which the state is copied.
 #[derive(Debug, Default)]
-pub(in crate::state) struct MissingRanges {
+pub(super) struct MissingRanges {
     ranges: ArrayVec<MissingRange, MISSING_RANGES_MAX>,
     /// Whether a lost part was not recorded, because there was no room.
     pub has_overflowed: bool,
 }
 
 impl MissingRanges {
-    pub(in crate::state) fn clear(&mut self) {
-        *self = Self::default();
-    }
-
-    pub(in crate::state) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
 
-    pub(in crate::state) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.ranges.len()
     }
 
-    pub(in crate::state) fn iter(&self) -> impl Iterator<Item = &MissingRange> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &MissingRange> {
         self.ranges.iter()
     }
 
@@ -49,7 +45,7 @@ impl MissingRanges {
     }
 
     /// Records that everything between two points was lost. `datagrams` is the number of lost datagrams.
-    pub(in crate::state) fn add(&mut self, (from, to): (StatePoint, StatePoint), datagrams: u8) {
+    pub(super) fn add(&mut self, (from, to): (StatePoint, StatePoint), datagrams: u8) {
         if from >= to {
             return;
         }
@@ -59,7 +55,7 @@ impl MissingRanges {
     }
 
     /// Records that everything between two points has arrived. Returns whether any of it was missing.
-    pub(in crate::state) fn fill(&mut self, from: StatePoint, to: StatePoint) -> bool {
+    pub(super) fn fill(&mut self, from: StatePoint, to: StatePoint) -> bool {
         let mut filled = false;
         let mut index = 0;
         while let Some(range) = self.ranges.get(index).copied().filter(|range| range.from < to) {

@@ -1,5 +1,158 @@
-//! Copies the state of a member before this node joins, and checks that a member holds the same state.
+//! Copies the state of a member before this node joins, and checks that a member holds the same state. [`Walk`] and
+//! [`PeerCheck`](peer_check::PeerCheck) have the rules, and this file carries out their results.
 
 pub(crate) mod bootstrap;
-pub(crate) mod bootstrap_gaps;
+mod bootstrap_gaps;
 pub(crate) mod peer_check;
+mod spans;
+
+use core::net::SocketAddr;
+
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Message, Sender, Timer};
+use crate::members::Members;
+use crate::state::{States, answer};
+use crate::types::{BootId, Instant, Phase, Span};
+use crate::wire::{Kind, RawStateSpan, RawSurveyed, State, StatePoint, Writer};
+use bootstrap::{Arrival, FirstCopy, Walk};
+use peer_check::{Finding, Scope};
+
+impl States {
+    /// Begins to copy all entries that a member holds.
+    pub(crate) fn begin_state_walk(&mut self, cx: &mut Context, peer: (BootId, SocketAddr), cookie: u64) {
+        debug_assert_eq!(cx.phase(), Phase::Joining, "only a joining node copies all state");
+        let nonce = cx.rng.next_u64();
+        self.first_copy = FirstCopy::Walking(Walk::new(cx.now(), &cx.params, peer, nonce, cookie));
+        cx.counters.state_walks += 1;
+        self.on_state_walk_timer(cx);
+    }
+
+    /// Sends the next requests of the walk, or gives it up.
+    pub(crate) fn on_state_walk_timer(&mut self, cx: &mut Context) {
+        let Some(walk) = self.first_copy.walk() else { return };
+        let Some((requests, wait)) = walk.request(cx.now(), &cx.params) else { return self.end_state_walk(cx) };
+        requests.for_each(|request| cx.push(request));
+        cx.arm(Timer::StateWalk, cx.now() + wait);
+    }
+
+    pub(crate) fn write_state_walk(
+        &mut self,
+        cx: &mut Context,
+        (from, datagrams): (StatePoint, u8),
+        writer: &mut Writer<'_>,
+    ) {
+        if let Some(walk) = self.first_copy.walk() {
+            cx.put(writer, Kind::StateWalk, &walk.raw_request(from, datagrams));
+        }
+    }
+
+    /// Handles the head of a datagram with copied state.
+    pub(crate) fn on_state_span(&mut self, cx: &mut Context, sender: Sender, span: &RawStateSpan) {
+        let arrival = self.first_copy.walk().and_then(|walk| walk.on_span(cx.now(), &cx.params, sender.boot, span));
+        let Some(Arrival { wait, asks_again }) = arrival else {
+            cx.counters.late_answers += 1;
+            return;
+        };
+        debug_assert!(cx.is_armed(Timer::StateWalk), "no walk waits for ever");
+        if let Some(wait) = wait {
+            cx.arm(Timer::StateWalk, cx.now() + wait);
+        }
+        if asks_again {
+            self.on_state_walk_timer(cx);
+        }
+    }
+
+    /// Ends the walk if all of the state has arrived and was applied.
+    pub(crate) fn finish_state_walk(&mut self, cx: &mut Context) {
+        if self.first_copy.walk().is_some_and(|walk| walk.after_pages(&self.store)) {
+            self.end_state_walk(cx);
+        }
+    }
+
+    /// Ends the walk, and lets this node join. Comparisons with other members then repair what is still missing, and
+    /// this node is not ready before that.
+    fn end_state_walk(&mut self, cx: &mut Context) {
+        self.is_copy_complete =
+            self.first_copy.walk().is_some_and(|walk| walk.is_complete()) && !self.fetching.is_under_way();
+        self.drop_state_walk(cx);
+        self.requests.finish_joining |= cx.phase() == Phase::Joining;
+        self.begin_catching_up(cx);
+    }
+
+    /// Ends any walk, because this node is a member itself now.
+    pub(crate) fn end_first_transfer(&mut self, cx: &mut Context) {
+        self.drop_state_walk(cx);
+        self.joined_at = cx.now();
+        if core::mem::take(&mut self.is_restored) {
+            self.begin_catching_up(cx);
+            cx.arm(Timer::StateComparison, cx.now() + cx.params.gossip_interval / 4);
+        }
+    }
+
+    /// Ends any walk without a result.
+    pub(crate) fn drop_state_walk(&mut self, cx: &mut Context) {
+        self.first_copy = FirstCopy::Idle;
+        cx.disarm(Timer::StateWalk);
+    }
+
+    /// Sends the member at a slot the next question, and begins a check with it if none is in progress. Call this until
+    /// [`Self::take_agreed_peer`] returns the member. [`Timer::StateCheck`] fires when the check succeeds.
+    pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, scope: Scope) {
+        let nonce = self.peer_check.begin(cx.now(), &mut cx.rng, (&self.store, cx.me.id), members.peer_at(slot), scope);
+        if self.peer_check.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some()) {
+            // The member is fetching pages, so it is alive. A question and the resulting repair would only take budget
+            // from these pages.
+            self.peer_check.note_alive(cx.now());
+        } else {
+            if scope == Scope::AlsoYoung {
+                // A node that stops cannot wait for its next probe of the member.
+                members.repeat_introduction(cx, slot);
+            }
+            cx.push(members.outgoing(slot, Message::Survey { nonce }));
+        }
+    }
+
+    /// Returns the member of the present check, if it is alive and has not been silent for `patience`. Otherwise
+    /// returns a random member that is alive, a near one if possible.
+    pub(crate) fn peer_to_check(&self, cx: &mut Context, members: &Members, patience: Span) -> Option<MemberSlot> {
+        let is_alive = |slot: MemberSlot| members.table.at(slot).is_some_and(|member| member.state == State::Alive);
+        let present = self.peer_check.peer().filter(|slot| is_alive(*slot));
+        if present.is_some() && !self.peer_check.is_silent(cx.now(), patience) {
+            return present;
+        }
+        let mut found = [MemberSlot::NONE];
+        let is_other = |slot: MemberSlot| is_alive(slot) && Some(slot) != present;
+        let is_found = members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !members.is_far(slot))
+            == 1
+            || members.roster.sample(&mut cx.rng, &mut found, is_other) == 1;
+        is_found.then_some(found[0]).or(present)
+    }
+
+    /// Whether a check is in progress whose member has had nothing for this node for `patience`.
+    pub(crate) fn is_peer_fruitless(&self, now: Instant, patience: Span) -> bool {
+        self.peer_check.is_fruitless(now, self.sync.repaired_at, patience) && !self.fetching.is_under_way()
+    }
+
+    /// Handles an answer to a survey. Returns `false` if it does not belong to the check.
+    pub(in crate::state) fn on_answer_to_check(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        raw: &RawSurveyed,
+    ) -> bool {
+        let now = cx.now();
+        let finding = self.peer_check.on_answer(now, (&self.store, cx.me.id), sender, raw);
+        let (Some(finding), Some(slot)) = (finding, sender.slot) else { return false };
+        match finding {
+            Finding::Lacks(want) => answer(cx, sender, Message::StateReply { want }),
+            Finding::HoldsLog { nonce } => cx.push(members.outgoing(slot, Message::Survey { nonce })),
+            Finding::Agrees => cx.arm(Timer::StateCheck, now),
+            Finding::Differs if self.comparison.is_none() && cx.budgets.repair.spend(now, 1) => {
+                self.begin_comparison(cx, members, slot);
+            }
+            Finding::Differs | Finding::Repeated => {}
+        }
+        true
+    }
+}

@@ -11,7 +11,7 @@ use arrayvec::ArrayVec;
 
 use super::missing_versions::LOGS_MAX;
 use crate::bounded::{LogSlot, Marks, MemberSlot};
-use crate::context::{Context, Message, Outgoing, Sender};
+use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::spread::pull::Directions;
@@ -231,11 +231,13 @@ impl States {
         let differing =
             theirs.iter().filter(|theirs| !self.match_equal_log(&mut response, listing.head.salt(), theirs));
         let differing: Digests = differing.copied().collect();
-        if !listing.head.is_back() && self.checked_peer() == sender.slot {
+        if !listing.head.is_back() && self.peer_check.peer() == sender.slot {
             let is_followed =
                 |theirs| self.logs_matching(theirs).any(|log| self.is_following(cx, members, log, theirs));
             let lacks_nothing = differing.iter().all(is_followed);
-            self.on_listing_of_checked_peer(cx, (listing.head.first(), listing.head.last()), lacks_nothing);
+            if self.peer_check.on_listing((listing.head.first(), listing.head.last()), lacks_nothing) {
+                cx.arm(Timer::StateCheck, now);
+            }
         }
         for theirs in &differing {
             self.compare_log(cx, members, &mut response, sender.slot, theirs);

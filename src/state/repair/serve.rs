@@ -267,7 +267,7 @@ impl States {
         // Try again after a pause, even if nothing can be sent now.
         cx.arm_earlier(Timer::StatePush, now + PAUSE);
         // A node that stops prefers its handover peer: one complete replica is worth more than many partial ones.
-        let handover = self.handover_peer().and_then(|boot| self.serving.open_to(boot));
+        let handover = self.peer_check.handover_peer().and_then(|boot| self.serving.open_to(boot));
         if !self.has_budget_to_serve(cx, if handover.is_some() { HANDOVER_SHARE_PART } else { SHARE_PART }) {
             return;
         }

@@ -295,7 +295,10 @@ impl States {
         let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
         let written =
             self.write_to_log(cx, members, self.store.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
-        cx.counters.state_refused += u64::from(written.is_err());
+        if written.is_err() {
+            cx.counters.state_refused += 1;
+            self.first_copy.note_refusal();
+        }
         written.is_ok()
     }
 }

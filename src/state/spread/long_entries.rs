@@ -12,7 +12,7 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::state_piece::{CHUNK, StatePiece};
-use crate::state::store::{Log, Store};
+use crate::state::store::{Log, LogId, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 
@@ -155,7 +155,7 @@ impl States {
         // Move the buffer out of `self`, because applying the page borrows `self` mutably.
         let page = core::mem::take(&mut self.assembly.page);
         match StatePage::of_one_entry(&page[..self.assembly.page_len]) {
-            Some(whole) => self.on_state_page(cx, members, sender, &whole),
+            Some(whole) => _ = self.on_state_page(cx, members, sender, &whole),
             None => cx.counters.state_corrupt += 1,
         }
         (self.assembly.page, self.assembly.page_id) = (page, None);
@@ -183,7 +183,7 @@ impl States {
         if !is_plausible_page(&self.store, cx, members, held, (owner, generation), upto) {
             return None;
         }
-        held.or_else(|| self.log_for_page(cx, members, (owner, generation)))
+        held.or_else(|| self.log_for_page(cx, members, LogId { owner, generation }).ok())
     }
 
     /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the

@@ -59,6 +59,17 @@ pub(in crate::state) struct PageSource {
     floor: u64,
 }
 
+/// The result of applying a page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PageResult {
+    /// The page was applied, or was of no use.
+    Done,
+    /// An entry is not what its owner wrote.
+    Damaged,
+    /// There is no room for the log or for an entry.
+    NoRoom,
+}
+
 /// The result of applying one entry of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) enum EntryResult {
@@ -76,60 +87,74 @@ pub(in crate::state) enum EntryResult {
 impl States {
     /// Applies a page. The watermark of the log advances only if no version before the page is missing (rule R10 in
     /// `docs/rules.md`).
-    pub(crate) fn on_state_page(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &StatePage<'_>) {
+    pub(crate) fn on_state_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        page: &StatePage<'_>,
+    ) -> PageResult {
         debug_assert!(self.deadlines.first().is_none() || cx.is_armed(Timer::StateAges), "no deadline is missed");
         let head = page.head();
-        if !cx.is_member() && !self.walks_state_with(sender) {
-            return;
+        if !cx.is_member() && !self.first_copy.accepts(sender.boot) {
+            return PageResult::Done;
         }
         // Filled in place: the buffer is larger than most pages, so moving it would cost time.
         let mut checks = Checks::new();
         let Some(page) = &page.whole(&mut checks) else {
             cx.counters.state_corrupt += 1;
-            return;
+            return PageResult::Damaged;
         };
         if is_own_present_log(cx, members, head.owner, head.life) {
             self.on_own_generation(cx, members, sender, page);
             self.handle_omitted_entries(cx, members, page);
             self.commit(cx, members, Class::Normal);
-            return;
+            return PageResult::Done;
         }
         // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to
         // the leader what these logs contain.
         let id = LogId { owner: head.owner, generation: head.life };
         if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
             cx.counters.state_void += 1;
-            return;
+            return PageResult::Done;
         }
         let held = self.store.find_log(head.owner, head.life);
         // A snapshot needs no plausibility check, because this node has accepted its entries before.
-        if !self.is_restoring()
+        if !self.first_copy.is_restoring()
             && !is_plausible_page(&self.store, cx, members, held, (head.owner, head.life), head.upto)
         {
-            return;
+            return PageResult::Done;
         }
         self.on_page_from(cx, members, sender.slot);
-        if let Some(log) = held.or_else(|| self.log_for_page(cx, members, (head.owner, head.life))) {
-            if self.estimates.is_in_doubt() && !self.is_restoring() {
-                self.compare_ages(cx, members, (sender, source_of(members, sender, page).transit), page);
+        let result = match held.map_or_else(|| self.log_for_page(cx, members, id), Ok) {
+            Ok(log) => {
+                if self.estimates.is_in_doubt() && !self.first_copy.is_restoring() {
+                    self.compare_ages(cx, members, (sender, source_of(members, sender, page).transit), page);
+                }
+                let result = self.apply_to_log(cx, members, sender, log, page);
+                self.install_if_complete(cx, members, log);
+                result
             }
-            self.apply_to_log(cx, members, sender, log, page);
-            self.install_if_complete(cx, members, log);
+            Err(result) => result,
+        };
+        if result == PageResult::NoRoom {
+            self.first_copy.note_refusal();
         }
+        result
     }
 
-    /// Returns the log for a page, and adds it if it is new. Returns `None` if the log is
+    /// Adds the log for a page. Returns the result of the page instead if the log is
     /// [void](crate::state::checkpoints), or there is no room.
     pub(super) fn log_for_page(
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (owner, generation): (NodeId, u32),
-    ) -> Option<LogSlot> {
+        LogId { owner, generation }: LogId,
+    ) -> Result<LogSlot, PageResult> {
         if self.is_void(LogId { owner, generation }) {
             cx.counters.state_void += 1;
             self.forget_gaps_of(owner, generation);
-            return None;
+            return Err(PageResult::Done);
         }
         let log = self.log_of(cx, members, owner, generation);
         if log.is_none() {
@@ -137,7 +162,7 @@ impl States {
             self.stop_fetching(members, cx.now(), owner, generation);
             self.note_refusal(cx, members);
         }
-        log
+        log.ok_or(PageResult::NoRoom)
     }
 
     fn apply_to_log(
@@ -147,7 +172,7 @@ impl States {
         sender: Sender,
         log: LogSlot,
         page: &WholePage<'_>,
-    ) {
+    ) -> PageResult {
         let (now, head) = (cx.now(), page.head());
         let record = self.store.log(log);
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
@@ -155,8 +180,7 @@ impl States {
         let floor = if head.partial || self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete, owner_is_up) = (record.needed_after(floor), record.complete, record.owner_is_up);
         if head.base > needed || self.fetching.gaps.find(head.owner, head.life).is_some() {
-            self.apply_page_with_gaps(cx, members, sender, log, page, needed);
-            return;
+            return self.apply_page_with_gaps(cx, members, sender, log, page, needed);
         }
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
@@ -167,19 +191,21 @@ impl States {
             // that have dropped none. Otherwise it records that entries may be missing, and requests the log again if
             // the owner turns out to be up.
             if owner_is_up {
-                return;
+                return PageResult::Done;
             }
             self.store.log_mut(log).partial = true;
         }
-        if has_later_versions || !reused_versions.is_empty() {
-            self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Advances));
+        let stop = if has_later_versions || !reused_versions.is_empty() {
+            self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Advances))
         } else {
             cx.counters.state_known += 1;
-        }
+            None
+        };
         let log = self.store.log_mut(log);
         debug_assert!(complete <= log.complete, "a page never lowers the watermark");
         log.floor = log.floor.max(floor.min(head.upto).min(log.complete));
         self.note_root_change(now, root);
+        stop.unwrap_or(PageResult::Done)
     }
 
     /// Applies a page of a log that has gaps: versions that are missing here, although later ones are held or are in
@@ -194,13 +220,13 @@ impl States {
         log: LogSlot,
         page: &WholePage<'_>,
         needed: u64,
-    ) {
+    ) -> PageResult {
         let now = cx.now();
         let (head, owner_is_up) = (page.head(), self.store.log(log).owner_is_up);
         if head.partial && owner_is_up {
             // The sender may have dropped ephemeral entries. So ignore its page: members that have dropped none can
             // supply everything.
-            return;
+            return PageResult::Done;
         }
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
@@ -208,17 +234,17 @@ impl States {
         if !self.add_missing(now, sender, (head.owner, head.life), (needed, head.base.max(needed))) {
             // This node does not request the versions before the page now. The entries of the page are valid without
             // them.
-            if self.walks_state_with(sender) {
-                self.refetch_in_walk(&head, needed);
+            if let (true, Some(walk)) = (self.first_copy.accepts(sender.boot), self.first_copy.walk()) {
+                walk.on_page_after_gap(&head, needed);
             }
-            self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
+            let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
             self.note_root_change(now, root);
-            return;
+            return stop.unwrap_or(PageResult::Done);
         }
         self.store.log_mut(log).partial |= head.partial;
         self.apply_removals(cx, log, page, &mut reused_versions);
-        let all_applied = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
-        if let Some(index) = self.fetching.gaps.find(head.owner, head.life).filter(|_| all_applied) {
+        let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
+        if let (Some(index), None) = (self.fetching.gaps.find(head.owner, head.life), stop) {
             let floor = if head.partial { 0 } else { head.floor };
             self.fetching.gaps.fill(index, (head.base, head.upto), floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
@@ -227,6 +253,7 @@ impl States {
             self.advance_over_gaps(cx, members, log);
         }
         self.note_root_change(now, root);
+        stop.unwrap_or(PageResult::Done)
     }
 
     /// Drops entries that are held here and missing from the page. The sender has everything up to the end of the page,
@@ -277,8 +304,8 @@ impl States {
         }
     }
 
-    /// Applies the entries of a page that are above the [watermark](crate::state) or in `reused_versions`. Returns
-    /// `false` if an entry had to be refused.
+    /// Applies the entries of a page that are above the [watermark](crate::state) or in `reused_versions`. If an
+    /// entry has to be refused, stops there and returns the result of the page.
     fn apply_page(
         &mut self,
         cx: &mut Context,
@@ -287,7 +314,7 @@ impl States {
         log: LogSlot,
         page: &WholePage<'_>,
         (reused_versions, watermark): (&ReusedVersions, Watermark),
-    ) -> bool {
+    ) -> Option<PageResult> {
         let now = cx.now();
         let head = page.head();
         let source = source_of(members, sender, page);
@@ -308,13 +335,13 @@ impl States {
                 EntryResult::Old => {}
                 EntryResult::Early => {
                     self.forget_gaps(log);
-                    return false;
+                    return Some(PageResult::Done);
                 }
                 EntryResult::NoRoom => {
                     // This version stays missing, so later anti-entropy sessions request it again, with backoff.
                     cx.counters.state_refused += 1;
                     self.stop_fetching(members, now, head.owner, head.life);
-                    return false;
+                    return Some(PageResult::NoRoom);
                 }
             }
             if advances {
@@ -334,7 +361,7 @@ impl States {
         } else {
             cx.counters.state_known += 1;
         }
-        true
+        None
     }
 
     /// Stores an entry of a page, unless it has no effect any more.

@@ -78,7 +78,7 @@ impl States {
     }
 
     pub(crate) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
-        if let Some(question) = self.survey.question(nonce).or_else(|| self.question_of_check(cx, nonce)) {
+        if let Some(question) = self.survey.question(nonce).or_else(|| self.peer_check.question(cx.me.id, nonce)) {
             cx.put(writer, Kind::Survey, &question);
         }
     }
@@ -113,7 +113,7 @@ impl States {
 
     /// Takes the answer of a member to this node's survey, or to its check of that member.
     pub(crate) fn on_surveyed(&mut self, cx: &mut Context, members: &Members, sender: Sender, raw: &RawSurveyed) {
-        if !self.on_answer_to_check(cx, members, sender, (raw.nonce(), raw.get())) {
+        if !self.on_answer_to_check(cx, members, sender, raw) {
             follow_up(cx, &self.store, sender, self.survey.on_answer(sender.slot, raw.nonce(), &raw.get()));
         }
     }
