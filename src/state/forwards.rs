@@ -6,6 +6,7 @@ use super::join::bootstrap::FirstCopy;
 use super::store::{LogId, LogWriter, Stamp};
 use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::Context;
+use crate::members::Members;
 use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::Writer;
 
@@ -97,6 +98,15 @@ impl States {
     }
 
     pub(crate) const fn repaired_at(&self) -> Instant {
-        self.sync.repaired_at
+        self.sync.repaired_at()
+    }
+
+    #[cfg(feature = "net")]
+    pub(crate) const fn agreed_at(&self) -> Instant {
+        self.sync.agreed_at()
+    }
+
+    pub(crate) fn write_state_fetch(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
+        self.fetching.write(cx, members, &mut self.gaps, writer);
     }
 }

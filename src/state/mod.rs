@@ -65,9 +65,11 @@ use join::bootstrap::FirstCopy;
 use join::peer_check::PeerCheck;
 use keys::watch::Watches;
 use repair::fetch::Fetching;
+use repair::forgotten_gaps::GapSearch;
+use repair::missing_versions::Gaps;
 use repair::serve::Serving;
 use repair::sync::SyncStatus;
-use repair::sync_session::{Comparison, SentPages};
+use repair::sync_session::Session;
 use shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use spread::long_entries::Assembly;
 use store::Store;
@@ -89,9 +91,6 @@ pub(crate) struct States {
     /// The number of further gossip rounds in which this node asks other members for changes. Used only if this node
     /// pulls changes and does not push any.
     pull_rounds_left: u32,
-    /// The number of further members with which this node compares its state after it has joined. It becomes 0 as soon
-    /// as one of them has the same fingerprint.
-    catch_up_left: u8,
     /// `Some` while urgent changes wait for the eager push.
     urgent_push: Option<UrgentPush>,
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
@@ -100,12 +99,11 @@ pub(crate) struct States {
     pub folds: Folds,
     /// The time since which a rate limit has kept this node from pushing its urgent changes.
     push_held_since: Option<Instant>,
-    /// The anti-entropy session that this node has begun with a peer, if one is in progress.
-    comparison: Option<Comparison>,
     /// The logs with entries that gossip rounds still have to send. Each log waits in the urgency class of the most
     /// urgent entry that was added since it began to wait.
     gossip_queue: TransmitQueue<{ Class::ALL.len() }, LogSlot>,
     sync: SyncStatus,
+    session: Session,
     pub store: Store,
     first_copy: FirstCopy,
     /// Whether the copy of a member's state was complete when this node last joined.
@@ -117,8 +115,6 @@ pub(crate) struct States {
     /// The entries whose age rests on a wall clock.
     estimates: Estimates,
     peer_check: PeerCheck,
-    /// The time at which this node's fingerprint last changed.
-    root_changed_at: Instant,
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub watches: Watches,
@@ -130,9 +126,8 @@ pub(crate) struct States {
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
     /// fingerprint, or an entry of a shared key is checked for being obsolete.
     deadlines: CompactTimers<EntrySlot>,
-    /// The pages that this node has sent in the present `comparison`, in case they have to be sent again.
-    sent_pages: SentPages,
-    /// The writes that this node lacks, and its request for them.
+    gaps: Gaps,
+    gap_search: GapSearch,
     fetching: Fetching,
     /// The requests of other members that this node is answering.
     serving: Serving,
@@ -184,12 +179,12 @@ impl States {
             writers: WriterLogs::default(),
             folds: Folds::new(limits, now),
             pull_rounds_left: 0,
-            root_changed_at: now,
             joined_at: now,
             sync: SyncStatus::new(now),
-            comparison: None,
-            sent_pages: SentPages::default(),
-            fetching: Fetching::new(now),
+            session: Session::default(),
+            gaps: Gaps::new(now),
+            gap_search: GapSearch::new(now),
+            fetching: Fetching::new(),
             serving: Serving::new(),
             log_marks: Marks::new(Store::log_slots(limits)),
             slot_marks: Marks::new(Store::entry_slots(limits)),
@@ -200,7 +195,6 @@ impl States {
             estimates: Estimates::new(Store::entry_slots(limits), now),
             peer_check: PeerCheck::default(),
             assembly: Assembly::new(limits, now),
-            catch_up_left: 0,
             survey: Survey::new(limits.members as usize),
             scrub_slot: EntrySlot::FIRST,
             scrub_bucket: 0,
@@ -213,7 +207,7 @@ impl States {
 
     pub(crate) fn memory_bytes(limits: &Limits) -> usize {
         Store::memory_bytes(limits)
-            + Fetching::memory_bytes()
+            + Gaps::memory_bytes()
             + Serving::memory_bytes()
             + Assembly::memory_bytes(limits)
             + Watches::memory_bytes(limits.watches as usize)
@@ -254,7 +248,7 @@ impl States {
     /// Records that the fingerprint has changed, unless it still is `before`.
     fn note_root_change(&mut self, now: Instant, before: u64) {
         if self.root() != before {
-            self.root_changed_at = now;
+            self.sync.note_change(now);
         }
     }
 }

@@ -127,7 +127,7 @@ impl States {
         let (owner, generation) = (log.owner, log.generation);
         let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.is_unreachable(owner));
         let is_away = !log.owner_is_up || is_unreachable();
-        self.store.is_after_gap(cx.me.id, slot) && is_away && self.fetching.gaps.find(owner, generation).is_none()
+        self.store.is_after_gap(cx.me.id, slot) && is_away && self.gaps.find(owner, generation).is_none()
     }
 
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
@@ -191,7 +191,7 @@ impl States {
         self.deadlines.cancel(slot);
         self.store.remove_corrupt(slot);
         self.note_root_change(now, root);
-        self.forget_gaps(log);
+        self.gaps.forget_log(self.store.log(log).id());
         // The lost entry may have been this node's running total for a key. The next write to the same log would
         // replace it without the earlier additions, so use a new log.
         self.writers.finish(self.store.log(log).id());

@@ -102,7 +102,7 @@ impl States {
     pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
         self.writers.finish(self.store.log(log).id());
         self.gossip_queue.remove(log);
-        self.forget_gaps(log);
+        self.gaps.forget_log(self.store.log(log).id());
         self.store.release_log(log);
     }
 
@@ -125,7 +125,7 @@ impl States {
                 // This log lacks ephemeral entries that were dropped while the owner seemed to be down. The owner still
                 // has them, so fetch the whole log again.
                 record.begin_refetch();
-                self.forget_gaps(log);
+                self.gaps.forget_log(self.store.log(log).id());
             } else if log_generation < generation {
                 record.end_refetch();
                 self.drop_ephemeral_entries(log);

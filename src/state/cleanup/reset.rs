@@ -115,7 +115,7 @@ impl States {
                 self.store.remove(slot);
             }
         }
-        self.forget_gaps(log);
+        self.gaps.forget_log(self.store.log(log).id());
         let record = self.store.log_mut(log);
         (record.complete, record.complete_before_refetch, record.floor, record.partial) = (0, 0, 0, false);
     }

@@ -49,7 +49,7 @@ impl States {
         let (now, pause, poll) = (cx.now(), cx.params.revive_interval, cx.params.gossip_interval / POLLS);
         if let Some(peer) = self.estimates.asked_member() {
             // The next logs are requested once the last ones have arrived.
-            let gaps = &mut self.fetching.gaps;
+            let gaps = &mut self.gaps;
             if gaps.has_any_from(peer) {
                 return cx.arm(Timer::AgeCheck, now + poll);
             }

@@ -186,7 +186,7 @@ impl States {
         self.first_copy = FirstCopy::Restoring;
         self.estimates.note_source();
         // No member can be asked for the versions in a gap.
-        self.fetching.no_room_until = cx.now() + Span::nanos(1);
+        self.gaps.pause_until(cx.now() + Span::nanos(1));
         (self.folds.is_restored, self.folds.has_handed_over) = (true, was_handed_over);
         if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
             self.on_fold_notes(cx, notes);
@@ -256,7 +256,7 @@ impl States {
     pub(crate) fn end_restore(&mut self, cx: &mut Context) {
         cx.disarm(Timer::Gossip);
         self.requests = MemberRequests::default();
-        self.fetching.no_room_until = cx.now();
+        self.gaps.pause_until(cx.now());
         self.is_restored = self.store.len() > 0;
         self.first_copy = FirstCopy::Idle;
     }

@@ -72,11 +72,11 @@ impl States {
     /// Ends the walk, and lets this node join. Comparisons with other members then repair what is still missing, and
     /// this node is not ready before that.
     fn end_state_walk(&mut self, cx: &mut Context) {
-        self.is_copy_complete =
-            self.first_copy.walk().is_some_and(|walk| walk.is_complete()) && !self.fetching.is_under_way();
+        self.is_copy_complete = self.first_copy.walk().is_some_and(|walk| walk.is_complete()) && self.gaps.is_empty();
         self.drop_state_walk(cx);
         self.requests.finish_joining |= cx.phase() == Phase::Joining;
-        self.begin_catching_up(cx);
+        self.session.begin_catching_up();
+        cx.arm(Timer::StateComparison, cx.now() + cx.params.ack_prior);
     }
 
     /// Ends any walk, because this node is a member itself now.
@@ -84,7 +84,7 @@ impl States {
         self.drop_state_walk(cx);
         self.joined_at = cx.now();
         if core::mem::take(&mut self.is_restored) {
-            self.begin_catching_up(cx);
+            self.session.begin_catching_up();
             cx.arm(Timer::StateComparison, cx.now() + cx.params.gossip_interval / 4);
         }
     }
@@ -130,7 +130,7 @@ impl States {
 
     /// Whether a check is in progress whose member has had nothing for this node for `patience`.
     pub(crate) fn is_peer_fruitless(&self, now: Instant, patience: Span) -> bool {
-        self.peer_check.is_fruitless(now, self.sync.repaired_at, patience) && !self.fetching.is_under_way()
+        self.peer_check.is_fruitless(now, self.sync.repaired_at(), patience) && self.gaps.is_empty()
     }
 
     /// Handles an answer to a survey. Returns `false` if it does not belong to the check.
@@ -148,7 +148,7 @@ impl States {
             Finding::Lacks(want) => answer(cx, sender, Message::StateReply { want }),
             Finding::HoldsLog { nonce } => cx.push(members.outgoing(slot, Message::Survey { nonce })),
             Finding::Agrees => cx.arm(Timer::StateCheck, now),
-            Finding::Differs if self.comparison.is_none() && cx.budgets.repair.spend(now, 1) => {
+            Finding::Differs if self.session.is_idle() && cx.budgets.repair.spend(now, 1) => {
                 self.begin_comparison(cx, members, slot);
             }
             Finding::Differs | Finding::Repeated => {}

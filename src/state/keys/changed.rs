@@ -61,9 +61,4 @@ impl States {
         };
         SlotContent::Attribute(properties, key, value)
     }
-
-    /// Returns the last time at which a member had the same fingerprint as this node.
-    pub(crate) const fn agreed_at(&self) -> Instant {
-        self.sync.agreed_at
-    }
 }

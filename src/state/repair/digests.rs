@@ -9,16 +9,14 @@ use core::cmp::Ordering;
 
 use arrayvec::ArrayVec;
 
-use super::missing_versions::LOGS_MAX;
-use crate::bounded::{LogSlot, Marks, MemberSlot};
-use crate::context::{Context, Message, Outgoing, Sender, Timer};
-use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
-use crate::state::spread::pull::Directions;
-use crate::state::store::EntryStage;
-use crate::types::{NodeId, Phase};
+use super::directions::Directions;
+use super::missing_versions::{Gaps, LOGS_MAX};
+use crate::bounded::{LogSlot, Marks};
+use crate::state::store::{EntryStage, LogId, Store};
+use crate::types::{Instant, NodeId, Span};
 use crate::wire::{
-    Kind, LogDigest, RawStateListing, StateListing, StateWant, UNLISTED, Writer, state_bucket_of, state_bucket_range,
+    Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, UNLISTED, Writer, state_bucket_of,
+    state_bucket_range,
 };
 
 /// The maximum number of logs that this node requests because of one listing, and also the maximum number that it
@@ -38,27 +36,34 @@ const _: () = assert!(RESPONSE_LOGS_MAX <= LOGS_MAX, "the table of gaps has room
 
 /// The logs that this node requests and sends because of a peer's listing. If the lists here are full, the next
 /// comparison finds the rest.
-struct ListingResponse {
+pub(super) struct ListingResponse<'a> {
     directions: Directions,
     /// Whether the peer has to request or send some of the entries, because this node is configured only to push or
     /// only to pull. The peer then needs a listing of this node.
-    needs_listing_back: bool,
+    pub needs_listing_back: bool,
     /// For each log of this node, one bit that says whether the peer has listed the log.
-    listed_logs: Marks<LogSlot>,
+    listed_logs: &'a mut Marks<LogSlot>,
     /// The number of bits that are set in `listed_logs`.
     listed_count: u32,
     /// The versions that are missing here. Each item has a log, the version after which the missing ones begin, and the
     /// last missing version. They are requested until they have arrived (see `fetch`).
-    missing: ArrayVec<(StateWant, u64), RESPONSE_LOGS_MAX>,
+    pub missing: ArrayVec<(StateWant, u64), RESPONSE_LOGS_MAX>,
     /// Requests that are sent only once, because this node cannot tell when they are fulfilled. It knows only a part of
     /// the owner's id, so several logs may match, or the log may be this node's own.
-    requests: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
+    pub requests: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
     /// The versions that this node sends to the peer.
-    pages: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
+    pub pages: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
+    /// The owners of the logs that differ although both sides hold them up to the same version.
+    pub diverged: ArrayVec<NodeId, LISTED_MAX>,
+    /// Whether the listing may have writes of another process with this node's name.
+    pub may_show_namesake: bool,
+    /// Whether the listed logs differ only in writes that this node is receiving anyway.
+    pub lacks_nothing: bool,
 }
 
-impl ListingResponse {
-    fn new(directions: Directions, listed_logs: Marks<LogSlot>) -> Self {
+impl<'a> ListingResponse<'a> {
+    pub fn new(directions: Directions, listed_logs: &'a mut Marks<LogSlot>) -> Self {
+        listed_logs.clear();
         Self {
             directions,
             needs_listing_back: false,
@@ -67,7 +72,15 @@ impl ListingResponse {
             missing: ArrayVec::new(),
             requests: ArrayVec::new(),
             pages: ArrayVec::new(),
+            diverged: ArrayVec::new(),
+            may_show_namesake: false,
+            lacks_nothing: false,
         }
+    }
+
+    /// Whether entries are missing on either side.
+    pub fn differs(&self) -> bool {
+        self.needs_listing_back || !self.missing.is_empty() || !self.requests.is_empty() || !self.pages.is_empty()
     }
 
     /// Records that the peer has listed a log of this node. Returns `false` if that was recorded before.
@@ -127,148 +140,44 @@ const fn request_matching(theirs: &LogDigest) -> StateWant {
     StateWant { owner: theirs.owner, life: theirs.life as u32, after: 0 }
 }
 
-impl States {
-    /// Writes a listing of the logs in the [buckets](crate::state) that differ, from the owner id `first` on. If they
-    /// do not all fit, queues another listing for the rest. `back` says that this answers a listing of the receiver.
-    pub(crate) fn write_state_listing(
-        &mut self,
-        cx: &mut Context,
-        outgoing: &Outgoing,
-        (first, back): (NodeId, bool),
-        writer: &mut Writer<'_>,
-    ) {
-        let now = cx.now();
-        let room = writer.room(Kind::StateListing);
-        let (salt, mode) = (cx.rng.next_u32(), cx.params.state_mode);
-        let mut head = RawStateListing::new(first, first, salt, mode, back);
-        let mut logs = Listed::new();
-        let rest = self.add_buckets(&mut head, &mut logs, room);
-        // The ranges of successive listings adjoin, so the receiver can tell whether it has all of them.
-        head.end_at(NodeId::from_u64(rest.map_or(u64::MAX, |rest| rest.as_u64() - 1)));
-        let digests: Digests = logs.iter().map(|log| self.log_digest(*log, salt)).collect();
-        let written = head.write(&digests, writer);
-        debug_assert!(written, "room was counted");
-        cx.counters.sent_one(Kind::StateListing);
-        // A listing is useless if there is no budget for the pages that follow from it. So keep half of the budget for
-        // pages, and leave the remaining buckets to the next comparison.
-        if let Some(rest) = rest.filter(|_| cx.budgets.repair.covers(now, self.budget_for_pages(cx))) {
-            let message = Message::StateListing { first: rest, back };
-            self.push_listing(cx, outgoing.to, outgoing.receiver, message);
-        }
-    }
+/// The logs of this node, as a listing is compared with them.
+pub(super) struct OwnLogs<'a> {
+    pub store: &'a Store,
+    pub gaps: &'a Gaps,
+    /// The log of this node's name and present generation.
+    pub named: LogId,
+    pub now: Instant,
+    /// The time since this node has joined.
+    pub member_for: Span,
+    pub settle: Span,
+}
 
-    /// Adds as many [buckets](crate::state) with their logs to a listing as fit into `room` bytes, from the first id in
-    /// `head` on. Returns the id at which the next listing must begin, if any.
-    fn add_buckets(&self, head: &mut RawStateListing, logs: &mut Listed, room: usize) -> Option<NodeId> {
-        let (first, store) = (head.first(), &self.store);
-        let (mut buckets, mut highest) = (0, 0);
-        for bucket in self.sync.differing_buckets.from(state_bucket_of(first)) {
-            let (begin, end) = state_bucket_range(bucket);
-            let (begin, before) = (begin.max(first), logs.len());
-            let mut of_bucket = store.logs_in(begin, end);
-            logs.extend(of_bucket.by_ref().take(logs.remaining_capacity()));
-            let complete = logs[before..].iter().map(|log| store.log(*log).complete);
-            let with = complete.fold(highest, u64::max);
-            buckets += 1;
-            if of_bucket.next().is_none() && RawStateListing::len_of(buckets, logs.len(), with) <= room {
-                head.add(bucket);
-                highest = with;
-                continue;
-            }
-            logs.truncate(before);
-            if before > 0 {
-                return Some(begin);
-            }
-            // This bucket alone is too large, so list as much of it as fits. A listing has only the first bits of each
-            // id. Owners whose ids begin with the same bits must be in the same listing.
-            let all = |most| store.logs_in(begin, NodeId::from_u64(most));
-            let room = RawStateListing::logs_within(room, buckets).min(LISTED_MAX);
-            let (least, mut most) = (begin.as_u64(), end.as_u64());
-            while all(most).count() > room && most - least > UNLISTED {
-                most = (least + (most - least) / 2) | UNLISTED;
-            }
-            head.add(bucket);
-            // If even the owners whose ids begin with the same bits do not fit, leave some out. This only happens if
-            // one owner has hundreds of generations.
-            logs.extend(all(most).take(room));
-            return most.checked_add(1).map(NodeId::from_u64);
-        }
-        None
-    }
-
-    /// Returns the slots of the logs in a [bucket](crate::state), as far as a listing covers the bucket.
-    fn logs_covered(&self, head: &RawStateListing, bucket: usize) -> impl Iterator<Item = LogSlot> + '_ {
-        let (first, last) = state_bucket_range(bucket);
-        self.store.logs_in(first.max(head.first()), last.min(head.last()))
-    }
-
-    /// Returns the digest of a log: shortened owner id and generation, watermark, and salted hash.
-    fn log_digest(&self, log: LogSlot, salt: u32) -> LogDigest {
-        let log = self.store.log(log);
-        LogDigest::of(log.owner, log.generation, (log.complete, log.sum()), salt)
-    }
-
-    /// Compares a peer's listing with the logs that are held here. Requests the entries that are missing here, and
-    /// sends those that the peer lacks, unless one of the nodes is configured only to push or only to pull.
-    pub(crate) fn on_state_listing(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        listing: &StateListing<'_>,
-    ) {
-        let now = cx.now();
-        if sender.slot.is_none() || cx.phase() != Phase::Joined {
-            return;
-        }
-        self.postpone_comparison(members, now);
-        self.request_gap_from_owner(members, sender);
-        let directions = Directions::between(cx.params.state_mode, listing.head.mode());
-        let mut response = ListingResponse::new(directions, self.take_log_marks());
+impl OwnLogs<'_> {
+    /// Compares a peer's listing with these logs. `response` is empty, and gets the result.
+    pub fn compare(&self, listing: &StateListing<'_>, response: &mut ListingResponse<'_>) {
         let theirs: Digests = listing.logs().collect();
         // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
         // generation, so it may match several logs. The fewer logs are left, the rarer this is.
-        let differing =
-            theirs.iter().filter(|theirs| !self.match_equal_log(&mut response, listing.head.salt(), theirs));
+        let differing = theirs.iter().filter(|theirs| !self.match_equal_log(response, listing.head.salt(), theirs));
         let differing: Digests = differing.copied().collect();
-        if !listing.head.is_back() && self.peer_check.peer() == sender.slot {
-            let is_followed =
-                |theirs| self.logs_matching(theirs).any(|log| self.is_following(cx, members, log, theirs));
-            let lacks_nothing = differing.iter().all(is_followed);
-            if self.peer_check.on_listing((listing.head.first(), listing.head.last()), lacks_nothing) {
-                cx.arm(Timer::StateCheck, now);
-            }
-        }
+        let is_followed = |theirs| self.logs_matching(theirs).any(|log| self.is_following(log, theirs));
+        response.lacks_nothing = differing.iter().all(is_followed);
         for theirs in &differing {
-            self.compare_log(cx, members, &mut response, sender.slot, theirs);
+            self.compare_log(response, theirs);
         }
-        self.send_unlisted(&mut response, listing.head);
-        if response.needs_listing_back && !listing.head.is_back() {
-            self.send_listing_back(cx, sender, listing.head);
-        }
-        let requests_any = !response.missing.is_empty() || !response.requests.is_empty();
-        let differs = response.needs_listing_back || requests_any || !response.pages.is_empty();
-        for (StateWant { owner, life: generation, after }, upto) in &response.missing {
-            // If there is no room to record these missing versions, the next comparison finds them again.
-            let _is_recorded = self.add_listed_missing(sender, (*owner, *generation), (*after, *upto));
-        }
-        // Requests that are queued together share a datagram.
-        response.requests.iter().for_each(|want| self.request_state_pages(cx, sender, *want));
-        response.pages.iter().for_each(|want| self.send_state_pages(cx, sender, *want));
-        self.on_listing_compared(cx, members, sender.slot, differs, &response.pages);
-        self.log_marks = response.listed_logs;
+        self.send_unlisted(response, listing.head);
     }
 
     /// Sends the logs that this node holds and the peer has not listed. If the peer has listed as many of this node's
     /// logs as this node has in the id ranges of the listing, nothing is left to send.
-    fn send_unlisted(&self, response: &mut ListingResponse, head: &RawStateListing) {
+    fn send_unlisted(&self, response: &mut ListingResponse<'_>, head: &RawStateListing) {
         let store = &self.store;
         let held = head.buckets().from(0).map(|bucket| store.bucket_log_count(bucket)).sum::<u32>();
         debug_assert!(response.listed_count <= held);
         if response.listed_count == held {
             return;
         }
-        for log in head.buckets().from(0).flat_map(|bucket| self.logs_covered(head, bucket)) {
+        for log in head.buckets().from(0).flat_map(|bucket| logs_covered(store, head, bucket)) {
             let record = store.log(log);
             if !response.is_listed(log) && !record.is_empty() && record.complete > 0 {
                 response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
@@ -276,44 +185,26 @@ impl States {
         }
     }
 
-    /// Answers a peer's listing with this node's own listing of the same buckets. This is necessary if this node only
-    /// pushes or only pulls: the peer then requests or sends the other entries.
-    ///
-    /// The peer might never begin such a comparison itself. If only this node differs from the others, most datagrams
-    /// that the peer receives show no difference.
-    fn send_listing_back(&mut self, cx: &mut Context, sender: Sender, theirs: &RawStateListing) {
-        self.select_buckets(cx, *theirs.buckets());
-        let message = Message::StateListing { first: theirs.first(), back: true };
-        self.push_listing(cx, sender.addr, sender.receiver(), message);
-    }
-
     /// Finds an unmatched local log with the same digest as `theirs`, and marks it as listed. Returns whether there is
     /// one.
-    fn match_equal_log(&self, response: &mut ListingResponse, salt: u32, theirs: &LogDigest) -> bool {
-        let is_equal = |log: &LogSlot| self.log_digest(*log, salt) == *theirs && !response.is_listed(*log);
+    fn match_equal_log(&self, response: &mut ListingResponse<'_>, salt: u32, theirs: &LogDigest) -> bool {
+        let is_equal = |log: &LogSlot| log_digest(self.store, *log, salt) == *theirs && !response.is_listed(*log);
         let log = self.logs_matching(theirs).find(is_equal);
         log.is_some_and(|log| response.mark_listed(log))
     }
 
     /// Handles a peer's digest that equals no local one: finds its log, and exchanges the versions that one side lacks.
-    fn compare_log(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        response: &mut ListingResponse,
-        peer: Option<MemberSlot>,
-        theirs: &LogDigest,
-    ) {
+    fn compare_log(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
         let mut candidates = self.logs_matching(theirs).filter(|log| !response.is_listed(*log));
         let (log, other) = (candidates.next(), candidates.next());
         drop(candidates);
         let Some(log) = log else {
-            if self.may_be_own_present_log(cx, members, theirs) {
-                self.sync.namesake_witness = peer;
-            }
+            // If the log is of this node's name, in its present generation or a later one, another process has written it.
+            let may_be_own = theirs.owner == LogDigest::alike(self.named.owner).0;
+            response.may_show_namesake |= may_be_own && theirs.is_as_late_as(self.named.generation);
             // This node does not hold the log, and knows only a part of the owner's id. So request the log by this
             // part. The peer knows the whole id.
-            if theirs.owner == LogDigest::alike(cx.me.id).0 {
+            if may_be_own {
                 response.request_once(request_matching(theirs));
             } else {
                 response.add_missing(request_matching(theirs), theirs.complete);
@@ -327,12 +218,12 @@ impl States {
         response.mark_listed(log);
         let record = self.store.log(log);
         let (owner, generation, complete) = (record.owner, record.generation, record.complete);
-        let is_own = owner == cx.me.id && generation >= members.table.get(LOCAL_SLOT).incarnation.generation();
+        let is_own = owner == self.named.owner && generation >= self.named.generation;
         // Request or send only the versions above the lower watermark. If the sender of a page has forgotten
         // tombstones, its floor shows this, and the receiver requests earlier versions too.
         match theirs.complete.cmp(&complete) {
             Ordering::Greater if is_own => {
-                self.sync.namesake_witness = peer;
+                response.may_show_namesake = true;
                 response.request_once(request_matching(theirs));
             }
             Ordering::Greater => {
@@ -342,14 +233,13 @@ impl States {
             Ordering::Equal if complete > 0 => {
                 // Both logs are complete up to the same version, but differ. So an entry that only one of them has was
                 // superseded or removed. Exchange the whole log, so that both nodes drop such entries.
-                cx.counters.state_diverged += 1;
-                self.sync.diverged_owner = Some(owner);
+                response.diverged.push(owner);
                 let all = StateWant { owner, life: generation, after: 0 };
                 response.send(all);
                 response.add_whole_log(all, complete);
                 // The peer gets only the end of a long log, so it has to request the log too. A log that is being
                 // written usually differs only in what has settled.
-                response.needs_listing_back |= !self.is_following(cx, members, log, theirs);
+                response.needs_listing_back |= !self.is_following(log, theirs);
             }
             Ordering::Equal => {}
         }
@@ -357,15 +247,15 @@ impl States {
 
     /// Whether a log is being written, and this node has it without a gap up to a write that was made since its join.
     /// The digests of such a log differ among healthy members, since they are computed at different moments.
-    fn is_following(&self, cx: &Context, members: &Members, log: LogSlot, theirs: &LogDigest) -> bool {
+    fn is_following(&self, log: LogSlot, theirs: &LogDigest) -> bool {
         let record = self.store.log(log);
         let Some(last) = self.store.last_up_to(log, record.complete).map(|slot| self.store.get(slot)) else {
             return false;
         };
-        let recent = cx.now().since(self.joined_at).min(members.settle_time() * FOLLOWED_SETTLE_TIMES);
+        let recent = self.member_for.min(self.settle * FOLLOWED_SETTLE_TIMES);
         // An old entry arrives without its age, and then looks as if it had just settled.
         let is_current = last.stage() == EntryStage::Settling || theirs.complete <= record.complete;
-        last.born.age(cx.now()) < recent && is_current && !self.fetching.gaps.has((record.owner, record.generation))
+        last.born.age(self.now) < recent && is_current && !self.gaps.has((record.owner, record.generation))
     }
 
     /// Returns the slots of the logs that match the shortened owner id and generation of a digest.
@@ -375,15 +265,8 @@ impl States {
         alike.filter(move |log| LogDigest::life_of(self.store.log(*log).generation) == generation)
     }
 
-    /// Whether a log that a peer has listed may be of this node's own name, in its present generation or a later one.
-    /// If this node does not hold the log, another process with its name has written it.
-    fn may_be_own_present_log(&self, cx: &Context, members: &Members, theirs: &LogDigest) -> bool {
-        theirs.owner == LogDigest::alike(cx.me.id).0
-            && theirs.is_as_late_as(members.table.get(LOCAL_SLOT).incarnation.generation())
-    }
-
     /// Handles a peer's digest that matches several logs, by exchanging all of them in full.
-    fn exchange_matching(&self, response: &mut ListingResponse, theirs: &LogDigest) {
+    fn exchange_matching(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
         let (first, last) = LogDigest::alike(theirs.owner);
         response.requests.retain(|want| !(first..=last).contains(&want.owner));
         response.request_once(request_matching(theirs));
@@ -401,4 +284,83 @@ impl States {
             }
         }
     }
+}
+
+/// Writes a listing of the logs in the [buckets](crate::state) `differing`, from the first owner id in `head` on. If they
+/// do not all fit, returns the id at which the next listing must begin.
+pub(super) fn write_listing(
+    store: &Store,
+    differing: &StateBuckets,
+    mut head: RawStateListing,
+    writer: &mut Writer<'_>,
+) -> Option<NodeId> {
+    let mut logs = Listed::new();
+    let rest = add_buckets(store, differing, &mut head, &mut logs, writer.room(Kind::StateListing));
+    // The ranges of successive listings adjoin, so the receiver can tell whether it has all of them.
+    head.end_at(NodeId::from_u64(rest.map_or(u64::MAX, |rest| rest.as_u64() - 1)));
+    let digests: Digests = logs.iter().map(|log| log_digest(store, *log, head.salt())).collect();
+    let written = head.write(&digests, writer);
+    debug_assert!(written, "room was counted");
+    rest
+}
+
+/// Adds as many [buckets](crate::state) with their logs to a listing as fit into `room` bytes, from the first id in
+/// `head` on. Returns the id at which the next listing must begin, if any.
+fn add_buckets(
+    store: &Store,
+    differing: &StateBuckets,
+    head: &mut RawStateListing,
+    logs: &mut Listed,
+    room: usize,
+) -> Option<NodeId> {
+    let first = head.first();
+    let (mut buckets, mut highest) = (0, 0);
+    for bucket in differing.from(state_bucket_of(first)) {
+        let (begin, end) = state_bucket_range(bucket);
+        let (begin, before) = (begin.max(first), logs.len());
+        let mut of_bucket = store.logs_in(begin, end);
+        logs.extend(of_bucket.by_ref().take(logs.remaining_capacity()));
+        let complete = logs[before..].iter().map(|log| store.log(*log).complete);
+        let with = complete.fold(highest, u64::max);
+        buckets += 1;
+        if of_bucket.next().is_none() && RawStateListing::len_of(buckets, logs.len(), with) <= room {
+            head.add(bucket);
+            highest = with;
+            continue;
+        }
+        logs.truncate(before);
+        if before > 0 {
+            return Some(begin);
+        }
+        // This bucket alone is too large, so list as much of it as fits. A listing has only the first bits of each
+        // id. Owners whose ids begin with the same bits must be in the same listing.
+        let all = |most| store.logs_in(begin, NodeId::from_u64(most));
+        let room = RawStateListing::logs_within(room, buckets).min(LISTED_MAX);
+        let (least, mut most) = (begin.as_u64(), end.as_u64());
+        while all(most).count() > room && most - least > UNLISTED {
+            most = (least + (most - least) / 2) | UNLISTED;
+        }
+        head.add(bucket);
+        // If even the owners whose ids begin with the same bits do not fit, leave some out. This only happens if
+        // one owner has hundreds of generations.
+        logs.extend(all(most).take(room));
+        return most.checked_add(1).map(NodeId::from_u64);
+    }
+    None
+}
+
+/// Returns the digest of a log: shortened owner id and generation, watermark, and salted hash.
+fn log_digest(store: &Store, log: LogSlot, salt: u32) -> LogDigest {
+    let log = store.log(log);
+    LogDigest::of(log.owner, log.generation, (log.complete, log.sum()), salt)
+}
+
+/// Returns the slots of the logs in a [bucket](crate::state), as far as a listing covers the bucket.
+fn logs_covered<'a>(
+    store: &'a Store,
+    head: &RawStateListing,
+    bucket: usize,
+) -> impl Iterator<Item = LogSlot> + use<'a> {
+    let (first, last) = state_bucket_range(bucket);
+    store.logs_in(first.max(head.first()), last.min(head.last()))
 }

@@ -52,10 +52,7 @@ impl GapSearch {
             if !log.owner_is_up || log.owner == me || log.id().kind() != LogKind::Named {
                 continue;
             }
-            let last = store.last_version(slot);
-            if last > log.complete && gaps.find(log.owner, log.generation).is_none() {
-                has_added |= gaps.add_missing((log.owner, log.generation), (log.complete, last), supplier);
-            }
+            has_added |= gaps.add_gap_of(store, slot, supplier);
         }
         self.next_at = now + if has_added { pause * PAUSE_FACTOR } else { pause };
         has_added

@@ -4,9 +4,11 @@
 //! again, and not the ones after it. An urgent write is applied while earlier writes of its owner are still on their
 //! way. All memory is allocated at the start. If the table is full, versions that are already held are requested again.
 
-use crate::bounded::MemberSlot;
+use crate::bounded::{LogSlot, MemberSlot};
+use crate::context::Sender;
 use crate::state::messages::state_fetch::StateRange;
-use crate::types::NodeId;
+use crate::state::store::{LogId, Store};
+use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED};
 
 /// The maximum number of logs for which missing versions are recorded. A single listing of a peer never makes this node
@@ -72,12 +74,14 @@ pub(in crate::state) struct Gaps {
     gaps: Vec<Gap>,
     /// Increases each time that a part of a gap is filled, or a chunk of a long entry arrives. So if the number has
     /// changed since a request, the request was useful.
-    pub fills: u32,
+    fills: u32,
+    /// The time until which received pages do not lead to requests.
+    paused_until: Instant,
 }
 
 impl Gaps {
-    pub fn new() -> Self {
-        Self { logs: Vec::with_capacity(LOGS_MAX), gaps: Vec::with_capacity(GAPS_MAX), fills: 0 }
+    pub fn new(now: Instant) -> Self {
+        Self { logs: Vec::with_capacity(LOGS_MAX), gaps: Vec::with_capacity(GAPS_MAX), fills: 0, paused_until: now }
     }
 
     pub const fn memory_bytes() -> usize {
@@ -167,6 +171,51 @@ impl Gaps {
             }
         }
         true
+    }
+
+    /// Like [`Self::add_missing`], for versions before a page of `sender`. Returns `false` also if there was no room for
+    /// an entry lately. The versions that a listing shows are requested even then. These requests stay few, because
+    /// comparisons that repair nothing become more and more rare.
+    pub fn add_before_page(&mut self, now: Instant, sender: Sender, log: (NodeId, u32), versions: (u64, u64)) -> bool {
+        now >= self.paused_until && self.add_missing(log, versions, sender.slot.unwrap_or(MemberSlot::NONE))
+    }
+
+    /// Records the gap of a log that has entries above its watermark, unless the log is recorded already. Returns whether
+    /// it was added.
+    pub fn add_gap_of(&mut self, store: &Store, slot: LogSlot, supplier: MemberSlot) -> bool {
+        let (log, last) = (store.log(slot), store.last_version(slot));
+        last > log.complete
+            && self.find(log.owner, log.generation).is_none()
+            && self.add_missing((log.owner, log.generation), (log.complete, last), supplier)
+    }
+
+    /// Lets received pages lead to no requests before this time.
+    pub const fn pause_until(&mut self, at: Instant) {
+        self.paused_until = at;
+    }
+
+    /// Stops requesting a log, and [pauses](Self::pause_until), because there is no room for more of its entries, or a
+    /// long page was of no use.
+    pub fn give_up(&mut self, log: LogId, until: Instant) {
+        self.pause_until(until);
+        self.forget_log(log);
+    }
+
+    /// Forgets which versions of a log are missing here. The next comparison finds them again.
+    pub fn forget_log(&mut self, log: LogId) {
+        if let Some(index) = self.find(log.owner, log.generation) {
+            self.forget(index);
+        }
+    }
+
+    /// Notes that a new chunk of a long entry has arrived.
+    pub const fn note_chunk(&mut self) {
+        self.fills = self.fills.wrapping_add(1);
+    }
+
+    /// Returns a number that changes whenever something missing arrives.
+    pub(super) const fn fills(&self) -> u32 {
+        self.fills
     }
 
     /// Records a range of missing versions, or extends a gap that ends or begins where the range begins or ends.
@@ -326,7 +375,7 @@ mod tests {
             ((0, 10), vec![(10, 50)], 10, "what was held before"),
         ];
         for (page, left, reached, because) in cases {
-            let mut gaps = Gaps::new();
+            let mut gaps = Gaps::new(Instant::ZERO);
             assert!(gaps.add_missing((owner(1), 1), (10, 50), SUPPLIER));
             gaps.fill(0, page, 0);
             // Two adjacent gaps are merged.
@@ -339,7 +388,7 @@ mod tests {
     fn page_order_does_not_matter() {
         let mut rng = Rng::from_seed(11);
         for _ in 0..200 {
-            let mut gaps = Gaps::new();
+            let mut gaps = Gaps::new(Instant::ZERO);
             assert!(gaps.add_missing((owner(1), 1), (100, 1_100), SUPPLIER));
             let mut pages: Vec<(u64, u64)> = (0..100).map(|n| (100 + 10 * n, 110 + 10 * n)).collect();
             while !pages.is_empty() {
@@ -354,21 +403,21 @@ mod tests {
 
     #[test]
     fn full_tables_still_request_every_gap() {
-        let mut gaps = Gaps::new();
+        let mut gaps = Gaps::new(Instant::ZERO);
         assert!(gaps.add_missing((owner(1), 1), (0, 10_000), SUPPLIER));
         (0..1_000).for_each(|n| gaps.fill(0, (10 * n + 5, 10 * n + 6), 0));
         assert_eq!(gaps.gaps.len(), GAPS_MAX);
         let asked = missing(&mut gaps);
         let is_asked = |version| asked.iter().any(|(after, upto)| (after + 1..=*upto).contains(&version));
         assert!((1..=10_000).filter(|version| version % 10 != 6).all(is_asked));
-        let mut full = Gaps::new();
+        let mut full = Gaps::new(Instant::ZERO);
         let opened = (1..=200).filter(|n| full.add_missing((owner(*n), 1), (0, 1), SUPPLIER)).count();
         assert_eq!(opened, LOGS_MAX);
     }
 
     #[test]
     fn closing_a_log_removes_its_gaps() {
-        let mut gaps = Gaps::new();
+        let mut gaps = Gaps::new(Instant::ZERO);
         (1..=3).for_each(|n| assert!(gaps.add_missing((owner(n), 1), (0, 10 * n), SUPPLIER)));
         gaps.forget(0);
         assert_eq!(missing(&mut gaps), [(0, 30), (0, 20)]);
@@ -381,7 +430,7 @@ mod tests {
 
     #[test]
     fn the_first_page_identifies_the_log() {
-        let mut gaps = Gaps::new();
+        let mut gaps = Gaps::new(Instant::ZERO);
         let (id, generation) = (owner(5), 0x35);
         let listed = (LogDigest::alike(id).0, u32::from(LogDigest::life_of(generation)));
         assert!(gaps.add_missing(listed, (0, 70), SUPPLIER));

@@ -1,26 +1,102 @@
-//! Sends a peer the pages that it lacks according to a listing or a survey. Also sends one-shot requests for entries.
-//! Most missing versions are instead requested by `fetch`, which retries.
+//! Writes the pages that a peer has requested (see `serve`), or lacks according to a listing or a survey. Also writes
+//! one-shot requests for entries. Most missing versions are instead requested by `fetch`, which retries.
 
+use super::serve::{Cursor, PAUSE, Sent};
+use super::sync_session::GRAIN_PART;
 use crate::bounded::LogSlot;
-use crate::context::{Context, Message, Outgoing, Sender};
-use crate::members::Members;
-use crate::state::States;
-use crate::state::store::STATE_PAGE_HEAD;
-use crate::wire::{Kind, RawStateWant, StateWant, Writer};
+use crate::context::{Context, Message, Outgoing, Sender, Timer};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::messages::state_fetch::{StateFetch, StateRange};
+use crate::state::store::{STATE_PAGE_HEAD, Store};
+use crate::state::{States, push_answer};
+use crate::types::{NodeId, Phase};
+use crate::wire::{Kind, LogDigest, RawStateWant, Writer};
 
 impl States {
-    /// Requests the entries of a log after a version. If the request is lost, it is not repeated.
-    pub(super) fn request_state_pages(&mut self, cx: &mut Context, sender: Sender, want: StateWant) {
-        let message = Message::StateWant { want };
-        let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
-        cx.counters.budget_held += u64::from(!queued);
+    /// Handles a request for versions of some logs.
+    pub(crate) fn on_state_fetch(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        fetch: &StateFetch<'_>,
+    ) {
+        let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
+        // If a member asks for writes that this node has never made, another process has written in this node's name, and
+        // the member has at least one of its entries. Entries of the next generation replace them (rule R9 in
+        // `docs/rules.md`).
+        if let Some(range) = fetch.ranges().filter(|range| is_unwritten(&self.store, members, cx.me.id, range)).last() {
+            self.requests.raise_above = Some(range.life);
+        }
+        let (times, request) = ((cx.now(), cx.params.gossip_interval / GRAIN_PART), (fetch.nonce(), fetch.datagrams()));
+        let has_room = self.serving.on_fetch(times, &self.store, (&sender, slot), request, fetch.ranges());
+        cx.counters.budget_held += u64::from(!has_room);
     }
 
-    /// Sends a peer the entries of a log after a version.
-    pub(in crate::state) fn send_state_pages(&mut self, cx: &mut Context, to: Sender, want: StateWant) {
-        let to = Outgoing { to: to.addr, receiver: to.receiver(), message: Message::StateReply { want } };
-        let queued = cx.push_answer(to);
-        cx.counters.budget_held += u64::from(!queued);
+    /// Handles requests for everything after a version.
+    pub(crate) fn on_state_wants(&mut self, cx: &mut Context, sender: Sender, wants: &[RawStateWant]) {
+        let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
+        let has_room = self.serving.on_wants(cx.now(), &self.store, (&sender, slot), wants);
+        cx.counters.budget_held += u64::from(!has_room);
+    }
+
+    /// Queues the next datagram of requested pages, if nothing else waits to be sent. A node that has left sends none.
+    pub(in crate::state) fn serve_next(&mut self, cx: &mut Context) {
+        if !self.serving.is_any_open() || !cx.outbox.is_empty() || cx.phase() == Phase::Left {
+            return;
+        }
+        // Try again after a pause, even if nothing can be sent now.
+        cx.arm_earlier(Timer::StatePush, cx.now() + PAUSE);
+        // A node that stops prefers its handover peer: one complete replica is worth more than many partial ones.
+        let handover = self.peer_check.handover_peer().and_then(|boot| self.serving.open_to(boot));
+        if !self.serving.has_budget(cx, handover.is_some()) {
+            return;
+        }
+        if let Some(datagram) = self.serving.next_datagram(cx.now(), handover) {
+            cx.push(datagram);
+        }
+    }
+
+    /// Writes the next datagram of the transfer at an index: pages from as many ranges as fit.
+    pub(crate) fn write_state_part(&mut self, cx: &mut Context, members: &Members, index: u8, writer: &mut Writer<'_>) {
+        let index = usize::from(index);
+        while let Some(cursor) = self.serving.cursor(index) {
+            let Some(sent) = self.write_range(cx, members, writer, cursor) else { break };
+            if !self.serving.advance(index, sent) {
+                break;
+            }
+        }
+        self.serving.end_datagram(index);
+        cx.counters.state_served += u64::from(!writer.is_empty());
+    }
+
+    /// Writes as much of a requested range as fits. Returns `None` if the range has to begin the next datagram.
+    fn write_range(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        writer: &mut Writer<'_>,
+        at: Cursor,
+    ) -> Option<Sent> {
+        let StateRange { owner, life, after, upto } = at.range;
+        let Some(log) = self.store.find_log(owner, life) else { return Some(Sent::All) };
+        let upto = upto.min(self.store.log(log).complete);
+        if upto <= after {
+            return Some(Sent::All);
+        }
+        match self.write_state_page(cx, members, writer, log, (after, upto), at.last_entry) {
+            Some(page) if page.upto < upto => Some(Sent::Page { upto: page.upto, last: page.last }),
+            None if !writer.is_empty() => None,
+            // The first entry of the range is too long for one datagram, so send it in pieces, and then continue after it.
+            None if writer.needed() > writer.datagram_len() => {
+                let entry = self.store.first_after(log, after);
+                let upto = entry.map_or(upto, |slot| self.store.get(slot).version());
+                let write = |slot| self.write_piece(cx.now(), writer, slot, (after, at.chunks_sent));
+                let (chunks, is_last) = entry.map_or((0, true), write);
+                Some(Sent::Piece { upto, entry, chunks, is_last })
+            }
+            Some(_) | None => Some(Sent::All),
+        }
     }
 
     /// Writes a request for the entries of a log. If the next messages in the outbox are such requests to the same
@@ -29,11 +105,11 @@ impl States {
         let mut next = Some(*outgoing);
         while let Some(Message::StateWant { want }) = next.map(|next| next.message) {
             if !writer.push(Kind::StateWants, &RawStateWant::new(&want)) {
-                next.into_iter().for_each(|next| cx.push(next));
+                cx.push(Outgoing { message: Message::StateWant { want }, ..*outgoing });
                 return;
             }
             cx.counters.sent_one(Kind::StateWants);
-            next = self.pop_next_alike(cx, outgoing, |message| matches!(message, Message::StateWant { .. }));
+            next = pop_next_alike(cx, outgoing, |message| matches!(message, Message::StateWant { .. }));
         }
     }
 
@@ -57,12 +133,11 @@ impl States {
             if let Some(log) = self.store.find_log(want.owner, want.life) {
                 if !self.write_reply_pages(cx, members, writer, log, want.after) {
                     // The page needs a datagram of its own. It is queued again, after the messages that already wait.
-                    let queued = cx.push_answer(Outgoing { message: Message::StateReply { want }, ..*outgoing });
-                    cx.counters.budget_held += u64::from(!queued);
+                    push_answer(cx, Outgoing { message: Message::StateReply { want }, ..*outgoing });
                     return;
                 }
             }
-            next = self.pop_next_alike(cx, outgoing, |message| matches!(message, Message::StateReply { .. }));
+            next = pop_next_alike(cx, outgoing, |message| matches!(message, Message::StateReply { .. }));
         }
     }
 
@@ -100,16 +175,24 @@ impl States {
         }
         true
     }
+}
 
-    /// Takes the next message out of the outbox, if it is for the same receiver and `is_alike` accepts it.
-    fn pop_next_alike(
-        &mut self,
-        cx: &mut Context,
-        outgoing: &Outgoing,
-        is_alike: impl Fn(&Message) -> bool,
-    ) -> Option<Outgoing> {
-        let next = cx.outbox.nth(0)?;
-        let matches = next.to == outgoing.to && next.receiver == outgoing.receiver && is_alike(&next.message);
-        if matches { cx.outbox.pop() } else { None }
-    }
+/// Whether a requested range has writes in this node's name that it has never made.
+fn is_unwritten(store: &Store, members: &Members, me: NodeId, range: &StateRange) -> bool {
+    let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
+    let written = || store.find_log(me, generation).map_or(0, |log| store.log(log).complete);
+    // Listings have only a prefix of each id. So a peer may mistake the writes of another owner with the same prefix for
+    // this node's, and request them here.
+    let (first, last) = LogDigest::alike(me);
+    range.owner == me
+        && (range.life, range.upto) > (generation, written())
+        && members.table.range(first, last).all(|slot| slot == LOCAL_SLOT)
+        && store.logs_listed_as(me).all(|log| store.log(log).owner == me)
+}
+
+/// Takes the next message out of the outbox, if it is for the same receiver and `is_alike` accepts it.
+fn pop_next_alike(cx: &mut Context, outgoing: &Outgoing, is_alike: impl Fn(&Message) -> bool) -> Option<Outgoing> {
+    let next = cx.outbox.nth(0)?;
+    let matches = next.to == outgoing.to && next.receiver == outgoing.receiver && is_alike(&next.message);
+    if matches { cx.outbox.pop() } else { None }
 }

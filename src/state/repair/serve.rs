@@ -9,14 +9,12 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
-use super::sync_session::GRAIN_PART;
 use crate::bounded::{EntrySlot, MemberSlot};
-use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
-use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
-use crate::state::messages::state_fetch::{StateFetch, StateRange};
-use crate::types::{BootId, Instant, Phase, Span};
-use crate::wire::{LogDigest, RawSequence, RawStateWant, Writer};
+use crate::context::{Context, Message, Outgoing, Receiver, Sender};
+use crate::state::messages::state_fetch::StateRange;
+use crate::state::store::Store;
+use crate::types::{BootId, Instant, Span};
+use crate::wire::{LogDigest, RawSequence, RawStateWant, StatePoint, StateWant};
 
 /// The maximum number of members that are served at once. Further members get no answer, and send their requests to
 /// another member.
@@ -34,7 +32,7 @@ const _: () = assert!(WANTS_WINDOW <= WINDOW_MAX);
 /// have arrived.
 const DATAGRAMS_AT_ONCE: u32 = 64;
 /// The pause after which this node sends more datagrams, or checks the budgets again.
-const PAUSE: Span = Span::millis(1);
+pub(super) const PAUSE: Span = Span::millis(1);
 /// Beyond their guaranteed share, requested pages must leave a reserve in the byte and datagram budgets for other
 /// traffic. The reserve is the rate per second divided by this number. A full budget has a fifth of that rate.
 const RESERVE_PART: u32 = 10;
@@ -82,6 +80,26 @@ pub(in crate::state) struct Serving {
     sent_at_once: u32,
 }
 
+/// The point at which a transfer continues.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cursor {
+    pub range: StateRange,
+    pub last_entry: Option<EntrySlot>,
+    pub chunks_sent: u8,
+}
+
+/// The part of a range that was written into a datagram.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Sent {
+    /// A page that ends before the range does, with the version `upto` and the entry `last`.
+    Page { upto: u64, last: Option<EntrySlot> },
+    /// This number of chunks of the entry with the version `upto`, which is too long for one datagram.
+    Piece { upto: u64, entry: Option<EntrySlot>, chunks: u8, is_last: bool },
+    /// Either the whole range, or nothing more of it can be sent, because its first entry is too long for the receiver or
+    /// damaged by a memory error.
+    All,
+}
+
 impl Serving {
     pub fn new() -> Self {
         Self {
@@ -97,9 +115,9 @@ impl Serving {
         TRANSFERS_MAX * size_of::<Transfer>()
     }
 
-    /// Returns the index of the last transfer to a member, whether or not it is finished.
-    fn find(&self, sender: &Sender) -> Option<usize> {
-        self.transfers.iter().position(|transfer| transfer.boot == sender.boot)
+    /// Returns the last transfer to a member, whether or not it is finished.
+    fn find(&self, sender: &Sender) -> Option<&Transfer> {
+        self.transfers.iter().find(|transfer| transfer.boot == sender.boot)
     }
 
     /// Returns the index of the transfer to an instance, unless it is finished.
@@ -123,9 +141,12 @@ impl Serving {
         self.open_count = self.transfers.iter().filter(|transfer| transfer.is_open()).count() as u32;
     }
 
-    /// Stores a transfer. It replaces the last one to the same member, or a finished one if the table is full. Returns
-    /// `false` if all transfers in a full table are still in progress.
+    /// Stores a transfer, unless it has nothing to send. It replaces the last one to the same member, or a finished one if
+    /// the table is full. Returns `false` if all transfers in a full table are still in progress.
     fn store(&mut self, new: Transfer) -> bool {
+        if new.ranges.is_empty() {
+            return true;
+        }
         debug_assert!(new.is_open(), "a request without an answer takes no slot");
         let same = self.transfers.iter().position(|old| old.boot == new.boot);
         let index = same.or_else(|| {
@@ -140,6 +161,123 @@ impl Serving {
         self.update_open_count();
         true
     }
+
+    /// Handles a request for versions of some logs. Returns `false` if too many members are being served.
+    ///
+    /// A member repeats its request when nothing arrives for a while. Of the copies that are read within `repeat_after`,
+    /// only one is answered.
+    pub(super) fn on_fetch(
+        &mut self,
+        (now, repeat_after): (Instant, Span),
+        store: &Store,
+        (sender, slot): (&Sender, MemberSlot),
+        (nonce, datagrams): (u32, u8),
+        ranges: impl Iterator<Item = StateRange>,
+    ) -> bool {
+        let last = self.find(sender);
+        if last.is_some_and(|last| last.nonce == Some(nonce) && now.since(last.requested_at) < repeat_after) {
+            return true;
+        }
+        let mut transfer = Transfer::new(now, sender, slot, (Some(nonce), datagrams.min(WINDOW_MAX)));
+        ranges.for_each(|range| transfer.add_range(store, range));
+        if let Some(last) = last.filter(|last| last.begin() == transfer.begin()) {
+            // The request begins where the last answer ended. If that was in the middle of a long entry, continue after
+            // the chunks that were already sent.
+            transfer.chunks_sent = last.chunks_sent;
+        }
+        self.store(transfer)
+    }
+
+    /// Like [`Self::on_fetch`], for requests for everything after a version. Members of protocol version 1 send only
+    /// these, and continue where the answer ended. Later versions send them if they know only a prefix of the owner's id.
+    pub(super) fn on_wants(
+        &mut self,
+        now: Instant,
+        store: &Store,
+        (sender, slot): (&Sender, MemberSlot),
+        wants: &[RawStateWant],
+    ) -> bool {
+        let mut transfer = match self.find(sender) {
+            Some(transfer) if transfer.nonce.is_none() && transfer.is_open() => transfer.clone(),
+            Some(_) | None => Transfer::new(now, sender, slot, (None, 0)),
+        };
+        for StateWant { owner, life, after } in wants.iter().map(RawStateWant::get) {
+            if !transfer.ranges.iter().any(|range| (range.owner, range.life) == (owner, life)) {
+                transfer.add_range(store, StateRange { owner, life, after, upto: RawSequence::MAX });
+                transfer.datagrams_left = WANTS_WINDOW;
+            }
+        }
+        self.store(transfer)
+    }
+
+    /// Whether the next datagram of requested pages may be sent now.
+    pub(super) fn has_budget(&self, cx: &Context, is_handover: bool) -> bool {
+        let (now, share_part) = (cx.now(), if is_handover { HANDOVER_SHARE_PART } else { SHARE_PART });
+        let (bytes, datagrams) = (cx.params.bytes_per_second, cx.params.datagrams_per_second);
+        let has_reserve = cx.budgets.bytes.covers(now, bytes / RESERVE_PART)
+            && cx.budgets.datagrams.covers(now, datagrams / RESERVE_PART);
+        let is_due = || {
+            let full_per_second = datagrams.min(bytes / cx.params.max_datagram as u32);
+            now.since(self.sent_at) >= Span::secs(share_part.into()) / full_per_second && cx.has_budget()
+        };
+        (self.sent_at != now || self.sent_at_once < DATAGRAMS_AT_ONCE) && (has_reserve || is_due())
+    }
+
+    /// Returns the message for the next datagram: of the transfer `preferred`, or else of the one whose turn it is.
+    pub(super) fn next_datagram(&mut self, now: Instant, preferred: Option<usize>) -> Option<Outgoing> {
+        let index = preferred.or_else(|| self.next_open())?;
+        self.next = index + 1;
+        self.sent_at_once = if self.sent_at == now { self.sent_at_once + 1 } else { 1 };
+        self.sent_at = now;
+        let Transfer { addr: to, slot, boot, .. } = self.transfers[index];
+        Some(Outgoing {
+            to,
+            receiver: Receiver::Member(slot, boot),
+            message: Message::StatePart { index: index as u8 },
+        })
+    }
+
+    /// Returns the point at which a transfer continues, or `None` if all its ranges were sent.
+    pub(super) fn cursor(&self, index: usize) -> Option<Cursor> {
+        let Transfer { ref ranges, last_entry, chunks_sent, datagrams_left, .. } = self.transfers[index];
+        debug_assert!(self.open_count > 0 && datagrams_left > 0, "the transfer is open");
+        Some(Cursor { range: *ranges.first()?, last_entry, chunks_sent })
+    }
+
+    /// Advances a transfer over a part that was written. Returns whether the datagram may have room for more.
+    pub(super) fn advance(&mut self, index: usize, sent: Sent) -> bool {
+        let transfer = &mut self.transfers[index];
+        match sent {
+            Sent::Page { upto, last } => {
+                (transfer.ranges[0].after, transfer.last_entry) = (upto, last);
+                false
+            }
+            Sent::Piece { chunks: chunks @ 1.., is_last: false, .. } if transfer.nonce.is_some() => {
+                transfer.chunks_sent += chunks;
+                false
+            }
+            Sent::Piece { upto, entry, chunks, .. } if transfer.nonce.is_some() => {
+                (transfer.ranges[0].after, transfer.last_entry, transfer.chunks_sent) = (upto, entry, 0);
+                chunks == 0
+            }
+            // In answer to state-wants, a log ends with its first piece, and the receiver fetches the others. Members of
+            // protocol version 1 ignore the piece, and do not accept pages after a gap.
+            Sent::Piece { .. } | Sent::All => {
+                transfer.ranges.remove(0);
+                transfer.last_entry = None;
+                matches!(sent, Sent::All)
+            }
+        }
+    }
+
+    /// Counts a datagram of a transfer.
+    pub(super) fn end_datagram(&mut self, index: usize) {
+        let transfer = &mut self.transfers[index];
+        transfer.datagrams_left = transfer.datagrams_left.saturating_sub(1);
+        if !transfer.is_open() {
+            self.update_open_count();
+        }
+    }
 }
 
 impl Transfer {
@@ -153,96 +291,12 @@ impl Transfer {
     const fn is_open(&self) -> bool {
         self.datagrams_left > 0 && !self.ranges.is_empty()
     }
-}
 
-impl States {
-    /// Handles a request for versions of some logs. A member repeats its request when nothing arrives for a while. If
-    /// several copies of a request are read at nearly the same time, only one of them is answered.
-    pub(crate) fn on_state_fetch(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        fetch: &StateFetch<'_>,
-    ) {
-        let now = cx.now();
-        let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
-        fetch.ranges().for_each(|range| self.raise_above_unwritten(cx, members, &range));
-        let nonce = Some(fetch.nonce());
-        let repeat_after = cx.params.gossip_interval / GRAIN_PART;
-        let last = self.serving.find(&sender).map(|index| &self.serving.transfers[index]);
-        if last.is_some_and(|last| last.nonce == nonce && now.since(last.requested_at) < repeat_after) {
-            return;
-        }
-        let mut transfer = Transfer::new(now, &sender, slot, (nonce, fetch.datagrams().min(WINDOW_MAX)));
-        let begin = |transfer: &Transfer| transfer.ranges.first().map(|range| (range.owner, range.life, range.after));
-        let begun = last.map(|last| (begin(last), last.chunks_sent));
-        fetch.ranges().for_each(|range| self.add_range(&mut transfer, range));
-        if let Some((_, chunks_sent)) = begun.filter(|(at, _)| *at == begin(&transfer)) {
-            // The request begins where the last answer ended. If that was in the middle of a long entry, continue after
-            // the chunks that were already sent.
-            transfer.chunks_sent = chunks_sent;
-        }
-        self.begin_transfer(cx, transfer);
-    }
-
-    /// Takes a higher generation if a member asks for writes that this node has never made. Another process has then
-    /// written in this node's name, and the member has at least one of its entries. Entries of the next generation
-    /// replace them (rule R9 in `docs/rules.md`).
-    fn raise_above_unwritten(&mut self, cx: &Context, members: &Members, range: &StateRange) {
-        if range.owner != cx.me.id {
-            return;
-        }
-        let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
-        let written = self.store.find_log(cx.me.id, generation).map_or(0, |log| self.store.log(log).complete);
-        if (range.life, range.upto) > (generation, written) && !self.shares_id_prefix(cx, members) {
-            self.requests.raise_above = Some(range.life);
-        }
-    }
-
-    /// Whether another member or owner has the same id prefix as this node. Listings have only the prefix, so a peer
-    /// may mistake that owner's writes for this node's, and request them here.
-    fn shares_id_prefix(&self, cx: &Context, members: &Members) -> bool {
-        let (first, last) = LogDigest::alike(cx.me.id);
-        members.table.range(first, last).any(|slot| slot != LOCAL_SLOT)
-            || self.store.logs_listed_as(cx.me.id).any(|log| self.store.log(log).owner != cx.me.id)
-    }
-
-    /// Handles requests for everything after a version. Members of protocol version 1 send only these, and continue
-    /// where the answer ended. Later versions send them if they know only a prefix of the owner's id.
-    pub(crate) fn on_state_wants(&mut self, cx: &mut Context, sender: Sender, wants: &[RawStateWant]) {
-        let now = cx.now();
-        let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
-        let under_way = self.serving.find(&sender).map(|index| &self.serving.transfers[index]);
-        let mut transfer = match under_way {
-            Some(transfer) if transfer.nonce.is_none() && transfer.is_open() => transfer.clone(),
-            Some(_) | None => Transfer::new(now, &sender, slot, (None, 0)),
-        };
-        for want in wants.iter().map(RawStateWant::get) {
-            let is_given = |range: &StateRange| (range.owner, range.life) == (want.owner, want.life);
-            if !transfer.ranges.iter().any(is_given) {
-                let (owner, generation, after) = (want.owner, want.life, want.after);
-                self.add_range(&mut transfer, StateRange { owner, life: generation, after, upto: RawSequence::MAX });
-                transfer.datagrams_left = WANTS_WINDOW;
-            }
-        }
-        self.begin_transfer(cx, transfer);
-    }
-
-    /// Begins to answer a request, unless nothing of what it asks for is held here, or too many members are being
-    /// served.
-    fn begin_transfer(&mut self, cx: &mut Context, transfer: Transfer) {
-        if !transfer.ranges.is_empty() && !self.serving.store(transfer) {
-            cx.counters.budget_held += 1;
-        }
-    }
-
-    /// Adds a requested range to a transfer, if any of it is held here. A member that knows a log only from a listing
+    /// Adds a requested range to the transfer, if any of it is held here. A member that knows a log only from a listing
     /// has only a part of the owner's id and of the generation. So if no log here has exactly this owner and
     /// generation, adds all logs that match these parts.
-    fn add_range(&self, transfer: &mut Transfer, range: StateRange) {
-        let store = &self.store;
-        let ranges = &mut transfer.ranges;
+    fn add_range(&mut self, store: &Store, range: StateRange) {
+        let ranges = &mut self.ranges;
         if let Some(log) = store.find_log(range.owner, range.life) {
             if store.log(log).complete > range.after {
                 let _full = ranges.try_push(range);
@@ -258,101 +312,42 @@ impl States {
         }
     }
 
-    /// Queues the next datagram of requested pages, if nothing else waits to be sent. A node that has left sends none.
-    pub(in crate::state) fn serve_next(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        if !self.serving.is_any_open() || !cx.outbox.is_empty() || cx.phase() == Phase::Left {
-            return;
-        }
-        // Try again after a pause, even if nothing can be sent now.
-        cx.arm_earlier(Timer::StatePush, now + PAUSE);
-        // A node that stops prefers its handover peer: one complete replica is worth more than many partial ones.
-        let handover = self.peer_check.handover_peer().and_then(|boot| self.serving.open_to(boot));
-        if !self.has_budget_to_serve(cx, if handover.is_some() { HANDOVER_SHARE_PART } else { SHARE_PART }) {
-            return;
-        }
-        let serving = &mut self.serving;
-        let Some(index) = handover.or_else(|| serving.next_open()) else { return };
-        serving.next = index + 1;
-        serving.sent_at_once = if serving.sent_at == now { serving.sent_at_once + 1 } else { 1 };
-        serving.sent_at = now;
-        let Transfer { addr: to, slot, boot, .. } = serving.transfers[index];
-        cx.push(Outgoing {
-            to,
-            receiver: Receiver::Member(slot, boot),
-            message: Message::StatePart { index: index as u8 },
-        });
+    /// Returns the point at which the next datagram begins.
+    fn begin(&self) -> Option<StatePoint> {
+        self.ranges.first().map(|range| StatePoint { owner: range.owner, life: range.life, after: range.after })
     }
+}
 
-    /// Whether the next datagram of requested pages may be sent now. Their guaranteed share is the budget divided by
-    /// `share_part`.
-    fn has_budget_to_serve(&self, cx: &Context, share_part: u32) -> bool {
-        let now = cx.now();
-        let (bytes, datagrams) = (cx.params.bytes_per_second, cx.params.datagrams_per_second);
-        let has_reserve = cx.budgets.bytes.covers(now, bytes / RESERVE_PART)
-            && cx.budgets.datagrams.covers(now, datagrams / RESERVE_PART);
-        let is_due = || {
-            let full_per_second = datagrams.min(bytes / cx.params.max_datagram as u32);
-            now.since(self.serving.sent_at) >= Span::secs(share_part.into()) / full_per_second && cx.has_budget()
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::types::NodeId;
+
+    #[test]
+    fn a_request_is_answered_once_and_only_a_few_at_a_time() {
+        let (mut store, owner, soon) = (Store::new(&Limits::for_members(4)), NodeId::from_u64(1), Span::millis(5));
+        let log = store.add_log(owner, 1, Instant::ZERO).expect("the store is empty");
+        store.log_mut(log).complete = 5;
+        let ask = |serving: &mut Serving, boot, after: Span| {
+            let sender =
+                Sender { addr: ([10, 0, 0, 1], 1).into(), id: owner, boot: BootId::from_u64(boot), slot: None };
+            let range = StateRange { owner, life: 1, after: 0, upto: 5 };
+            serving.on_fetch(
+                (Instant::ZERO + after, soon),
+                &store,
+                (&sender, MemberSlot::FIRST),
+                (7, 1),
+                [range].into_iter(),
+            )
         };
-        (self.serving.sent_at != now || self.serving.sent_at_once < DATAGRAMS_AT_ONCE) && (has_reserve || is_due())
-    }
-
-    /// Writes the next datagram of the transfer at the index `place`: pages from as many ranges as fit.
-    pub(crate) fn write_state_part(&mut self, cx: &mut Context, members: &Members, place: u8, writer: &mut Writer<'_>) {
-        let index = usize::from(place);
-        debug_assert!(self.serving.open_count > 0 && self.serving.transfers[index].is_open());
-        while let Some(range) = self.serving.transfers[index].ranges.first().copied() {
-            let log = self.store.find_log(range.owner, range.life);
-            let complete = log.map_or(0, |log| self.store.log(log).complete);
-            let (upto, last) = (range.upto.min(complete), self.serving.transfers[index].last_entry);
-            let page = log.filter(|_| upto > range.after);
-            let page = page.and_then(|log| self.write_state_page(cx, members, writer, log, (range.after, upto), last));
-            let transfer = &mut self.serving.transfers[index];
-            match page {
-                Some(page) if page.upto < upto => {
-                    (transfer.ranges[0].after, transfer.last_entry) = (page.upto, page.last);
-                    break;
-                }
-                // Nothing of the range fits into the rest of this datagram, so the range begins the next one.
-                None if upto > range.after && !writer.is_empty() => break,
-                // The first entry of the range is too long for one datagram, so send it in pieces, and then continue
-                // after it.
-                None if upto > range.after && writer.needed() > writer.datagram_len() => {
-                    let first = log.and_then(|log| self.store.first_after(log, range.after));
-                    let version = first.map_or(upto, |slot| self.store.get(slot).version());
-                    let at = (range.after, transfer.chunks_sent);
-                    let (written, ends) = first.map_or((0, true), |slot| self.write_piece(cx.now(), writer, slot, at));
-                    let transfer = &mut self.serving.transfers[index];
-                    if transfer.nonce.is_none() {
-                        // In answer to state-wants, a log ends with this first piece, and the receiver fetches the
-                        // others. Members of protocol version 1 ignore the piece, and do not accept pages after a gap.
-                        transfer.ranges.remove(0);
-                        transfer.last_entry = None;
-                        break;
-                    }
-                    if written > 0 && !ends {
-                        transfer.chunks_sent += written;
-                        break;
-                    }
-                    (transfer.ranges[0].after, transfer.last_entry, transfer.chunks_sent) = (version, first, 0);
-                    if written > 0 {
-                        break;
-                    }
-                }
-                // Either the whole range was sent, or nothing more of it can be sent, because its first entry is too
-                // long for the receiver or damaged by a memory error.
-                Some(_) | None => {
-                    transfer.ranges.remove(0);
-                    transfer.last_entry = None;
-                }
-            }
+        let mut serving = Serving::new();
+        for (after, is_answered) in [(Span::ZERO, true), (Span::millis(4), false), (soon, true)] {
+            assert!(ask(&mut serving, 1, after));
+            assert_eq!(serving.is_any_open(), is_answered, "a copy after {after:?}");
+            serving.end_datagram(0);
         }
-        let transfer = &mut self.serving.transfers[index];
-        transfer.datagrams_left = transfer.datagrams_left.saturating_sub(1);
-        if !transfer.is_open() {
-            self.serving.update_open_count();
-        }
-        cx.counters.state_served += u64::from(!writer.is_empty());
+        assert!((2..).take(TRANSFERS_MAX).all(|boot| ask(&mut serving, boot, soon)), "a finished transfer makes room");
+        assert!(!ask(&mut serving, 99, soon));
     }
 }

@@ -2,22 +2,13 @@
 //! [fingerprint](crate::state). If it differs from this node's for a while, the nodes begin a *comparison* (an
 //! anti-entropy session) with their bucket sums.
 
-use core::net::SocketAddr;
-
-use super::forgotten_gaps::GapSearch;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Receiver, Sender};
 use crate::events::Event;
-use crate::members::Members;
-use crate::members::zones::repair_lottery::RepairKind;
-use crate::state::States;
-use crate::types::{Instant, NodeId, Phase};
-use crate::wire::{Header, RawStateSums, STATE_BUCKETS, StateBuckets, salted};
+use crate::types::{Instant, NodeId, Span};
+use crate::wire::StateBuckets;
 
 /// [`Event::Diverged`] is emitted each time that this many comparisons in succession have brought nothing new.
 const REPORT_AFTER: u32 = 5;
-/// The burst size of the repair budget is `repair_per_second` divided by this number.
-const SAVED_PART: u32 = 10;
 /// The wait before the next comparison doubles after each comparison that has brought nothing new, but at most this
 /// many times (rule R27 in `docs/rules.md`).
 const DOUBLINGS_MAX: u32 = 6;
@@ -33,26 +24,36 @@ pub(in crate::state) struct SyncStatus {
     /// Like `differs_since`, but only for members in distant zones, and reset by each comparison with one of them.
     far_differs_since: Option<Instant>,
     /// The time at which a peer last had the same fingerprint as this node.
-    pub(in crate::state) agreed_at: Instant,
+    agreed_at: Instant,
     /// The time at which the last entry arrived that was already [settled](crate::state).
-    pub(in crate::state) repaired_at: Instant,
+    repaired_at: Instant,
     /// The number of comparisons in succession that have brought no new entry.
     fruitless: u32,
     /// A peer whose listing may have writes of another process with this node's name. This node has requested these
     /// writes from the peer, to find out whether they exist.
-    pub namesake_witness: Option<MemberSlot>,
+    namesake_witness: Option<MemberSlot>,
     /// The earliest time at which this node begins another comparison.
     next_comparison_at: Instant,
     /// The owner of a log that differed in the last comparison although both sides held it up to the same version.
-    pub diverged_owner: Option<NodeId>,
+    diverged_owner: Option<NodeId>,
     /// The [buckets](crate::state) that differ from those of the last peer that has sent its sums. This node lists
     /// their logs for it.
-    pub differing_buckets: StateBuckets,
-    gap_search: GapSearch,
+    differing_buckets: StateBuckets,
+    /// The time at which this node's fingerprint last changed.
+    changed_at: Instant,
+}
+
+/// The position of a peer, which decides how long a difference from it must last.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Position {
+    /// Whether the peer is the predecessor in the probe ring.
+    pub is_predecessor: bool,
+    /// Whether the peer is in a distant zone.
+    pub is_far: bool,
 }
 
 impl SyncStatus {
-    pub(in crate::state) fn new(now: Instant) -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
             differs_since: None,
             predecessor_differs_since: None,
@@ -64,185 +65,175 @@ impl SyncStatus {
             namesake_witness: None,
             diverged_owner: None,
             differing_buckets: StateBuckets::default(),
-            gap_search: GapSearch::new(now),
+            changed_at: now,
         }
     }
 
     /// Resets the backoff between comparisons, because new entries have arrived or a peer has the same fingerprint.
-    pub(in crate::state) const fn reset_wait(&mut self) {
+    pub const fn reset_wait(&mut self) {
         self.fruitless = 0;
         self.diverged_owner = None;
     }
 
     /// Whether `peer` was asked for writes that another process may have made under this node's name. If so, forgets
     /// the request, so that only one answer is accepted.
-    pub(in crate::state) fn take_namesake_witness(&mut self, peer: Option<MemberSlot>) -> bool {
+    pub fn take_namesake_witness(&mut self, peer: Option<MemberSlot>) -> bool {
         self.namesake_witness.take_if(|slot| Some(*slot) == peer).is_some()
     }
-}
 
-impl States {
-    /// Compares the fingerprint in a peer's header with this node's. An entry [settles](crate::state) at the same age
-    /// everywhere, so the fingerprints of healthy nodes differ only for moments. If a difference lasts for an eighth of
-    /// the settle time, this node begins a comparison.
-    ///
-    /// An ack (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
-    pub(crate) fn compare_state(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: MemberSlot,
-        header: &Header,
-        is_ack: bool,
-    ) {
-        let now = cx.now();
-        if cx.phase() != Phase::Joined {
-            return;
-        }
-        if header.state == Header::part(self.root(), header.counter) {
-            cx.differences.forget(FingerprintKind::State, || members.peer_at(slot));
-            (self.sync.agreed_at, self.sync.differs_since) = (now, None);
-            if members.probe_phase.is_predecessor(slot) {
-                self.sync.predecessor_differs_since = None;
-            }
-            if self.sync.far_differs_since.is_some() && members.is_far(slot) {
-                self.sync.far_differs_since = None;
-            }
-            self.end_pulling();
-            self.sync.reset_wait();
-            let _no_namesake = self.sync.take_namesake_witness(Some(slot));
-            self.on_equal_fingerprint(cx, slot);
-            if self.sync.gap_search.is_due(now) {
-                let (times, gaps) = ((now, cx.params.probe_interval), &mut self.fetching.gaps);
-                if self.sync.gap_search.step(times, &self.store, cx.me.id, slot, gaps) {
-                    self.continue_fetching(cx, members);
-                }
-            }
-        } else {
-            self.on_other_fingerprint(cx, members, slot, (header.state, header.counter), is_ack);
-        }
+    /// Notes that `peer` is asked for writes that another process may have made under this node's name.
+    pub(super) const fn ask_namesake_witness(&mut self, peer: MemberSlot) {
+        self.namesake_witness = Some(peer);
     }
 
-    /// Does the work of [`Self::compare_state`] if the fingerprints differ. `theirs` and `counter` are from the header.
-    fn on_other_fingerprint(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: MemberSlot,
-        (theirs, counter): (u16, u32),
-        is_ack: bool,
-    ) {
-        let (now, peer) = (cx.now(), members.peer_at(slot));
-        if is_ack {
-            self.on_differing_ack(cx, members, slot);
+    /// Notes the owner of a log that differs although both sides hold it up to the same version.
+    pub(super) const fn note_diverged(&mut self, owner: NodeId) {
+        self.diverged_owner = Some(owner);
+    }
+
+    /// Notes that this node's fingerprint has changed.
+    pub const fn note_change(&mut self, now: Instant) {
+        self.changed_at = now;
+    }
+
+    /// Notes that an entry has arrived that was already settled.
+    pub const fn note_repair(&mut self, now: Instant) {
+        self.repaired_at = now;
+    }
+
+    /// Returns the time at which this node last got an old entry that it had lacked.
+    pub const fn repaired_at(&self) -> Instant {
+        self.repaired_at
+    }
+
+    /// Returns the last time at which a member had the same fingerprint as this node.
+    #[cfg(feature = "net")]
+    pub const fn agreed_at(&self) -> Instant {
+        self.agreed_at
+    }
+
+    /// Notes that a peer has the same fingerprint.
+    pub(super) fn on_equal(&mut self, now: Instant, peer: MemberSlot, position: Position) {
+        (self.agreed_at, self.differs_since) = (now, None);
+        if position.is_predecessor {
+            self.predecessor_differs_since = None;
         }
-        let settle = members.settle_time();
-        let stable = now.since(self.root_changed_at) >= settle / 2;
-        let sync = &mut self.sync;
-        let since = *sync.differs_since.get_or_insert(now);
+        if position.is_far {
+            self.far_differs_since = None;
+        }
+        self.reset_wait();
+        let _no_namesake = self.take_namesake_witness(Some(peer));
+    }
+
+    /// Notes that a peer has another fingerprint, and returns whether a comparison is due. An entry
+    /// [settles](crate::state) at the same age everywhere, so the fingerprints of healthy nodes differ only for moments.
+    /// A difference has to last for an eighth of the settle time.
+    pub(super) fn on_different(
+        &mut self,
+        now: Instant,
+        position: Position,
+        settle: Span,
+        probe_interval: Span,
+    ) -> bool {
+        let stable = now.since(self.changed_at) >= settle / 2;
+        let since = *self.differs_since.get_or_insert(now);
         // Under constant writes the fingerprint is never stable. So also compare if no peer has agreed for a long time.
         // Members that lack the same entries agree with each other, so long disagreement with the predecessor or with
         // other zones is enough.
-        let witness_differs_since = if members.is_far(slot) {
-            *sync.far_differs_since.get_or_insert(now)
-        } else if members.probe_phase.is_predecessor(slot) {
-            *sync.predecessor_differs_since.get_or_insert(now)
+        let witness_differs_since = if position.is_far {
+            *self.far_differs_since.get_or_insert(now)
+        } else if position.is_predecessor {
+            *self.predecessor_differs_since.get_or_insert(now)
         } else {
             now
         };
-        let restless = now.since(sync.agreed_at.min(witness_differs_since)) >= settle * 4;
+        let restless = now.since(self.agreed_at.min(witness_differs_since)) >= settle * 4;
         // Datagrams from other zones are rare. Between two of them, this node receives equal fingerprints from members
         // of its own zone, and `differs_since` is reset. So do not wait until a difference from a member of another
         // zone has lasted.
-        let lasts = members.is_far(slot) || now.since(since) >= settle / 8;
+        let lasts = position.is_far || now.since(since) >= settle / 8;
         // If only one of the two neighbours differs, the datagrams of the other one keep resetting `differs_since`. So
         // it is also enough if three successive pings from the predecessor differ.
-        let predecessor_differs = members.probe_phase.is_predecessor(slot)
-            && now.since(*sync.predecessor_differs_since.get_or_insert(now)) >= cx.params.probe_interval * 3 / 2;
-        if !(stable || restless) || !(lasts || predecessor_differs) || now < sync.next_comparison_at {
-            return;
-        }
-        let prints = FingerprintPair::from_16_bits(self.root(), theirs, counter);
-        if !cx.differences.check_due(now, FingerprintKind::State, peer, &prints) {
-            return;
-        }
-        self.begin_pulling(cx, members);
-        if is_ack {
-            return;
-        }
-        if !self.lottery.draw(cx.now(), &mut cx.rng, &members.zones, slot, RepairKind::State)
-            || !cx.budgets.repair.spend(now, 1)
-        {
-            return;
-        }
-        cx.differences.note_comparison(now, FingerprintKind::State, peer, prints, settle / 2);
-        let sync = &mut self.sync;
-        sync.next_comparison_at = now + (settle / 2) * (1 << sync.fruitless.min(DOUBLINGS_MAX));
-        sync.fruitless += 1;
-        if members.is_far(slot) {
-            sync.far_differs_since = None;
-        }
-        let (comparisons, owner) = (sync.fruitless, sync.diverged_owner);
-        if comparisons % REPORT_AFTER == 0 {
-            cx.emit(Event::Diverged { peer: members.table.get(slot).id, owner, comparisons });
-        }
-        self.begin_comparison(cx, members, slot);
+        let predecessor_differs = position.is_predecessor
+            && now.since(*self.predecessor_differs_since.get_or_insert(now)) >= probe_interval * 3 / 2;
+        (stable || restless) && (lasts || predecessor_differs) && now >= self.next_comparison_at
     }
 
-    /// Returns a short salted hash of the sum of each [bucket](crate::state). The salt is new each time, so a collision
-    /// is unlikely to repeat.
-    pub(crate) fn state_sums(&mut self, cx: &mut Context) -> RawStateSums {
-        let salt = cx.rng.next_u32();
-        let hash = |bucket| salted(self.store.bucket_sum(bucket), salt).into();
-        RawStateSums { salt: salt.into(), marks: core::array::from_fn(hash) }
+    /// Notes that this node begins a comparison with `peer`. Returns an event if the last ones have brought nothing new.
+    pub(super) fn on_comparison(
+        &mut self,
+        now: Instant,
+        peer: NodeId,
+        position: Position,
+        settle: Span,
+    ) -> Option<Event> {
+        debug_assert!(now >= self.next_comparison_at, "the comparison is due");
+        self.next_comparison_at = now + (settle / 2) * (1 << self.fruitless.min(DOUBLINGS_MAX));
+        self.fruitless += 1;
+        if position.is_far {
+            self.far_differs_since = None;
+        }
+        let (comparisons, owner) = (self.fruitless, self.diverged_owner);
+        (comparisons % REPORT_AFTER == 0).then_some(Event::Diverged { peer, owner, comparisons })
     }
 
-    /// Answers a peer that has sent the sums of all its buckets. The answer lists this node's logs in those buckets
-    /// whose sums differ.
-    pub(crate) fn on_state_sums(&mut self, cx: &mut Context, members: &Members, sender: Sender, raw: &RawStateSums) {
-        let now = cx.now();
-        let Some(slot) = sender.slot.filter(|_| cx.phase() == Phase::Joined) else { return };
-        self.postpone_comparison(members, now);
-        cx.differences.note_comparison_by_peer(now, FingerprintKind::State, members.peer_at(slot));
-        self.request_gap_from_owner(members, sender);
-        let salt = raw.salt.get();
-        let differs = |bucket: &usize| raw.marks[*bucket].get() != salted(self.store.bucket_sum(*bucket), salt);
-        let mut differing = StateBuckets::default();
-        (0..STATE_BUCKETS).filter(differs).for_each(|bucket| differing.add(bucket));
-        if differing.count() > 0 {
-            self.select_buckets(cx, differing);
-            let message = Message::StateListing { first: NodeId::from_u64(0), back: false };
-            self.push_listing(cx, sender.addr, sender.receiver(), message);
-        }
+    /// Postpones this node's next comparison, because it is comparing its state with that of a peer now.
+    pub(super) fn postpone(&mut self, now: Instant, settle: Span) {
+        self.next_comparison_at = self.next_comparison_at.max(now + settle / 2);
     }
 
     /// Selects the buckets for the next listing. Those of a listing that is still queued stay selected, because its
     /// receiver takes all other buckets for equal.
-    pub(super) fn select_buckets(&mut self, cx: &Context, mut buckets: StateBuckets) {
-        let mut queued = (0..cx.outbox.len()).filter_map(|nth| cx.outbox.nth(nth));
-        if queued.any(|outgoing| matches!(outgoing.message, Message::StateListing { .. })) {
-            self.sync.differing_buckets.from(0).for_each(|bucket| buckets.add(bucket));
+    pub(super) fn select_buckets(&mut self, mut buckets: StateBuckets, is_listing_queued: bool) {
+        if is_listing_queued {
+            self.differing_buckets.from(0).for_each(|bucket| buckets.add(bucket));
         }
-        self.sync.differing_buckets = buckets;
+        self.differing_buckets = buckets;
     }
 
-    /// Postpones this node's next comparison, because it is comparing its state with that of a peer now.
-    pub(super) fn postpone_comparison(&mut self, members: &Members, now: Instant) {
-        let pause = members.settle_time() / 2;
-        let sync = &mut self.sync;
-        sync.next_comparison_at = sync.next_comparison_at.max(now + pause);
+    /// Returns the buckets for the next listing.
+    pub(super) const fn selected_buckets(&self) -> &StateBuckets {
+        &self.differing_buckets
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const START: Instant = Instant::from_nanos(1_000);
+    const SETTLE: Span = Span::millis(800);
+    const PROBE: Span = Span::secs(1);
+
+    #[test]
+    fn a_difference_must_last_while_the_fingerprint_is_stable() {
+        let cases = [
+            // The peer, and the milliseconds of the last change, the first difference and the present one.
+            (false, 0, 400, 500, true, "it has lasted for an eighth of the settle time"),
+            (false, 0, 400, 499, false, "it may be a moment"),
+            (true, 0, 400, 400, true, "datagrams from other zones are rare"),
+            (true, 1, 400, 400, false, "the fingerprint has just changed"),
+            (false, 3_100, 3_000, 3_200, true, "no peer has agreed for four settle times"),
+            (false, 3_100, 3_000, 3_199, false, "a peer has agreed lately"),
+        ];
+        for (is_far, changed, first, now, is_due, reason) in cases {
+            let (mut sync, position) = (SyncStatus::new(START), Position { is_far, is_predecessor: false });
+            sync.note_change(START + Span::millis(changed));
+            sync.on_different(START + Span::millis(first), position, SETTLE, PROBE);
+            assert_eq!(sync.on_different(START + Span::millis(now), position, SETTLE, PROBE), is_due, "{reason}");
+        }
     }
 
-    /// Returns the part of the repair budget that a listing must leave for the pages after it: half of the burst size.
-    pub(super) fn budget_for_pages(&self, cx: &Context) -> u32 {
-        cx.params.repair_per_second / SAVED_PART / 2
-    }
-
-    /// Queues a message that lists logs of this node, if the repair budget permits it.
-    pub(super) fn push_listing(&mut self, cx: &mut Context, to: SocketAddr, receiver: Receiver, message: Message) {
-        let now = cx.now();
-        let outgoing = Outgoing { to, receiver, message };
-        let queued = cx.budgets.repair.spend(now, 1) && cx.push_answer(outgoing);
-        cx.counters.budget_held += u64::from(!queued);
+    #[test]
+    fn fruitless_comparisons_become_rare_and_are_reported() {
+        let (mut sync, mut now) = (SyncStatus::new(START), START);
+        for (nth, halves) in (1..).zip([1, 2, 4, 8, 16, 32, 64, 64]) {
+            let event = sync.on_comparison(now, NodeId::from_u64(1), Position::default(), SETTLE);
+            assert_eq!(
+                (event.is_some(), sync.next_comparison_at.since(now)),
+                (nth == REPORT_AFTER, SETTLE / 2 * halves)
+            );
+            now = sync.next_comparison_at;
+        }
     }
 }

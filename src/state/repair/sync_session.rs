@@ -13,11 +13,11 @@
 
 use arrayvec::ArrayVec;
 
+use super::sync::Position;
 use crate::bounded::MemberSlot;
-use crate::context::{Context, FingerprintKind, Message, Outgoing, Receiver, Timer};
+use crate::context::Context;
 use crate::members::Members;
-use crate::state::States;
-use crate::types::{BootId, Phase, Span};
+use crate::types::{BootId, Span};
 use crate::wire::StateWant;
 
 /// After this many waits in succession without an answer, the comparison ends, and the next ping that finds a
@@ -37,7 +37,7 @@ pub(super) const GRAIN_PART: u32 = 32;
 const WAIT_MAX_PART: u32 = 8;
 /// A gossip interval divided by this number is the wait for an answer if the round-trip time of the peer is unknown,
 /// and also the pause until the next attempt if the repair budget is spent.
-const UNKNOWN_RTT_PART: u32 = 4;
+pub(super) const UNKNOWN_RTT_PART: u32 = 4;
 /// If a peer still differs after a comparison, this node sends it the same pages again, but only if they are from at
 /// most this many logs. Otherwise another comparison finds the lost pages.
 const RESENT_LOGS_MAX: usize = 10;
@@ -46,11 +46,11 @@ const RESENT_LOGS_MAX: usize = 10;
 const CATCH_UP_PEERS: u8 = 8;
 /// The pause between the comparisons of a node that has just joined is [`Config::ack_prior`](crate::Config::ack_prior)
 /// divided by this number.
-const CATCH_UP_PAUSE_PART: u32 = 4;
+pub(super) const CATCH_UP_PAUSE_PART: u32 = 4;
 
 /// A comparison that this node has begun with a peer.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct Comparison {
+struct Comparison {
     /// The slot of the peer.
     peer: MemberSlot,
     /// The instance of the peer.
@@ -77,7 +77,7 @@ enum Step {
 /// The entries that this node has sent in the current comparison because the peer lacked them: from each log, those
 /// after a version.
 #[derive(Debug, Default)]
-pub(in crate::state) struct SentPages {
+struct SentPages {
     logs: ArrayVec<StateWant, RESENT_LOGS_MAX>,
     /// Whether entries were sent from more logs than fit into `logs`. If some of them are lost, another comparison has
     /// to find them.
@@ -98,235 +98,237 @@ impl SentPages {
     }
 }
 
-impl States {
-    /// Begins a comparison: sends a peer the sums of all [buckets](crate::state), and waits for its listing.
-    pub(in crate::state) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
-        let boot = members.table.get(peer).boot;
+/// The comparison that this node has begun, and those that it still has to begin after its join.
+#[derive(Debug, Default)]
+pub(in crate::state) struct Session {
+    comparison: Option<Comparison>,
+    /// The pages that this node has sent in the present comparison, in case they have to be sent again.
+    sent_pages: SentPages,
+    /// The number of further members with which this node compares its state after it has joined. It becomes 0 as soon
+    /// as one of them has the same fingerprint.
+    catch_up_left: u8,
+}
+
+/// The next action of a session. After each of the first four, it waits for [`Session::timeout`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub(super) enum Action {
+    /// Send the sums of all buckets to this peer.
+    SendSums(MemberSlot),
+    /// Ping this peer, whose ack shows whether the fingerprints are equal now.
+    Ping(MemberSlot),
+    /// Send these pages to this peer again.
+    Resend(MemberSlot, ArrayVec<StateWant, RESENT_LOGS_MAX>),
+    /// Wait for the next datagram of this peer.
+    Wait(MemberSlot),
+    /// Wait until the repair budget has refilled.
+    WaitForBudget,
+    /// Begin a comparison with a random member.
+    NextPeer,
+    /// The comparison is over. If `goes_on`, this node has just joined, and the next one begins after a pause.
+    End { goes_on: bool },
+    /// Leave the timer as it is.
+    None,
+}
+
+impl Session {
+    /// Whether no comparison is in progress.
+    pub const fn is_idle(&self) -> bool {
+        self.comparison.is_none()
+    }
+
+    /// Returns the slot and the instance of the peer.
+    pub(super) fn peer(&self) -> Option<(MemberSlot, BootId)> {
+        self.comparison.map(|comparison| (comparison.peer, comparison.boot))
+    }
+
+    /// Begins a comparison. `fruitless` is the number of comparisons with this peer that have not removed the difference.
+    pub(super) fn begin(&mut self, (peer, boot): (MemberSlot, BootId), fruitless: u8) -> Action {
         // If several comparisons could not remove a difference, lost datagrams are not the cause. Probably one of the
         // two nodes has no room for the entries.
-        let is_stuck =
-            cx.differences.fruitless_comparisons(FingerprintKind::State, members.peer_at(peer)) > STUCK_AFTER;
-        let fruitless_listings = if is_stuck { FRUITLESS_LISTINGS_MAX - 1 } else { 0 };
-        self.send_sums(cx, members, Comparison { peer, boot, step: Step::SumsSent, timeouts: 0, fruitless_listings });
+        let fruitless_listings = if fruitless > STUCK_AFTER { FRUITLESS_LISTINGS_MAX - 1 } else { 0 };
+        self.send_sums(Comparison { peer, boot, step: Step::SumsSent, timeouts: 0, fruitless_listings })
     }
 
-    /// Sends the sums of all buckets, and waits for the peer's listing.
-    fn send_sums(&mut self, cx: &mut Context, members: &Members, comparison: Comparison) {
-        cx.counters.state_repairs += 1;
-        self.sent_pages = SentPages::default();
-        cx.push(members.outgoing(comparison.peer, Message::StateSums));
-        self.await_answer(cx, members, Comparison { step: Step::SumsSent, ..comparison });
+    /// Plans comparisons with several members, because this node has just joined. They end as soon as a member has the
+    /// same fingerprint.
+    pub const fn begin_catching_up(&mut self) {
+        (self.comparison, self.catch_up_left) = (None, CATCH_UP_PEERS);
     }
 
-    /// Pings the peer, whose ack shows whether the fingerprints are equal now.
-    fn ping_for_result(&mut self, cx: &mut Context, members: &Members, comparison: Comparison) {
-        cx.push(members.outgoing(comparison.peer, Message::PingForUpdates));
-        self.await_answer(cx, members, Comparison { step: Step::Pinged, ..comparison });
-    }
-
-    /// Sets the timeout for the peer's next datagram, with exponential backoff. If no version is missing here, only a
-    /// further part of the listing can follow, so the timeout is short.
-    fn await_answer(&mut self, cx: &mut Context, members: &Members, comparison: Comparison) {
-        let interval = cx.params.gossip_interval;
-        let answer = self.answer_timeout(cx, members, comparison.peer);
-        let wait = match comparison.step {
-            Step::Exchanging if !self.fetching.is_under_way() => interval / GRAIN_PART,
-            Step::SumsSent | Step::Exchanging | Step::Pinged => {
-                answer.max((answer * (1 << comparison.timeouts)).min(interval / WAIT_MAX_PART))
-            }
-        };
-        self.await_answer_for(cx, comparison, wait);
-    }
-
-    /// Returns how long to wait for an answer of a member before it counts as lost (RFC 6298 §2).
-    pub(in crate::state) fn answer_timeout(&self, cx: &Context, members: &Members, peer: MemberSlot) -> Span {
-        let interval = cx.params.gossip_interval;
-        let rtt = members.table.contact(peer).rtt;
-        let timeout = rtt.timeout(Span::ZERO, interval / UNKNOWN_RTT_PART, cx.params.ack_ceiling);
-        timeout.max(members.far_timeout(peer)) + interval / GRAIN_PART
-    }
-
-    /// Waits for the next datagram of the peer for this long.
-    fn await_answer_for(&mut self, cx: &mut Context, comparison: Comparison, wait: Span) {
+    /// Continues with a comparison at a step, and returns its peer.
+    fn go_to(&mut self, step: Step, comparison: Comparison) -> MemberSlot {
         debug_assert!(comparison.timeouts < TIMEOUTS_MAX && comparison.fruitless_listings <= FRUITLESS_LISTINGS_MAX);
-        let now = cx.now();
-        self.comparison = Some(comparison);
-        cx.arm(Timer::StateComparison, now + wait);
+        self.comparison = Some(Comparison { step, ..comparison });
+        comparison.peer
+    }
+
+    fn send_sums(&mut self, comparison: Comparison) -> Action {
+        self.sent_pages = SentPages::default();
+        Action::SendSums(self.go_to(Step::SumsSent, comparison))
+    }
+
+    /// Ends the comparison.
+    pub(super) const fn end(&mut self) -> Action {
+        self.comparison = None;
+        Action::End { goes_on: self.catch_up_left > 0 }
     }
 
     /// Returns the comparison that is in progress, if it is with this peer.
-    fn comparison_with(&self, peer: Option<MemberSlot>) -> Option<Comparison> {
+    fn with(&self, peer: Option<MemberSlot>) -> Option<Comparison> {
         self.comparison.filter(|comparison| peer == Some(comparison.peer))
     }
 
-    /// Continues the comparison after a listing of the peer. `differs` says whether entries are missing on either side.
-    /// `pages` lists the versions that this node sends to the peer.
-    pub(super) fn on_listing_compared(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        peer: Option<MemberSlot>,
-        differs: bool,
-        pages: &[StateWant],
-    ) {
-        let Some(comparison) = self.comparison_with(peer) else { return };
-        debug_assert!(cx.is_armed(Timer::StateComparison), "no comparison waits for ever");
-        if differs {
-            self.sent_pages.add(pages);
-            let fruitless_listings = comparison.fruitless_listings + u8::from(comparison.step == Step::SumsSent);
-            self.await_answer(
-                cx,
-                members,
-                Comparison { step: Step::Exchanging, timeouts: 0, fruitless_listings, ..comparison },
-            );
-        } else if comparison.step == Step::SumsSent {
-            self.end_comparison(cx);
+    /// Returns the timeout for the peer's next datagram, with exponential backoff from `answer` on. If no version is
+    /// missing here, only a further part of the listing can follow, so the timeout is short.
+    pub(super) fn timeout(&self, answer: Span, gossip_interval: Span, is_fetching: bool) -> Span {
+        let Some(comparison) = self.comparison else { return answer };
+        match comparison.step {
+            Step::Exchanging if !is_fetching => gossip_interval / GRAIN_PART,
+            Step::SumsSent | Step::Exchanging | Step::Pinged => {
+                answer.max((answer * (1 << comparison.timeouts)).min(gossip_interval / WAIT_MAX_PART))
+            }
         }
     }
 
-    /// Notes that a page of a peer has arrived. If the comparison is exchanging entries, it now waits for further
-    /// pages. After the final ping, further pages do not prolong the wait for the ack.
-    pub(in crate::state) fn on_page_from(&mut self, cx: &mut Context, members: &Members, peer: Option<MemberSlot>) {
-        self.fetching.note_page_from(peer);
-        if let Some(comparison) = self.comparison_with(peer).filter(|comparison| comparison.step == Step::Exchanging) {
-            self.await_answer(cx, members, Comparison { timeouts: 0, ..comparison });
+    /// Handles a listing of a peer. `differs` says whether entries are missing on either side. `pages` lists the
+    /// versions that this node sends to the peer.
+    pub(super) fn on_listing(&mut self, peer: MemberSlot, differs: bool, pages: &[StateWant]) -> Action {
+        let Some(comparison) = self.with(Some(peer)) else { return Action::None };
+        let is_first = comparison.step == Step::SumsSent;
+        if !differs {
+            return if is_first { self.end() } else { Action::None };
+        }
+        self.sent_pages.add(pages);
+        let fruitless_listings = comparison.fruitless_listings + u8::from(is_first);
+        Action::Wait(self.go_to(Step::Exchanging, Comparison { timeouts: 0, fruitless_listings, ..comparison }))
+    }
+
+    /// Handles a page of a peer. If the comparison is exchanging entries, it now waits for further pages. After the
+    /// final ping, further pages do not prolong the wait for the ack.
+    pub(super) fn on_page(&mut self, peer: Option<MemberSlot>) -> Action {
+        match self.with(peer) {
+            Some(comparison @ Comparison { step: Step::Exchanging, .. }) => {
+                Action::Wait(self.go_to(Step::Exchanging, Comparison { timeouts: 0, ..comparison }))
+            }
+            Some(_) | None => Action::None,
         }
     }
 
     /// Shortens the wait for the peer: all requested versions have arrived, so only a further part of its listing may
     /// follow.
-    pub(super) fn on_all_fetched(&mut self, cx: &mut Context, members: &Members) {
-        if let Some(comparison) = self.comparison.filter(|comparison| comparison.step == Step::Exchanging) {
-            self.await_answer(cx, members, comparison);
+    pub(super) const fn on_all_fetched(&self) -> Action {
+        if let Some(Comparison { step: Step::Exchanging, peer, .. }) = self.comparison {
+            Action::Wait(peer)
+        } else {
+            Action::None
         }
     }
 
     /// Notes that a peer has sent an entry that was missing here.
-    pub(in crate::state) fn on_new_entry_from(&mut self, peer: Option<MemberSlot>) {
-        let is_exchanging =
-            |comparison: &&mut Comparison| peer == Some(comparison.peer) && comparison.step == Step::Exchanging;
-        if let Some(comparison) = self.comparison.as_mut().filter(is_exchanging) {
-            comparison.fruitless_listings = 0;
+    pub fn on_new_entry(&mut self, peer: Option<MemberSlot>) {
+        if let Some(comparison @ Comparison { step: Step::Exchanging, .. }) = self.with(peer) {
+            self.comparison = Some(Comparison { fruitless_listings: 0, ..comparison });
         }
     }
 
     /// Handles an ack whose fingerprint differs from this node's. If it answers the final ping of a comparison, some
     /// datagrams of the comparison were lost. If this node has sent the peer pages from only a few logs, it sends them
-    /// again. Otherwise the comparison begins again, or waits until the repair budget also suffices for the pages that
-    /// follow. After several attempts without a result, the comparison ends.
-    pub(super) fn on_differing_ack(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
-        let now = cx.now();
-        let Some(comparison) = self.comparison_with(Some(peer)).filter(|comparison| comparison.step == Step::Pinged)
-        else {
-            return;
+    /// again. Otherwise the comparison begins again, if `spend` gets the budget for that. After several attempts without
+    /// a result, the comparison ends.
+    pub(super) fn on_differing_ack(&mut self, peer: MemberSlot, spend: impl FnOnce() -> bool) -> Action {
+        let Some(comparison @ Comparison { step: Step::Pinged, .. }) = self.with(Some(peer)) else {
+            return Action::None;
         };
-        let sent_pages = self.sent_pages.take();
+        let (comparison, sent_pages) = (Comparison { timeouts: 0, ..comparison }, self.sent_pages.take());
         if comparison.fruitless_listings >= FRUITLESS_LISTINGS_MAX {
-            self.end_comparison(cx);
+            self.end()
         } else if !sent_pages.is_empty() {
-            sent_pages.into_iter().for_each(|want| self.send_again(cx, members, peer, Message::StateReply { want }));
             let fruitless_listings = comparison.fruitless_listings + 1;
-            self.await_answer(
-                cx,
-                members,
-                Comparison { step: Step::Exchanging, timeouts: 0, fruitless_listings, ..comparison },
-            );
-        } else if cx.budgets.repair.covers(now, self.budget_for_pages(cx)) && cx.budgets.repair.spend(now, 1) {
-            self.send_sums(cx, members, Comparison { timeouts: 0, ..comparison });
+            Action::Resend(self.go_to(Step::Exchanging, Comparison { fruitless_listings, ..comparison }), sent_pages)
+        } else if spend() {
+            self.send_sums(comparison)
         } else {
-            self.await_answer_for(
-                cx,
-                Comparison { timeouts: 0, ..comparison },
-                cx.params.gossip_interval / UNKNOWN_RTT_PART,
-            );
+            self.go_to(Step::Pinged, comparison);
+            Action::WaitForBudget
         }
-    }
-
-    fn send_again(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot, message: Message) {
-        let receiver = Receiver::Member(peer, members.table.get(peer).boot);
-        let queued = cx.push_answer(Outgoing { to: members.table.addr(peer), receiver, message });
-        cx.counters.budget_held += u64::from(!queued);
     }
 
     /// Ends the comparison with a peer, because both nodes have the same fingerprint. If this node has just joined, it
     /// does not compare its state with any further members.
-    pub(super) fn on_equal_fingerprint(&mut self, cx: &mut Context, peer: MemberSlot) {
-        let caught_up = core::mem::take(&mut self.catch_up_left) > 0;
-        let compared = self.comparison.is_some_and(|comparison| comparison.peer == peer);
-        if caught_up || compared {
-            self.end_comparison(cx);
-        }
+    pub(super) fn on_equal_fingerprint(&mut self, peer: MemberSlot) -> Action {
+        let has_caught_up = core::mem::take(&mut self.catch_up_left) > 0;
+        if has_caught_up || self.with(Some(peer)).is_some() { self.end() } else { Action::None }
     }
 
-    /// Ends the comparison. If this node has just joined, the next one begins after a pause.
-    fn end_comparison(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        self.comparison = None;
-        if self.catch_up_left > 0 {
-            cx.arm(Timer::StateComparison, now + cx.params.ack_prior / CATCH_UP_PAUSE_PART);
-        } else {
-            cx.disarm(Timer::StateComparison);
-        }
-    }
-
-    /// Schedules comparisons with several members, because this node has just joined. They end as soon as a member has
-    /// the same fingerprint.
-    pub(in crate::state) fn begin_catching_up(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        self.comparison = None;
-        self.catch_up_left = CATCH_UP_PEERS;
-        cx.arm(Timer::StateComparison, now + cx.params.ack_prior);
-    }
-
-    /// Begins a comparison with a random member, if this node has just joined and has not met a member with the same
-    /// fingerprint yet.
-    fn catch_up_with_next(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now();
-        let Some(left) = self.catch_up_left.checked_sub(1) else { return };
-        self.catch_up_left = left;
-        let mut peer = [MemberSlot::NONE];
-        if members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1 && cx.budgets.repair.spend(now, 1) {
-            self.begin_comparison(cx, members, peer[0]);
-        } else {
-            self.end_comparison(cx);
-        }
-    }
-
-    pub(crate) fn on_state_comparison_timer(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now();
-        let comparison = self.comparison.take();
-        if cx.phase() != Phase::Joined {
-            return;
-        }
-        let member = |comparison: &Comparison| members.table.at(comparison.peer).filter(|m| m.boot == comparison.boot);
-        let Some(comparison) = comparison.filter(|comparison| member(comparison).is_some_and(|m| m.state.is_up()))
-        else {
-            self.catch_up_with_next(cx, members);
-            return;
-        };
+    /// Handles the timeout. `peer` is `None` unless the peer's instance is up. `spend` gets the budget for new sums.
+    pub(super) fn on_timeout(
+        &mut self,
+        peer: Option<Position>,
+        is_fetching: bool,
+        spend: impl FnOnce() -> bool,
+    ) -> Action {
+        let (Some(comparison), Some(position)) = (self.comparison.take(), peer) else { return self.next_peer() };
         let again = Comparison { timeouts: comparison.timeouts + 1, ..comparison };
         let goes_on = again.timeouts < TIMEOUTS_MAX;
         match comparison.step {
             // A peer does not answer if its sums are equal. This is common for far peers, whose fingerprints are
             // outdated on arrival. A ping shows with fewer bytes whether a difference remains.
-            Step::SumsSent if members.is_far(comparison.peer) => {
+            Step::SumsSent if position.is_far => {
                 let fruitless_listings = comparison.fruitless_listings + 1;
-                self.ping_for_result(cx, members, Comparison { fruitless_listings, ..comparison });
+                Action::Ping(self.go_to(Step::Pinged, Comparison { fruitless_listings, ..comparison }))
             }
-            Step::SumsSent if goes_on && cx.budgets.repair.spend(now, 1) => self.send_sums(cx, members, again),
+            Step::SumsSent if goes_on && spend() => self.send_sums(again),
             // `fetch` repeats its requests until the missing versions have arrived, or no member can supply them.
-            Step::Exchanging if self.fetching.is_under_way() => self.await_answer(cx, members, comparison),
-            Step::Exchanging => self.ping_for_result(cx, members, comparison),
-            Step::Pinged if goes_on => self.ping_for_result(cx, members, again),
-            Step::SumsSent | Step::Pinged => self.catch_up_with_next(cx, members),
+            Step::Exchanging if is_fetching => Action::Wait(self.go_to(Step::Exchanging, comparison)),
+            Step::Exchanging => Action::Ping(self.go_to(Step::Pinged, comparison)),
+            Step::Pinged if goes_on => Action::Ping(self.go_to(Step::Pinged, again)),
+            Step::SumsSent | Step::Pinged => self.next_peer(),
         }
     }
+
+    /// Turns to another member, if this node has just joined and has not met one with the same fingerprint yet.
+    const fn next_peer(&mut self) -> Action {
+        let Some(left) = self.catch_up_left.checked_sub(1) else { return Action::None };
+        self.catch_up_left = left;
+        Action::NextPeer
+    }
+}
+
+/// Returns how long to wait for an answer of a member before it counts as lost (RFC 6298 §2).
+pub(in crate::state) fn answer_timeout(cx: &Context, members: &Members, peer: MemberSlot) -> Span {
+    let interval = cx.params.gossip_interval;
+    let rtt = members.table.contact(peer).rtt;
+    let timeout = rtt.timeout(Span::ZERO, interval / UNKNOWN_RTT_PART, cx.params.ack_ceiling);
+    timeout.max(members.far_timeout(peer)) + interval / GRAIN_PART
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::types::NodeId;
+
+    #[test]
+    fn a_timeout_repeats_the_step_or_ends_the_comparison() {
+        let (peer, near) = (MemberSlot::FIRST, Position::default());
+        let far = Position { is_far: true, ..near };
+        let cases = [
+            (Step::SumsSent, TIMEOUTS_MAX - 2, Some(near), false, Action::SendSums(peer), "the sums may be lost"),
+            (Step::SumsSent, TIMEOUTS_MAX - 1, Some(near), false, Action::None, "the peer does not answer"),
+            (Step::SumsSent, 0, Some(far), false, Action::Ping(peer), "the sums may be equal"),
+            (Step::SumsSent, 0, None, false, Action::None, "the peer has gone"),
+            (Step::Exchanging, 0, Some(near), true, Action::Wait(peer), "pages are on their way"),
+            (Step::Exchanging, 0, Some(near), false, Action::Ping(peer), "all has arrived"),
+            (Step::Pinged, TIMEOUTS_MAX - 2, Some(near), false, Action::Ping(peer), "the ping may be lost"),
+            (Step::Pinged, TIMEOUTS_MAX - 1, Some(near), false, Action::None, "the peer does not answer"),
+        ];
+        for (step, timeouts, position, is_fetching, action, reason) in cases {
+            let comparison = Comparison { peer, boot: BootId::from_u64(1), step, timeouts, fruitless_listings: 0 };
+            let mut session = Session { comparison: Some(comparison), ..Session::default() };
+            assert_eq!(session.on_timeout(position, is_fetching, || true), action, "{reason}");
+            assert_eq!(session.is_idle(), action == Action::None, "{reason}");
+        }
+    }
 
     #[test]
     fn pages_are_sent_again_only_if_all_are_known() {

@@ -160,9 +160,9 @@ impl States {
         // writes must spread nevertheless. So ignore the gaps in this case.
         let is_own = owner == cx.me.id && owner_is_up || self.writers.is_open(self.store.log(log).id());
         // Neither does it matter if this node only fetches versions again that it holds.
-        let gaps = if is_own { None } else { self.fetching.gaps.find(owner, generation) };
-        if let Some(index) = gaps.filter(|index| self.fetching.gaps.get(*index).known_upto > complete) {
-            let gaps = &self.fetching.gaps;
+        let gaps = if is_own { None } else { self.gaps.find(owner, generation) };
+        if let Some(index) = gaps.filter(|index| self.gaps.get(*index).known_upto > complete) {
+            let gaps = &self.gaps;
             (after, upto) = match occasion {
                 Occasion::Gossip => return None,
                 Occasion::EagerPush => (gaps.last_gap(index), gaps.get(index).known_upto),
@@ -227,7 +227,7 @@ impl States {
 
     /// Whether no version of a log after `base` and up to `upto` is missing here.
     pub(super) fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
-        upto <= log.complete || self.fetching.gaps.is_held((log.owner, log.generation), (base, upto))
+        upto <= log.complete || self.gaps.is_held((log.owner, log.generation), (base, upto))
     }
 
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.

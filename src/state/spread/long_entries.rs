@@ -12,6 +12,7 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::state_piece::{CHUNK, StatePiece};
+use crate::state::repair::sync_session::answer_timeout;
 use crate::state::store::{Log, LogId, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
@@ -129,27 +130,27 @@ impl States {
             cx.counters.state_known += 1;
             return;
         }
-        self.fetching.has_missing_piece = true;
+        self.fetching.note_missing_piece();
         let complete = self.store.log(log).complete;
         if piece.whole() > self.assembly.page.len() {
             cx.counters.state_refused += 1;
-            self.stop_fetching(members, now, owner, generation);
+            self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
             return;
         }
         let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
         if is_other
             && now.since(self.assembly.active_at)
-                < self.answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
+                < answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
         {
             // The reassembly buffer is busy with another page, so request this one later.
-            self.add_missing(now, sender, (owner, generation), (complete, versions.1));
+            self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));
             return;
         }
         if self.assembly.add(now, piece) {
-            self.fetching.gaps.fills = self.fetching.gaps.fills.wrapping_add(1);
+            self.gaps.note_chunk();
         }
         if !self.assembly.is_complete() {
-            self.add_missing(now, sender, (owner, generation), (complete, versions.1));
+            self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));
             return;
         }
         // Move the buffer out of `self`, because applying the page borrows `self` mutably.
@@ -159,11 +160,11 @@ impl States {
             None => cx.counters.state_corrupt += 1,
         }
         (self.assembly.page, self.assembly.page_id) = (page, None);
-        let gaps = &mut self.fetching.gaps;
+        let gaps = &mut self.gaps;
         if gaps.find(owner, generation).is_some_and(|index| gaps.is_any_missing(index, versions)) {
             // The page has not filled its gap, for instance because its sender has dropped ephemeral entries. Each new
             // chunk counts as progress, so the limit on fruitless requests would never be reached.
-            self.stop_fetching(members, now, owner, generation);
+            self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
         }
     }
 
@@ -190,7 +191,7 @@ impl States {
     /// page also shows which earlier entries are gone, and advances the watermark.
     fn needs_long_page(&mut self, log: LogSlot, versions: (u64, u64)) -> bool {
         let &Log { owner, generation, complete, .. } = self.store.log(log);
-        let gaps = &mut self.fetching.gaps;
+        let gaps = &mut self.gaps;
         match gaps.find(owner, generation) {
             Some(_) => !gaps.is_held((owner, generation), versions),
             None => complete < versions.1,

@@ -1,5 +1,6 @@
 //! Sends changes to other members as pages, and applies the pages that arrive.
 
+mod filled_gaps;
 pub(crate) mod gossip;
 pub(crate) mod long_entries;
 mod own_pages;

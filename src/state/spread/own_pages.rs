@@ -4,7 +4,7 @@
 //! the sender has dropped or ignored an entry, or it can supply an entry that a memory error has destroyed here.
 
 use super::receive_pages::source_of;
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -73,7 +73,7 @@ impl States {
     /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
     /// this node has requested the log because the peer's copy differs, it does not request this part again.
     fn note_compared(&mut self, (owner, generation): (NodeId, u32), (base, upto): (u64, u64)) {
-        let gaps = &mut self.fetching.gaps;
+        let gaps = &mut self.gaps;
         let Some(index) = gaps.find(owner, generation) else { return };
         let requested_upto = gaps.get(index).known_upto;
         let upto = upto.min(requested_upto);
@@ -108,7 +108,7 @@ impl States {
     fn note_restored(&mut self, sender: Sender, log: LogSlot, (base, upto): (u64, u64)) {
         let &Log { owner, generation, .. } = self.store.log(log);
         self.request_damaged_log(sender, log);
-        let gaps = &mut self.fetching.gaps;
+        let gaps = &mut self.gaps;
         let Some(index) = gaps.find(owner, generation) else { return };
         gaps.fill(index, (base, upto), 0);
         let requested = *gaps.get(index);
@@ -121,10 +121,11 @@ impl States {
     /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
     pub(super) fn request_damaged_log(&mut self, sender: Sender, log: LogSlot) {
         let &Log { owner, generation, complete, .. } = self.store.log(log);
-        if self.fetching.gaps.find(owner, generation).is_none() {
+        if self.gaps.find(owner, generation).is_none() {
             // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
             // another attempt.
-            let _is_recorded = self.add_listed_missing(sender, (owner, generation), (0, complete));
+            let _is_recorded =
+                self.gaps.add_missing((owner, generation), (0, complete), sender.slot.unwrap_or(MemberSlot::NONE));
         }
     }
 

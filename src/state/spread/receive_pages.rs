@@ -153,13 +153,13 @@ impl States {
     ) -> Result<LogSlot, PageResult> {
         if self.is_void(LogId { owner, generation }) {
             cx.counters.state_void += 1;
-            self.forget_gaps_of(owner, generation);
+            self.gaps.forget_log(LogId { owner, generation });
             return Err(PageResult::Done);
         }
         let log = self.log_of(cx, members, owner, generation);
         if log.is_none() {
             cx.counters.state_refused += 1;
-            self.stop_fetching(members, cx.now(), owner, generation);
+            self.gaps.give_up(LogId { owner, generation }, cx.now() + members.settle_time());
             self.note_refusal(cx, members);
         }
         log.ok_or(PageResult::NoRoom)
@@ -179,7 +179,7 @@ impl States {
         // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
         let floor = if head.partial || self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete, owner_is_up) = (record.needed_after(floor), record.complete, record.owner_is_up);
-        if head.base > needed || self.fetching.gaps.find(head.owner, head.life).is_some() {
+        if head.base > needed || self.gaps.find(head.owner, head.life).is_some() {
             return self.apply_page_with_gaps(cx, members, sender, log, page, needed);
         }
         let root = self.root();
@@ -231,7 +231,7 @@ impl States {
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
-        if !self.add_missing(now, sender, (head.owner, head.life), (needed, head.base.max(needed))) {
+        if !self.gaps.add_before_page(now, sender, (head.owner, head.life), (needed, head.base.max(needed))) {
             // This node does not request the versions before the page now. The entries of the page are valid without
             // them.
             if let (true, Some(walk)) = (self.first_copy.accepts(sender.boot), self.first_copy.walk()) {
@@ -244,11 +244,11 @@ impl States {
         self.store.log_mut(log).partial |= head.partial;
         self.apply_removals(cx, log, page, &mut reused_versions);
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
-        if let (Some(index), None) = (self.fetching.gaps.find(head.owner, head.life), stop) {
+        if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
             let floor = if head.partial { 0 } else { head.floor };
-            self.fetching.gaps.fill(index, (head.base, head.upto), floor);
+            self.gaps.fill(index, (head.base, head.upto), floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
-                self.fetching.gaps.note_urgent(index);
+                self.gaps.note_urgent(index);
             }
             self.advance_over_gaps(cx, members, log);
         }
@@ -268,7 +268,7 @@ impl States {
         reused_versions: &mut ReusedVersions,
     ) {
         let head = page.head();
-        let gaps = self.fetching.gaps.find(head.owner, head.life);
+        let gaps = self.gaps.find(head.owner, head.life);
         let mut drafts = page.entries().map(|entry| entry.draft).peekable();
         let mut next = self.store.first_after(log, head.base);
         while let Some(slot) = next {
@@ -297,7 +297,7 @@ impl States {
                 // A later write of the key may be in a gap. Keep the entry until the gap is filled, so that the key
                 // does not seem to be removed in the meantime.
                 self.store.get_mut(slot).sends = MAYBE_REMOVED;
-                self.fetching.gaps.get_mut(index).has_maybe_removed = true;
+                self.gaps.get_mut(index).has_maybe_removed = true;
                 continue;
             }
             self.drop_omitted(cx, slot);
@@ -334,13 +334,13 @@ impl States {
                 EntryResult::New => any_new = true,
                 EntryResult::Old => {}
                 EntryResult::Early => {
-                    self.forget_gaps(log);
+                    self.gaps.forget_log(self.store.log(log).id());
                     return Some(PageResult::Done);
                 }
                 EntryResult::NoRoom => {
                     // This version stays missing, so later anti-entropy sessions request it again, with backoff.
                     cx.counters.state_refused += 1;
-                    self.stop_fetching(members, now, head.owner, head.life);
+                    self.gaps.give_up(self.store.log(log).id(), now + members.settle_time());
                     return Some(PageResult::NoRoom);
                 }
             }
@@ -354,7 +354,7 @@ impl States {
         if any_new {
             self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot.number() + 1);
             self.sync.reset_wait();
-            self.on_new_entry_from(sender.slot);
+            self.session.on_new_entry(sender.slot);
             // The page has brought something new. Begin the next gossip round early, so that a change spreads as fast
             // as in a cluster whose members also pull changes.
             schedule_round_within(cx, cx.params.gossip_interval / 2);
@@ -430,7 +430,7 @@ impl States {
         self.writers.finish(id);
         cx.counters.state_new += 1;
         if age >= settle {
-            self.sync.repaired_at = now;
+            self.sync.note_repair(now);
         }
         if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;

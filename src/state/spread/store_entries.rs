@@ -199,7 +199,7 @@ impl States {
     pub(in crate::state) fn drop_for_good(&mut self, now: Instant, slot: EntrySlot) {
         let entry = *self.store.get(slot);
         if self.store.is_held_back(slot) {
-            self.forget_gaps(entry.log());
+            self.gaps.forget_log(self.store.log(entry.log()).id());
         } else {
             let log = self.store.log_mut(entry.log());
             log.floor = log.floor.max(entry.version());
