@@ -3,11 +3,13 @@
 use super::States;
 use super::disk::Ticket;
 use super::join::bootstrap::FirstCopy;
+use super::shared::set_elements::Element;
+use super::shared::values::{Held, SharedContribution, SharedValue};
 use super::store::{LogId, LogWriter, Stamp};
-use crate::bounded::{EntrySlot, MemberSlot};
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::Members;
-use crate::types::{BootId, Instant, NodeId, Span};
+use crate::types::{BootId, Instant, MergeRule, NodeId, Span};
 use crate::wire::Writer;
 
 impl States {
@@ -108,5 +110,64 @@ impl States {
 
     pub(crate) fn write_state_fetch(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
         self.fetching.write(cx, members, &mut self.gaps, writer);
+    }
+
+    pub(crate) fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
+        self.reader().watermark(owner, generation)
+    }
+
+    pub(crate) fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
+        self.reader().shared(key)
+    }
+
+    pub(crate) fn shown_contributions<'a>(
+        &'a self,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
+        self.reader().shown_contributions(key)
+    }
+
+    pub(crate) fn elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+        self.reader().elements(key)
+    }
+
+    pub(super) fn held_at(&self, slot: EntrySlot) -> Option<Held<'_>> {
+        self.reader().held_at(slot)
+    }
+
+    pub(super) fn contributions_to<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.reader().contributions_to(key)
+    }
+
+    pub(super) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.reader().counting(key)
+    }
+
+    pub(super) fn others<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+        self.reader().others(held)
+    }
+
+    pub(super) fn contribution_in<'a>(&'a self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
+        self.reader().contribution_in(log, key)
+    }
+
+    pub(super) fn next_key_with(&self, from: EntrySlot, is_wanted: impl Fn(&Held<'_>) -> bool) -> Option<Held<'_>> {
+        self.reader().next_key_with(from, is_wanted)
+    }
+
+    pub(super) fn is_superseded(&self, held: &Held<'_>) -> bool {
+        self.reader().is_superseded(held)
+    }
+
+    pub(super) fn counted_amount(&self, held: &Held<'_>) -> i128 {
+        self.reader().counted_amount(held)
+    }
+
+    pub(super) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
+        self.reader().may_count(key, write)
+    }
+
+    pub(super) fn writer_slot(&self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
+        self.reader().writer_slot(members, log)
     }
 }

@@ -25,6 +25,7 @@ mod forwards;
 pub(crate) mod join;
 mod keys;
 pub(crate) mod messages;
+mod reader;
 mod repair;
 pub(crate) mod shared;
 mod spread;

@@ -17,6 +17,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, ttl_ms};
+use crate::state::reader::Reader;
 use crate::state::shared::values::Held;
 use crate::state::spread::receive_pages::Replaced;
 use crate::state::store::{Full, LogId, Store};
@@ -25,6 +26,40 @@ use crate::wire::{Draft, Nature};
 
 /// A value of up to this many bytes may overwrite a shorter one in a full store.
 const LEEWAY: usize = 16;
+
+impl Reader<'_> {
+    /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
+    /// takes, so the limits do not apply.
+    fn overwrites_value(self, draft: &Draft<'_>) -> bool {
+        draft.nature.shared
+            && Contribution::read(draft.value).is_some_and(|new| {
+                let is_freed = |held: &Held<'_>| {
+                    new.head.absent
+                        || new.supersedes(&held.stamp) && new.content.len() <= held.content.len().max(LEEWAY)
+                };
+                self.counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
+            })
+    }
+
+    /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces
+    /// is always permitted.
+    fn room_to_write(self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
+        let (store, limits) = (self.store, &cx.params.limits);
+        let (freed, bytes) = (stored_len_of(self.store, replaced), draft.text_len());
+        let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
+        let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
+        let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
+        let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
+        let full = if replaced.is_empty() && (has_all_keys || store.len() as usize >= with_writers(limits.state_keys)) {
+            Full::Entries
+        } else if bytes > freed && store.bytes_used() + bytes - freed > bytes_max {
+            Full::Bytes
+        } else {
+            return Ok(());
+        };
+        if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
+    }
+}
 
 impl States {
     /// Makes room for one of this node's own writes, which will replace the entries in the slots `replaced`.
@@ -40,7 +75,8 @@ impl States {
         room: Room,
     ) -> Result<(), Refusal> {
         loop {
-            let within_limits = if room == Room::ToWrite { self.room_to_write(cx, draft, replaced) } else { Ok(()) };
+            let within_limits =
+                if room == Room::ToWrite { self.reader().room_to_write(cx, draft, replaced) } else { Ok(()) };
             let Err(full) = within_limits.and_then(|()| room_to_hold(&self.store, draft, replaced)) else {
                 return Ok(());
             };
@@ -62,23 +98,13 @@ impl States {
         let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
         self.make_room(cx, members, &draft, &Replaced::new(), Room::ToWrite)?;
         self.release_old_logs(cx, members);
-        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits) && !self.overwrites_value(&draft) {
+        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
+            && !self.reader().overwrites_value(&draft)
+        {
             self.note_refusal(cx, members);
             return Err(Self::no_log_refusal(cx));
         }
         Ok(())
-    }
-
-    /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
-    /// takes, so the limits do not apply.
-    fn overwrites_value(&self, draft: &Draft<'_>) -> bool {
-        let new = Contribution::read(draft.value).filter(|_| draft.nature.shared);
-        new.is_some_and(|new| {
-            let is_freed = |held: &Held<'_>| {
-                new.head.absent || new.supersedes(&held.stamp) && new.content.len() <= held.content.len().max(LEEWAY)
-            };
-            self.counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
-        })
     }
 
     /// Makes room for the write of another member, which will replace the entries in the slots `replaced`. Returns
@@ -104,25 +130,6 @@ impl States {
         true
     }
 
-    /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces
-    /// is always permitted.
-    fn room_to_write(&self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
-        let (store, limits) = (&self.store, &cx.params.limits);
-        let (freed, bytes) = (stored_len_of(&self.store, replaced), draft.text_len());
-        let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
-        let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
-        let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
-        let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
-        let full = if replaced.is_empty() && (has_all_keys || store.len() as usize >= with_writers(limits.state_keys)) {
-            Full::Entries
-        } else if bytes > freed && store.bytes_used() + bytes - freed > bytes_max {
-            Full::Bytes
-        } else {
-            return Ok(());
-        };
-        if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
-    }
-
     /// Forgets the tombstones that are at least half as old as the oldest one, except for those in `kept`. Returns
     /// whether there were any. A contribution that only unsets a shared key counts as a tombstone, once nothing depends
     /// on it any more.
@@ -138,7 +145,7 @@ impl States {
             let mut at = from;
             while let Some(slot) = store.first_held_from(at) {
                 let its_age = store.get(slot).born.age(now);
-                if its_age >= age && !kept.contains(&slot) && states.is_removal(now, members, slot) {
+                if its_age >= age && !kept.contains(&slot) && states.reader().is_removal(now, members, slot) {
                     return Some((slot, its_age));
                 }
                 at = slot.next();

@@ -5,6 +5,7 @@ use crate::context::Context;
 use crate::events::{Event, StateRef};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
+use crate::state::reader::Reader;
 use crate::state::store::{LogId, Stamp};
 use crate::types::{Class, Instant, NodeId, Span, debug_with_excerpt};
 
@@ -36,23 +37,18 @@ pub struct StateView<'a> {
 
 debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, durable, shared, age, ttl; key, value } }
 
-impl States {
-    /// Returns the version up to which a log has no gap here. If a checkpoint has replaced the log, returns the version
-    /// up to which the checkpoint includes it.
-    pub(crate) fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
-        let held = self.store.find_log(owner, generation).map(|log| self.store.log(log).complete);
-        held.unwrap_or_else(|| self.folded_version(LogId { owner, generation }))
-    }
-
+impl Reader<'_> {
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are
     /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
-    fn is_shown(&self, slot: EntrySlot) -> bool {
+    fn is_shown(self, slot: EntrySlot) -> bool {
         !self.store.key(slot).starts_with(&[0])
             && !self.is_pending(self.store.stamp_of(slot).log())
             && !self.store.is_held_back(slot)
             && !self.estimates.has_lapsed(slot)
     }
+}
 
+impl States {
     /// Returns the public view of the entry in a slot. Returns `None` for a tombstone, a hidden entry, or an
     /// [ephemeral](crate::state) entry whose owner is not up.
     pub(crate) fn view_of(
@@ -65,7 +61,7 @@ impl States {
         let store = &self.store;
         let entry = store.try_get(slot)?;
         let log = store.log(entry.log());
-        let is_held = entry.is_held() && self.is_shown(slot);
+        let is_held = entry.is_held() && self.reader().is_shown(slot);
         let is_own = log.owner == cx.me.id && log.generation == members.table.get(LOCAL_SLOT).incarnation.generation();
         let is_unreachable = members.zones.unreachable_len() > 0
             && members.table.find(log.owner).is_some_and(|owner| members.is_unreachable(owner));
@@ -96,7 +92,7 @@ impl States {
         }
         #[cfg(feature = "net")]
         if let Some(mut tapped) = self.tapped.take() {
-            if tapped.watches.matches(self.store.key(slot)) && self.is_shown(slot) {
+            if tapped.watches.matches(self.store.key(slot)) && self.reader().is_shown(slot) {
                 tapped.note(self.store.state_ref(slot, removed));
             }
             self.tapped = Some(tapped);
@@ -104,7 +100,7 @@ impl States {
     }
 
     fn is_watched(&self, slot: EntrySlot) -> bool {
-        self.watches.len() > 0 && self.watches.matches(self.store.key(slot)) && self.is_shown(slot)
+        self.watches.len() > 0 && self.watches.matches(self.store.key(slot)) && self.reader().is_shown(slot)
     }
 
     /// Emits [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a

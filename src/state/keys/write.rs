@@ -155,7 +155,7 @@ impl States {
 
     /// Returns the version of the next write to this node's [named log](LogKind::Named).
     pub(in crate::state) fn next_version(&self, cx: &Context, members: &Members) -> u64 {
-        self.next_stamp(Self::named_log(cx, members)).version
+        self.reader().next_stamp(Self::named_log(cx, members)).version
     }
 
     /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
@@ -172,7 +172,8 @@ impl States {
     pub(crate) fn last_written_generation(&self, cx: &Context, known: Incarnation) -> Incarnation {
         let (store, me) = (&self.store, cx.me.id);
         let in_logs = Incarnation::new(self.store.last_generation_of(me).unwrap_or(0), 0);
-        let held = store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
+        let held =
+            store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.reader().held_at(slot));
         let named = held.flat_map(|held| {
             let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
             let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));

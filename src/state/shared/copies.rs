@@ -5,8 +5,8 @@
 
 use super::values::Held;
 use crate::bounded::EntrySlot;
-use crate::state::States;
 use crate::state::encoding::AccountCopy;
+use crate::state::reader::Reader;
 use crate::types::MergeRule;
 
 impl Held<'_> {
@@ -33,17 +33,17 @@ impl Held<'_> {
     }
 }
 
-impl States {
+impl Reader<'_> {
     /// Whether an entry has nothing but outdated copies of what writers had added to a shared key. `is_evidence`
     /// selects the slots of the entries that may show a copy to be outdated.
-    pub(super) fn has_only_outdated_copies(&self, held: &Held<'_>, is_evidence: impl Fn(EntrySlot) -> bool) -> bool {
+    pub(super) fn has_only_outdated_copies(self, held: &Held<'_>, is_evidence: impl Fn(EntrySlot) -> bool) -> bool {
         let is_outdated = |copy| self.others(held).any(|other| is_evidence(other.slot) && other.outdates(held, &copy));
         held.has_only_copies() && held.copies(&held.stamp).all(is_outdated)
     }
 
     /// Whether a copy of what a departed writer had added is merged into the key's value. If several entries have equal
     /// copies, only the entry with the lowest stamp counts.
-    pub(super) fn copy_counts(&self, holder: &Held<'_>, copy: &AccountCopy) -> bool {
+    pub(super) fn copy_counts(self, holder: &Held<'_>, copy: &AccountCopy) -> bool {
         let is_outdated = |holder, copy: &_| self.others(holder).any(|other| other.outdates(holder, copy));
         let is_first = |other: Held<'_>| {
             let equal =
@@ -58,7 +58,7 @@ impl States {
 
     /// Returns the amount that a writer's entry adds to a counter: its sum, minus any amount that was concurrently
     /// unset, and minus outdated or duplicate copies of other writers' amounts.
-    pub(in crate::state) fn counted_amount(&self, held: &Held<'_>) -> i128 {
+    pub(in crate::state) fn counted_amount(self, held: &Held<'_>) -> i128 {
         debug_assert_eq!(held.head.rule, MergeRule::Counter);
         if !held.has_stamps() {
             return i128::from(held.total()) - i128::from(held.unset_upto.and_then(|unset| unset.total).unwrap_or(0));

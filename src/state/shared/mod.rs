@@ -21,7 +21,7 @@
 mod copies;
 mod obsolete;
 pub(crate) mod overwriting;
-mod set_elements;
+pub(super) mod set_elements;
 pub(crate) mod values;
 mod write;
 pub(crate) mod writer_logs;

@@ -11,6 +11,7 @@ use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Contribution;
+use crate::state::reader::Reader;
 use crate::state::store::{EntryStage, LogKind, Stamp};
 use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Nature, State};
@@ -30,6 +31,78 @@ fn stays_until_folded(held: &Held<'_>) -> bool {
     held.stamp.log().kind() == LogKind::Totals && held.head.absent
 }
 
+impl Reader<'_> {
+    /// Whether all members should have an entry: it has settled, and its log has no gap before it.
+    pub(super) fn is_at_all_members(self, cx: &Context, slot: EntrySlot) -> bool {
+        self.store.get(slot).stage() == EntryStage::Settled && !self.store.is_after_gap(cx.me.id, slot)
+    }
+
+    /// Returns the slot of a droppable contribution that is superseded only by those in the slots `namers`, and not by
+    /// `successor`. The slots in `going` are skipped.
+    fn named_only_by(
+        self,
+        namers: &[EntrySlot],
+        successor: Option<&Contribution<'_>>,
+        going: &[EntrySlot],
+    ) -> Option<EntrySlot> {
+        let namer = namers
+            .iter()
+            .filter_map(|slot| self.held_at(*slot))
+            .find(|held| held.has_stamps() && !self.awaits_fold(held))?;
+        let loses_last_mention = |held: &Held<'_>| {
+            let names_it = |by: Held<'_>| by.slot != held.slot && by.supersedes(&held.stamp);
+            namers.iter().filter_map(|slot| self.held_at(*slot)).any(names_it)
+                && !successor.is_some_and(|new| new.supersedes(&held.stamp))
+                && !self.others(held).filter(|by| !namers.contains(&by.slot)).any(names_it)
+        };
+        let may_go = |held: &Held<'_>| {
+            !self.store.log(self.store.get(held.slot).log()).owner_is_up
+                && !going.contains(&held.slot)
+                && !stays_until_folded(held)
+        };
+        self.contributions_to(namer.key).find(|held| loses_last_mention(held) && may_go(held)).map(|held| held.slot)
+    }
+
+    /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
+    fn replaced_by_expired(self, expired: EntrySlot) -> Option<EntrySlot> {
+        let by = self.held_at(expired)?;
+        // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
+        // The same goes for a write that was made after the entry had lapsed.
+        let wins_by_time =
+            by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
+        let is_replaced = |held: &Held<'_>| {
+            let is_earlier =
+                held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);
+            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !stays_until_folded(held)
+        };
+        self.others(&by).find(is_replaced).map(|held| held.slot)
+    }
+
+    /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
+    /// that it has overwritten are gone.
+    pub(in crate::state) fn is_removal(self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
+        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
+            return self.store.get(slot).is_tombstone();
+        };
+        let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
+        let needs_unset = |held: Held<'_>| {
+            unset.supersedes(&held.stamp) || held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy))
+        };
+        !unset.named_stamps().any(may_return) && !self.others(&unset).any(needs_unset)
+    }
+
+    /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member
+    /// in the same generation that is dead, or whose record has changed lately, as after a return.
+    pub(super) fn may_have_missed_writes(self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
+        members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
+            let writer = members.table.get(writer);
+            let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
+            writer.incarnation.generation() == stamp.life
+                && (writer.state == State::Dead || writer.state.is_up() && has_changed_lately)
+        })
+    }
+}
+
 impl States {
     /// Schedules an immediate check of the entries of a shared key that may have become obsolete, because the entry in
     /// the slot `settled` is now old enough that all members should have it.
@@ -37,7 +110,7 @@ impl States {
         let (now, store) = (cx.now(), &self.store);
         let (key, value) = store.key_value(settled);
         let Some(new) = Contribution::read(value) else { return };
-        if self.held_at(settled).is_some_and(|held| self.is_superseded(&held)) {
+        if self.reader().held_at(settled).is_some_and(|held| self.reader().is_superseded(&held)) {
             self.deadlines.set(now, settled, now);
         }
         for slot in store.contributions(key).filter(|slot| *slot != settled) {
@@ -66,27 +139,31 @@ impl States {
         slot: EntrySlot,
     ) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
-        let held = self.held_at(slot).filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
+        let held = self
+            .reader()
+            .held_at(slot)
+            .filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
         let Some(held) = held else { return false };
         // The overwriting entry must also list the writes that `held` has overwritten and that have not arrived here.
         // Otherwise they would be valid when they arrive.
         let replaces = |other: &Held<'_>| {
-            held.named_stamps()
-                .all(|target| !self.is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target))
+            held.named_stamps().all(|target| {
+                !self.reader().is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target)
+            })
         };
-        let namers = self.others(&held).filter(|other| {
+        let namers = self.reader().others(&held).filter(|other| {
             other.supersedes(&held.stamp)
-                && self.is_at_all_members(cx, other.slot)
-                && !self.awaits_fold(other)
+                && self.reader().is_at_all_members(cx, other.slot)
+                && !self.reader().awaits_fold(other)
                 && replaces(other)
         });
         let wait = members.settle_time() * TOMBSTONE_SETTLE_TIMES;
         let overwritten = namers.map(|other| self.store.get(other.slot).born).max_by_key(|born| born.age(now));
         let overdue_at = overwritten.map(|born| born.at_age(wait));
         let is_obsolete = overdue_at.is_some()
-            || self.has_only_outdated_copies(&held, |other| self.is_at_all_members(cx, other))
-            || entry.born.age(now) >= cx.params.tombstone_retention && self.is_removal(now, members, slot);
-        if !is_obsolete || self.keeps_elements_out(cx, &held) {
+            || self.reader().has_only_outdated_copies(&held, |other| self.reader().is_at_all_members(cx, other))
+            || entry.born.age(now) >= cx.params.tombstone_retention && self.reader().is_removal(now, members, slot);
+        if !is_obsolete || self.reader().keeps_elements_out(cx, &held) {
             return false;
         }
         if overwritten.is_some_and(|born| self.may_be_cut_off(cx, members, born.age(now))) {
@@ -99,7 +176,8 @@ impl States {
         if self.store.log(entry.log()).owner_is_up {
             return false;
         }
-        if let Some(at) = overdue_at.filter(|at| *at > now && self.writer_slot(members, entry.log()).is_some()) {
+        if let Some(at) = overdue_at.filter(|at| *at > now && self.reader().writer_slot(members, entry.log()).is_some())
+        {
             self.check_again_at(cx, slot, at);
             return true;
         }
@@ -131,11 +209,6 @@ impl States {
         self.writers.is_open(log) || log == Self::named_log(cx, members)
     }
 
-    /// Whether all members should have an entry: it has settled, and its log has no gap before it.
-    pub(super) fn is_at_all_members(&self, cx: &Context, slot: EntrySlot) -> bool {
-        self.store.get(slot).stage() == EntryStage::Settled && !self.store.is_after_gap(cx.me.id, slot)
-    }
-
     /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once
     /// `successor` replaces these entries. Writes in the log under the name of a member that is up stay, since that
     /// member removes them.
@@ -145,41 +218,15 @@ impl States {
         going: &[EntrySlot],
         successor: Option<&Contribution<'_>>,
     ) {
-        while let Some(mut slot) = self.named_only_by(going, successor, going) {
+        while let Some(mut slot) = self.reader().named_only_by(going, successor, going) {
             // Drop the oldest write of the chain first, because this entry may be the only one that overwrites it. The
             // loop ends, because each visited entry is overwritten by the entry visited before, and so is not found
             // again.
-            while let Some(named) = self.named_only_by(&[slot], successor, going) {
+            while let Some(named) = self.reader().named_only_by(&[slot], successor, going) {
                 slot = named;
             }
             self.drop_obsolete(cx, slot);
         }
-    }
-
-    /// Returns the slot of a droppable contribution that is superseded only by those in the slots `namers`, and not by
-    /// `successor`. The slots in `going` are skipped.
-    fn named_only_by(
-        &self,
-        namers: &[EntrySlot],
-        successor: Option<&Contribution<'_>>,
-        going: &[EntrySlot],
-    ) -> Option<EntrySlot> {
-        let namer = namers
-            .iter()
-            .filter_map(|slot| self.held_at(*slot))
-            .find(|held| held.has_stamps() && !self.awaits_fold(held))?;
-        let loses_last_mention = |held: &Held<'_>| {
-            let names_it = |by: Held<'_>| by.slot != held.slot && by.supersedes(&held.stamp);
-            namers.iter().filter_map(|slot| self.held_at(*slot)).any(names_it)
-                && !successor.is_some_and(|new| new.supersedes(&held.stamp))
-                && !self.others(held).filter(|by| !namers.contains(&by.slot)).any(names_it)
-        };
-        let may_go = |held: &Held<'_>| {
-            !self.store.log(self.store.get(held.slot).log()).owner_is_up
-                && !going.contains(&held.slot)
-                && !stays_until_folded(held)
-        };
-        self.contributions_to(namer.key).find(|held| loses_last_mention(held) && may_go(held)).map(|held| held.slot)
     }
 
     /// Drops a contribution without a tombstone, and raises the floor of its log to its version.
@@ -212,7 +259,7 @@ impl States {
             if !self.store.still_holds(expired, &entry) {
                 return;
             }
-            let Some(slot) = self.replaced_by_expired(expired) else { return };
+            let Some(slot) = self.reader().replaced_by_expired(expired) else { return };
             if !self.is_in_open_log(cx, members, slot) {
                 self.drop_targets(cx, &[slot, expired], None);
                 if self.store.get(slot).is_held() {
@@ -224,27 +271,12 @@ impl States {
         }
     }
 
-    /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
-    fn replaced_by_expired(&self, expired: EntrySlot) -> Option<EntrySlot> {
-        let by = self.held_at(expired)?;
-        // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
-        // The same goes for a write that was made after the entry had lapsed.
-        let wins_by_time =
-            by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
-        let is_replaced = |held: &Held<'_>| {
-            let is_earlier =
-                held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);
-            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !stays_until_folded(held)
-        };
-        self.others(&by).find(is_replaced).map(|held| held.slot)
-    }
-
     /// An expired entry may have overwritten writes that have not arrived here. This lists them in a new entry, so that
     /// they stay overwritten if they do arrive. Only the reachable member with the lowest id writes that entry.
     fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
-        let Some(held) = self.held_at(expired) else { return };
+        let Some(held) = self.reader().held_at(expired) else { return };
         let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
-            states.is_unseen(stamp) && !states.others(held).any(|other| other.supersedes(stamp))
+            states.reader().is_unseen(stamp) && !states.reader().others(held).any(|other| other.supersedes(stamp))
         };
         let is_first = || {
             members
@@ -257,36 +289,13 @@ impl States {
         let Some(key) = Key::new(held.key).filter(|_| is_needed) else { return };
         let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
             let mut targets = states
+                .reader()
                 .held_at(expired)
                 .into_iter()
                 .flat_map(|held| held.named_stamps().filter(move |stamp| is_unseen(states, &held, stamp)));
             targets.all(|stamp| writer.add_stamp(stamp).is_some())
         });
         cx.counters.state_refused += u64::from(written.is_err());
-    }
-
-    /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
-    /// that it has overwritten are gone.
-    pub(in crate::state) fn is_removal(&self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
-        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
-            return self.store.get(slot).is_tombstone();
-        };
-        let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
-        let needs_unset = |held: Held<'_>| {
-            unset.supersedes(&held.stamp) || held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy))
-        };
-        !unset.named_stamps().any(may_return) && !self.others(&unset).any(needs_unset)
-    }
-
-    /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member
-    /// in the same generation that is dead, or whose record has changed lately, as after a return.
-    pub(super) fn may_have_missed_writes(&self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
-        members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
-            let writer = members.table.get(writer);
-            let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
-            writer.incarnation.generation() == stamp.life
-                && (writer.state == State::Dead || writer.state.is_up() && has_changed_lately)
-        })
     }
 
     /// Replaces a contribution in an open log of this node by a tombstone. Returns whether that was possible.

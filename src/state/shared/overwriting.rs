@@ -11,6 +11,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::value_len_max;
+use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
@@ -44,11 +45,11 @@ fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
         && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
 }
 
-impl States {
+impl Reader<'_> {
     /// Lists the writes that the next entry of `log` overwrites. That entry unsets a shared key or replaces its whole
     /// value.
     pub(super) fn name_overwritten(
-        &self,
+        self,
         members: &Members,
         log: LogId,
         (key, head): (&[u8], &ContributionHead),
@@ -99,10 +100,10 @@ impl States {
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.
     /// Returns whether there was room.
-    pub(super) fn name_former_targets(&self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
+    pub(super) fn name_former_targets(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
         let is_needed = |Target { stamp, .. }: &Target| {
-            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.is_closed(stamp.log())
+            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.folds.is_closed(stamp.log())
                 || self.may_count(key, stamp)
         };
         former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
@@ -110,7 +111,7 @@ impl States {
 
     /// Whether a write, or a part of what it has accumulated, would affect the key's value if nothing overwrote it, now
     /// or when it arrives. Later additions by the same writer are not considered.
-    pub(in crate::state) fn may_count(&self, key: &[u8], write: &Stamp) -> bool {
+    pub(in crate::state) fn may_count(self, key: &[u8], write: &Stamp) -> bool {
         self.is_unseen(write)
             || self.holds_write(key, write)
             || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
@@ -118,17 +119,49 @@ impl States {
 
     /// Lists as overwritten the proposed checkpoints to which this node has agreed. The write then also replaces the
     /// merged value that such a checkpoint will have for the key.
-    fn name_proposals(&self, writer: &mut ContributionWriter<'_>) -> bool {
-        self.open_proposals().all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
+    fn name_proposals(self, writer: &mut ContributionWriter<'_>) -> bool {
+        self.folds.all_proposals(&mut |proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
     }
 
     /// Whether an unset lists a proposed checkpoint as overwritten. The other writes that it lists must then stay until
     /// the compaction: a member that saw them vanish, but lacked the unset, would still use their sum in the
     /// checkpoint.
-    pub(super) fn awaits_fold(&self, unset: &Held<'_>) -> bool {
-        unset.named_stamps().any(|named| self.is_awaited(named.log()))
+    pub(super) fn awaits_fold(self, unset: &Held<'_>) -> bool {
+        unset.named_stamps().any(|named| self.folds.is_awaited(named.log()))
     }
 
+    /// Whether a write has not arrived here yet, and would be accepted if it did.
+    pub(super) fn is_unseen(self, stamp: &Stamp) -> bool {
+        let id = stamp.log();
+        let complete = self.store.find_log(id.owner, id.generation).map(|log| self.store.log(log).complete);
+        match id.kind() {
+            // An empty log under a member's name is deleted, so a missing log does not show that the write is still to
+            // come.
+            LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
+            LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
+                complete.unwrap_or(0) < stamp.version && !self.folds.is_void(id)
+            }
+        }
+    }
+
+    /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
+    pub(super) fn holds_write(self, key: &[u8], stamp: &Stamp) -> bool {
+        self.contributions_to(key)
+            .any(|held| stamp.covers(&held.stamp) || held.copied_stamps().any(|copy| stamp.covers(&copy)))
+    }
+
+    /// Whether another member may still have a superseded write: its writer is not up, it has not arrived here, or its
+    /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
+    fn may_be_held_elsewhere(self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
+        let log = self.store.find_log(stamp.owner, stamp.life);
+        let has_entry =
+            || self.store.contributions(key).any(|slot| self.store.stamp_of(slot).has_same_generation(stamp));
+        let is_gone = log.is_none_or(|log| self.writer_slot(members, log).is_none());
+        !self.folds.is_void(stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
+    }
+}
+
+impl States {
     /// Overwrites the entries of a shared key that this node's last write had no room to list. It does so with a
     /// *retraction*: an entry without a value of its own. Returns `true` if no further retraction is needed.
     pub(super) fn retract_the_rest(
@@ -147,7 +180,7 @@ impl States {
                     && !is_decided_by_clock(rule, held)
                     && (rule.replaces() || !held.head.absent)
             };
-            for held in states.counting(write.key).filter(is_left) {
+            for held in states.reader().counting(write.key).filter(is_left) {
                 is_whole &= name(&held, writer);
                 has_named = writer.stamp_count() > before;
                 if has_named && !is_whole {
@@ -171,43 +204,14 @@ impl States {
         let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
         let mut scratch = self.take_scratch();
         let max = value_len_max(cx, key);
-        let len = ContributionWriter::with(&head, &mut scratch[..max], &[])
-            .and_then(|mut writer| (self.name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len()));
+        let len = ContributionWriter::with(&head, &mut scratch[..max], &[]).and_then(|mut writer| {
+            (self.reader().name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len())
+        });
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, self.new_log(cx, LogKind::Totals), (key, &scratch[..len]), nature, None)
         });
         self.scratch = scratch;
         written
-    }
-
-    /// Whether a write has not arrived here yet, and would be accepted if it did.
-    pub(super) fn is_unseen(&self, stamp: &Stamp) -> bool {
-        let id = stamp.log();
-        let complete = self.store.find_log(id.owner, id.generation).map(|log| self.store.log(log).complete);
-        match id.kind() {
-            // An empty log under a member's name is deleted, so a missing log does not show that the write is still to
-            // come.
-            LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
-            LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
-                complete.unwrap_or(0) < stamp.version && !self.is_void(id)
-            }
-        }
-    }
-
-    /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
-    pub(super) fn holds_write(&self, key: &[u8], stamp: &Stamp) -> bool {
-        self.contributions_to(key)
-            .any(|held| stamp.covers(&held.stamp) || held.copied_stamps().any(|copy| stamp.covers(&copy)))
-    }
-
-    /// Whether another member may still have a superseded write: its writer is not up, it has not arrived here, or its
-    /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
-    fn may_be_held_elsewhere(&self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
-        let log = self.store.find_log(stamp.owner, stamp.life);
-        let has_entry =
-            || self.store.contributions(key).any(|slot| self.store.stamp_of(slot).has_same_generation(stamp));
-        let is_gone = log.is_none_or(|log| self.writer_slot(members, log).is_none());
-        !self.is_void(stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
     }
 }

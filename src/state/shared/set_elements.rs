@@ -14,6 +14,7 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
+use crate::state::reader::Reader;
 use crate::state::store::{LogKind, Stamp};
 use crate::types::NodeId;
 
@@ -47,9 +48,9 @@ fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
     is_set(held) && elements_of(held.stamp.owner, held.content).any(|(found, _)| found == dot)
 }
 
-impl States {
+impl<'a> Reader<'a> {
     /// Returns the additions to a set that were not removed, grouped by contribution.
-    pub(crate) fn elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+    pub(crate) fn elements(self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
         let (mut has_removals, mut has_inexact) = (false, false);
         for held in self.contributions_to(key).filter(|held| is_set(held) && Removals::any_in(held.content)) {
             has_removals = true;
@@ -74,7 +75,7 @@ impl States {
     }
 
     /// Returns the additions in all [live](super) contributions to a set, including removed ones.
-    fn additions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
+    fn additions(self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
         self.counting(key).filter(is_set).flat_map(|holder| {
             elements_of(holder.stamp.owner, holder.content).map(move |(dot, element)| Element { holder, dot, element })
         })
@@ -82,7 +83,7 @@ impl States {
 
     /// Returns a bit for each addition in the batch that begins at `first`, set if the addition was removed. A search
     /// of all removals for each addition would be slow in a set with many writers.
-    fn removed_in_batch(&self, key: &[u8], first: usize) -> BatchBits {
+    fn removed_in_batch(self, key: &[u8], first: usize) -> BatchBits {
         let mut batch = ArrayVec::<(u64, usize), BATCH>::new();
         batch.extend(self.additions(key).skip(first).take(BATCH).map(|found| dot_hash(found.dot)).zip(0..));
         batch.sort_unstable();
@@ -100,7 +101,7 @@ impl States {
     /// Encodes the content of the set contribution with the stamp `next`. Returns its length, and whether all new
     /// removals fit. Returns `None` if the content cannot take the new element, or not even one new removal.
     pub(super) fn encode_set(
-        &self,
+        self,
         cx: &Context,
         members: &Members,
         next: Stamp,
@@ -149,7 +150,7 @@ impl States {
     /// Copies, as far as they fit, the removals in the entry `from` that refer to entries that still have elements.
     /// Then `from` can be dropped. Otherwise it would have to stay for its removals, the entry that removes its
     /// elements would have to stay too, and so on.
-    fn adopt_removals(&self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
+    fn adopt_removals(self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
         for dot in Removals::of(from.content) {
             if self.elements(from.key).any(|found| has_dot(&found.holder, dot)) {
                 let _left_out_if_full = writer.add_removal(dot);
@@ -160,7 +161,7 @@ impl States {
     /// Whether the removal of `dot` is still needed to keep the element out. `stays` selects the contributions that
     /// will remain in the store.
     fn needs_removal(
-        &self,
+        self,
         cx: &Context,
         members: &Members,
         key: &[u8],
@@ -174,12 +175,12 @@ impl States {
         match self.contribution_in(dot.log(), key).filter(&stays) {
             Some(rewritten) => !self.is_at_all_members(cx, rewritten.slot),
             None if dot.log().kind() == LogKind::Named => self.may_have_missed_writes(cx.now(), members, &added),
-            None => !self.is_closed(dot.log()),
+            None => !self.folds.is_closed(dot.log()),
         }
     }
 
     /// Whether an element would count at some member without the removals in a superseded contribution.
-    pub(super) fn keeps_elements_out(&self, cx: &Context, held: &Held<'_>) -> bool {
+    pub(super) fn keeps_elements_out(self, cx: &Context, held: &Held<'_>) -> bool {
         let would_count = |dot: Dot| {
             let added = dot.log().at(dot.tag.into());
             let unsets_it = |other: Held<'_>| other.supersedes(&added) && self.is_at_all_members(cx, other.slot);
@@ -191,7 +192,9 @@ impl States {
         };
         is_set(held) && Removals::of(held.content).any(would_count)
     }
+}
 
+impl States {
     /// Drops the writers' entries for a set whose elements were all removed. An entry stays if no checkpoint covers its
     /// log, or if its own removals are still needed. The entries are dropped together, since two of them may remove
     /// each other's elements.
@@ -204,27 +207,38 @@ impl States {
             self.is_closed(held.stamp.log())
                 && !self.store.log(log_of(held)).owner_is_up
                 && !self.store.is_after_gap(cx.me.id, held.slot)
-                && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(key, &stamp))
+                && !held
+                    .named_stamps()
+                    .any(|stamp| self.reader().is_unseen(&stamp) || self.reader().holds_write(key, &stamp))
         };
-        self.counting(key).filter(|held| is_set(held) && is_final(held)).for_each(|held| spent.insert(log_of(&held)));
-        self.elements(key).for_each(|found| spent.remove(log_of(&found.holder)));
-        if self.counting(key).filter(is_set).all(|held| spent.contains(log_of(&held))) {
+        self.reader()
+            .counting(key)
+            .filter(|held| is_set(held) && is_final(held))
+            .for_each(|held| spent.insert(log_of(&held)));
+        self.reader().elements(key).for_each(|found| spent.remove(log_of(&found.holder)));
+        if self.reader().counting(key).filter(is_set).all(|held| spent.contains(log_of(&held))) {
             // An empty set is a value, so one entry of the key stays.
             let rank = |held: &Held<'_>| (elements_of(held.stamp.owner, held.content).count(), held.stamp);
-            self.counting(key).filter(is_set).min_by_key(rank).into_iter().for_each(|held| spent.remove(log_of(&held)));
+            self.reader()
+                .counting(key)
+                .filter(is_set)
+                .min_by_key(rank)
+                .into_iter()
+                .for_each(|held| spent.remove(log_of(&held)));
         }
         let is_settled = (0..PIN_ROUNDS).any(|_| {
             let mut is_unchanged = true;
-            for held in self.contributions_to(key) {
+            for held in self.reader().contributions_to(key) {
                 let stays = |other: &Held<'_>| !spent.contains(log_of(other));
                 let is_needed = |dot: Dot| {
                     let repeats = |other: Held<'_>| {
                         is_set(&other)
                             && stays(&other)
                             && removes(&other, dot.owner, dot)
-                            && !self.is_superseded(&other)
+                            && !self.reader().is_superseded(&other)
                     };
-                    self.needs_removal(cx, members, key, dot, stays) && !self.contributions_to(key).any(repeats)
+                    self.reader().needs_removal(cx, members, key, dot, stays)
+                        && !self.reader().contributions_to(key).any(repeats)
                 };
                 if !stays(&held) && Removals::of(held.content).any(is_needed) {
                     spent.remove(log_of(&held));
@@ -237,7 +251,7 @@ impl States {
             // A log may also have a later entry for the key behind a gap, which was not judged.
             let is_spent = |states: &Self, held: &Held<'_>| spent.contains(states.store.get(held.slot).log());
             let next_spent =
-                |states: &Self| Some(states.contributions_to(key).find(|held| is_spent(states, held))?.slot);
+                |states: &Self| Some(states.reader().contributions_to(key).find(|held| is_spent(states, held))?.slot);
             while let Some(slot) = next_spent(self) {
                 self.drop_obsolete(cx, slot);
             }

@@ -12,6 +12,7 @@ use crate::context::Context;
 use crate::events::Event;
 use crate::state::States;
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
+use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::MergeRule;
 
@@ -79,7 +80,7 @@ pub(in crate::state) struct Held<'a> {
     pub stamp: Stamp,
     pub key: &'a [u8],
     /// The last addition in this entry that a concurrent unset has removed, if any. Later additions still count.
-    /// Only [`States::judged`] sets this field.
+    /// Only [`Reader::judged`] sets this field.
     pub unset_upto: Option<Target>,
     contribution: Contribution<'a>,
 }
@@ -102,11 +103,11 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
     if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
 }
 
-impl States {
+impl<'a> Reader<'a> {
     /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
     /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for those of a checkpoint
     /// that is not installed.
-    pub(in crate::state) fn held_at(&self, slot: EntrySlot) -> Option<Held<'_>> {
+    pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
         let (entry, stamp) = (self.store.get(slot), self.store.stamp_of(slot));
         if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.store.is_held_back(slot) {
             return None;
@@ -116,12 +117,12 @@ impl States {
     }
 
     /// Returns the entries of all writers of a shared key.
-    pub(in crate::state) fn contributions_to<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.store.contributions(key).filter_map(|slot| self.held_at(slot))
+    pub(in crate::state) fn contributions_to(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.contributions(key).filter_map(move |slot| self.held_at(slot))
     }
 
     /// Returns the other entries of the shared key to which `held` belongs.
-    pub(in crate::state) fn others<'a>(&'a self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+    pub(in crate::state) fn others(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
         let slot = held.slot;
         self.contributions_to(held.key).filter(move |other| other.slot != slot)
     }
@@ -129,10 +130,10 @@ impl States {
     /// Returns the next contribution from the slot `from` on that `is_wanted` accepts. Only the first accepted
     /// contribution of each key is returned, so a scan of the store visits each key once.
     pub(in crate::state) fn next_key_with(
-        &self,
+        self,
         from: EntrySlot,
         is_wanted: impl Fn(&Held<'_>) -> bool,
-    ) -> Option<Held<'_>> {
+    ) -> Option<Held<'a>> {
         let slots =
             core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot.next()));
         let mut wanted = slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted);
@@ -142,13 +143,13 @@ impl States {
 
     /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
     /// but outdated copies of other writers' entries.
-    pub(in crate::state) fn is_superseded(&self, held: &Held<'_>) -> bool {
+    pub(in crate::state) fn is_superseded(self, held: &Held<'_>) -> bool {
         self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
     }
 
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
-    /// [is superseded](States::is_superseded).
-    fn judged<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
+    /// [is superseded](Self::is_superseded).
+    fn judged(self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
         let has_stamps = self.contributions_to(key).any(|held| held.has_stamps());
         let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
         let all = self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
@@ -166,12 +167,12 @@ impl States {
             }
             (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
         });
-        all.filter(|(held, _)| !self.estimates.has_lapsed(held.slot))
+        all.filter(move |(held, _)| !self.estimates.has_lapsed(held.slot))
     }
 
     /// Returns two bits for each entry of a shared key, in the batch that begins at `first`: whether the entry is
     /// overwritten, and whether an unset has removed its earlier additions.
-    fn named_in_batch(&self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
+    fn named_in_batch(self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
         let mut batch = ArrayVec::<(LogId, EntrySlot, u16), BATCH>::new();
         batch.extend(
             self.contributions_to(key)
@@ -200,11 +201,11 @@ impl States {
     }
 
     /// Returns the entries of a shared key that no other write has overwritten. The key's value is merged from them.
-    pub(in crate::state) fn counting<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+    pub(in crate::state) fn counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
 
-    pub(crate) fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
+    pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
         let (mut unset, mut merged, mut last) = (None, None::<(MergeRule, &[u8])>, None::<Held<'_>>);
         // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
         let (mut sum, mut all_equal) = (0, true);
@@ -241,26 +242,9 @@ impl States {
         Some((rule, value))
     }
 
-    /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
-    pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: EntrySlot) {
-        let key = self.store.key(slot);
-        let rule = self.held_at(slot).map(|held| held.head.rule);
-        let merges =
-            rule != Some(MergeRule::Conflict) && self.contributions_to(key).all(|held| Some(held.head.rule) == rule);
-        let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
-        if !merges && !is_sum && matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
-            cx.counters.state_conflicts += 1;
-            let conflict = self.store.state_ref(slot, false);
-            cx.emit(Event::Conflict(conflict));
-        }
-    }
-
     /// Returns all contributions to a shared key in their public form.
-    pub(crate) fn shown_contributions<'a>(
-        &'a self,
-        key: &'a [u8],
-    ) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.judged(key).map(|(held, is_superseded)| SharedContribution {
+    pub(crate) fn shown_contributions(self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
+        self.judged(key).map(move |(held, is_superseded)| SharedContribution {
             stamp: self.store.shown_stamp(held.slot),
             rule: held.head.rule,
             absent: held.head.absent,
@@ -268,8 +252,28 @@ impl States {
             wall_ms: held.head.clock >> LOGICAL_BITS,
             // The content of a counter begins with its sum, in 8 bytes. Amounts copied from departed writers may
             // follow.
-            said: held.content.get(..8).filter(|_| held.head.rule == MergeRule::Counter).unwrap_or(held.content),
+            said: if held.head.rule == MergeRule::Counter {
+                held.content.get(..8).unwrap_or(held.content)
+            } else {
+                held.content
+            },
         })
+    }
+}
+
+impl States {
+    /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
+    pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: EntrySlot) {
+        let key = self.store.key(slot);
+        let rule = self.reader().held_at(slot).map(|held| held.head.rule);
+        let merges = rule != Some(MergeRule::Conflict)
+            && self.reader().contributions_to(key).all(|held| Some(held.head.rule) == rule);
+        let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
+        if !merges && !is_sum && matches!(self.reader().shared(key), Some((_, SharedValue::Conflict))) {
+            cx.counters.state_conflicts += 1;
+            let conflict = self.store.state_ref(slot, false);
+            cx.emit(Event::Conflict(conflict));
+        }
     }
 }
 

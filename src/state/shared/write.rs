@@ -8,6 +8,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
 use crate::state::keys::write::{check_key, check_phase, value_len_max};
+use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Stamp};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
@@ -23,120 +24,9 @@ struct Encoded {
     is_whole: bool,
 }
 
-impl States {
-    pub(crate) fn on_write_shared(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        write: &SharedWrite<'_>,
-        ttl: Option<Span>,
-    ) -> Result<(), Refusal> {
-        check_key(write.key)?;
-        check_phase(cx)?;
-        let rule = self.rule_for(write)?;
-        // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
-        // rules, the writer's later entries include this one's content, and would keep it after its time to live.
-        if ttl.is_some() && !(rule.replaces() && matches!(write.op, SharedOp::Set(_))) {
-            return Err(Refusal::OtherRule { rule });
-        }
-        self.writers.note_clock(write.wall_ms);
-        let role = Role::of(write.op, rule);
-        if role == Role::Unsets && self.is_behind_fold(cx, members) {
-            // Here `NotJoined` also means "behind a fold": this node is a member, but may still lack a checkpoint
-            // or some of its input. As before a join, the program has to try again later.
-            return Err(Refusal::NotJoined);
-        }
-        let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
-        let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
-            // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
-            // further additions into a new log.
-            Err(Refusal::ValueTooLong { .. }) if !rule.replaces() && self.contribution_in(log, write.key).is_some() => {
-                self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
-            }
-            written => written?,
-        };
-        // The loop ends, because each iteration removes something or fails.
-        while !is_whole {
-            is_whole = match write.op {
-                SharedOp::Remove(_) => {
-                    self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
-                }
-                SharedOp::Set(_) | SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) => {
-                    self.retract_the_rest(cx, members, write, rule)?
-                }
-            };
-        }
-        Ok(())
-    }
-
-    /// Writes a value to a shared key without overwriting the present values, so that it is concurrent with them. Any
-    /// write other than a `Set` with the rule `Conflict` is handled as usual.
-    pub(crate) fn on_write_beside(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        write: &SharedWrite<'_>,
-        ttl: Option<Span>,
-    ) -> Result<(), Refusal> {
-        check_key(write.key)?;
-        check_phase(cx)?;
-        let (SharedOp::Set(value), MergeRule::Conflict) = (write.op, self.rule_for(write)?) else {
-            return self.on_write_shared(cx, members, write, ttl);
-        };
-        self.writers.note_clock(write.wall_ms);
-        let open = self.log_to_write(cx, members, Role::Values);
-        let log =
-            if self.contribution_in(open, write.key).is_some() { self.new_log(cx, LogKind::Values) } else { open };
-        let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
-        self.write_encoded(cx, members, (log, write), ttl, |_, _, buf| {
-            let max = ContributionWriter::content_len_max(buf.len(), 0);
-            let writer =
-                ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
-            Ok(Encoded { len: writer.len(), is_whole: true })
-        })
-        .map(|_| ())
-    }
-
-    /// Writes an entry for a shared key to a log of this node. Returns `false` if the write needs a further entry.
-    fn write_contribution(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        log: LogId,
-        (write, rule): (&SharedWrite<'_>, MergeRule),
-        ttl: Option<Span>,
-    ) -> Result<bool, Refusal> {
-        let clock = if rule == MergeRule::Latest { self.next_clock(write, CLOCK_AHEAD_MAX_MS) } else { 0 };
-        let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
-        self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
-            states.encode_write(cx, members, log, (write, head), buf)
-        })
-    }
-
-    /// Writes the entry for a shared key that `encode` returns.
-    fn write_encoded(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (log, write): (LogId, &SharedWrite<'_>),
-        ttl: Option<Span>,
-        encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Encoded, Refusal>,
-    ) -> Result<bool, Refusal> {
-        let mut scratch = self.take_scratch();
-        let room = value_len_max(cx, write.key);
-        let encoded = encode(self, cx, &mut scratch[..room]);
-        let result = encoded.and_then(|Encoded { len, is_whole }| {
-            let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
-            self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
-            self.keep_log_open(members, log, write.op == SharedOp::Unset);
-            Ok(is_whole)
-        });
-        self.scratch = scratch;
-        result
-    }
-
+impl<'a> Reader<'a> {
     /// Returns the merge rule for a write, or refuses the write if the key has a different rule.
-    fn rule_for(&self, write: &SharedWrite<'_>) -> Result<MergeRule, Refusal> {
+    fn rule_for(self, write: &SharedWrite<'_>) -> Result<MergeRule, Refusal> {
         let mut rules = self.counting(write.key).filter(|held| !held.head.absent).map(|held| held.head.rule);
         // If concurrent writes have declared different rules, the next writer may choose.
         let held = rules.next().filter(|first| rules.all(|other| other == *first));
@@ -157,7 +47,7 @@ impl States {
 
     /// Encodes a log's next entry for a shared key into `buf`.
     fn encode_write(
-        &self,
+        self,
         cx: &Context,
         members: &Members,
         log: LogId,
@@ -230,7 +120,7 @@ impl States {
     ///
     /// If a contribution is further ahead, one of the two clocks is wrong. The write still supersedes it by its stamp,
     /// so one wrong clock blocks nobody. Following that clock would pass the error on to all later writes of the key.
-    fn next_clock(&self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
+    fn next_clock(self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
         let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
         let clocks = self.contributions_to(write.key).map(|held| held.head.clock);
         let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
@@ -238,13 +128,13 @@ impl States {
     }
 
     /// Returns a log's entry for a shared key.
-    pub(in crate::state) fn contribution_in<'a>(&'a self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
+    pub(in crate::state) fn contribution_in(self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
         self.contributions_to(key).find(|held| held.stamp.log() == log)
     }
 
     /// Returns the valid entries that contain what a log has added to a shared key: the log's own entry, or that of a
     /// member that has copied it.
-    fn account<'a>(&'a self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
+    fn account(self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
         let has_account = move |held: &Held<'_>| {
             held.stamp.log() == log
                 || held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
@@ -254,7 +144,7 @@ impl States {
     }
 
     /// Returns the amount that a log has added to a counter.
-    fn amount_of(&self, log: LogId, key: &[u8]) -> i64 {
+    fn amount_of(self, log: LogId, key: &[u8]) -> i64 {
         let amount = |held: Held<'_>| {
             let copy = held.copies(&held.stamp).find(|copy| copy.stamp.log() == log);
             i128::from(copy.map_or(held.total(), |copy| copy.amount))
@@ -263,8 +153,126 @@ impl States {
     }
 
     /// Returns the stamp that the next write to a log of this node will have.
-    pub(in crate::state) fn next_stamp(&self, log: LogId) -> Stamp {
+    pub(in crate::state) fn next_stamp(self, log: LogId) -> Stamp {
         // The header of a writer's log has the version 1.
         log.at(self.watermark(log.owner, log.generation).max(u64::from(log.kind().is_of_writer())) + 1)
+    }
+}
+
+impl States {
+    pub(crate) fn on_write_shared(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        check_key(write.key)?;
+        check_phase(cx)?;
+        let rule = self.reader().rule_for(write)?;
+        // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
+        // rules, the writer's later entries include this one's content, and would keep it after its time to live.
+        if ttl.is_some() && !(rule.replaces() && matches!(write.op, SharedOp::Set(_))) {
+            return Err(Refusal::OtherRule { rule });
+        }
+        self.writers.note_clock(write.wall_ms);
+        let role = Role::of(write.op, rule);
+        if role == Role::Unsets && self.is_behind_fold(cx, members) {
+            // Here `NotJoined` also means "behind a fold": this node is a member, but may still lack a checkpoint
+            // or some of its input. As before a join, the program has to try again later.
+            return Err(Refusal::NotJoined);
+        }
+        let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
+        let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
+            // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
+            // further additions into a new log.
+            Err(Refusal::ValueTooLong { .. })
+                if !rule.replaces() && self.reader().contribution_in(log, write.key).is_some() =>
+            {
+                self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
+            }
+            written => written?,
+        };
+        // The loop ends, because each iteration removes something or fails.
+        while !is_whole {
+            is_whole = match write.op {
+                SharedOp::Remove(_) => {
+                    self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
+                }
+                SharedOp::Set(_) | SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) => {
+                    self.retract_the_rest(cx, members, write, rule)?
+                }
+            };
+        }
+        Ok(())
+    }
+
+    /// Writes a value to a shared key without overwriting the present values, so that it is concurrent with them. Any
+    /// write other than a `Set` with the rule `Conflict` is handled as usual.
+    pub(crate) fn on_write_beside(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        check_key(write.key)?;
+        check_phase(cx)?;
+        let (SharedOp::Set(value), MergeRule::Conflict) = (write.op, self.reader().rule_for(write)?) else {
+            return self.on_write_shared(cx, members, write, ttl);
+        };
+        self.writers.note_clock(write.wall_ms);
+        let open = self.log_to_write(cx, members, Role::Values);
+        let log = if self.reader().contribution_in(open, write.key).is_some() {
+            self.new_log(cx, LogKind::Values)
+        } else {
+            open
+        };
+        let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
+        self.write_encoded(cx, members, (log, write), ttl, |_, _, buf| {
+            let max = ContributionWriter::content_len_max(buf.len(), 0);
+            let writer =
+                ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
+            Ok(Encoded { len: writer.len(), is_whole: true })
+        })
+        .map(|_| ())
+    }
+
+    /// Writes an entry for a shared key to a log of this node. Returns `false` if the write needs a further entry.
+    fn write_contribution(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogId,
+        (write, rule): (&SharedWrite<'_>, MergeRule),
+        ttl: Option<Span>,
+    ) -> Result<bool, Refusal> {
+        let clock = if rule == MergeRule::Latest { self.reader().next_clock(write, CLOCK_AHEAD_MAX_MS) } else { 0 };
+        let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
+        self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
+            states.reader().encode_write(cx, members, log, (write, head), buf)
+        })
+    }
+
+    /// Writes the entry for a shared key that `encode` returns.
+    fn write_encoded(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (log, write): (LogId, &SharedWrite<'_>),
+        ttl: Option<Span>,
+        encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Encoded, Refusal>,
+    ) -> Result<bool, Refusal> {
+        let mut scratch = self.take_scratch();
+        let room = value_len_max(cx, write.key);
+        let encoded = encode(self, cx, &mut scratch[..room]);
+        let result = encoded.and_then(|Encoded { len, is_whole }| {
+            let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
+            self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
+            self.keep_log_open(members, log, write.op == SharedOp::Unset);
+            Ok(is_whole)
+        });
+        self.scratch = scratch;
+        result
     }
 }

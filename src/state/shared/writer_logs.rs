@@ -21,6 +21,7 @@ use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::keys::write::Room;
+use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind};
 use crate::types::{MergeRule, NodeId, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
@@ -135,6 +136,19 @@ pub(crate) fn era_at(wall_ms: u64) -> u32 {
     (wall_ms / 1_000).min(CLOCK_ERA_MAX) as u32
 }
 
+impl Reader<'_> {
+    /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
+    pub(in crate::state) fn writer_slot(self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
+        let record = self.store.log(log);
+        let Some(writer) = self.store.writer_of(record.id()) else {
+            return members.table.find(record.owner).filter(|_| record.owner_is_up);
+        };
+        let is_up =
+            |slot: &MemberSlot| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
+        members.table.find(writer.id).filter(is_up)
+    }
+}
+
 impl States {
     /// Sets the wall clock for the logs of this process.
     #[cfg(feature = "net")]
@@ -215,17 +229,6 @@ impl States {
         header[16..].copy_from_slice(&Self::named_log(cx, members).generation.to_le_bytes());
         self.append(cx, members, log, (HEADER_KEY, &header), (Nature { shared: false, ..nature }, None), Room::ToHold)?;
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
-    }
-
-    /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
-    pub(in crate::state) fn writer_slot(&self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
-        let record = self.store.log(log);
-        let Some(writer) = self.store.writer_of(record.id()) else {
-            return members.table.find(record.owner).filter(|_| record.owner_is_up);
-        };
-        let is_up =
-            |slot: &MemberSlot| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
-        members.table.find(writer.id).filter(is_up)
     }
 
     /// Whether a log is this node's named log, or one of its recent writer logs.
