@@ -7,7 +7,7 @@ use super::shared::set_elements::Element;
 use super::shared::values::{Held, SharedContribution, SharedValue};
 use super::store::{LogId, LogWriter, Stamp};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
-use crate::context::Context;
+use crate::context::{Context, Message};
 use crate::members::Members;
 use crate::types::{BootId, Instant, MergeRule, NodeId, Span};
 use crate::wire::Writer;
@@ -169,5 +169,37 @@ impl States {
 
     pub(super) fn writer_slot(&self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
         self.reader().writer_slot(members, log)
+    }
+
+    pub(crate) fn has_state_to_send(&self, cx: &Context) -> bool {
+        self.gossip.has_any(cx)
+    }
+
+    pub(crate) fn has_more_state(&self, cx: &Context) -> bool {
+        self.gossip.has_more(cx)
+    }
+
+    pub(crate) fn begin_state_burst(&mut self) {
+        self.gossip.begin_burst();
+    }
+
+    pub(crate) fn state_bytes_to_send(&self, cx: &Context) -> usize {
+        self.gossip.bytes_to_send(cx, &self.store)
+    }
+
+    pub(crate) fn may_add_state_to(&self, cx: &Context, message: Message) -> bool {
+        self.gossip.may_add_to(cx, message)
+    }
+
+    pub(crate) fn pulls_state(&self, cx: &Context) -> bool {
+        self.gossip.pulls(cx)
+    }
+
+    pub(crate) fn pull_state_from(&mut self, cx: &mut Context, members: &Members, peers: &[MemberSlot]) {
+        self.gossip.pull_from(cx, members, peers);
+    }
+
+    pub(super) fn older_member(&mut self, members: &Members) -> Option<NodeId> {
+        self.writers.older_member(members)
     }
 }

@@ -52,14 +52,16 @@ pub(crate) use keys::{
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, MemberSlot, TransmitQueue, boxed_slice};
-use crate::config::Limits;
+use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, boxed_slice};
+use crate::config::{Limits, Sends};
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
 use crate::members::zones::repair_lottery::RepairLottery;
-use crate::types::{Class, Instant, NodeId};
-use crate::wire::{MAX_MAX_DATAGRAM, RawStatePage, StateWant};
+use crate::members::{LOCAL_SLOT, Members};
+use crate::types::{Instant, NodeId};
+use crate::wire::StateWant;
 use checkpoints::Folds;
+use cleanup::expiry::Scrub;
 use disk::estimates::Estimates;
 use disk::kept::Kept;
 use join::bootstrap::FirstCopy;
@@ -73,36 +75,19 @@ use repair::sync::SyncStatus;
 use repair::sync_session::Session;
 use shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use spread::long_entries::Assembly;
-use store::Store;
+use spread::pending::Gossip;
+use store::{LogId, SENDS_DONE, Store};
 use surveys::survey::Survey;
-
-/// The maximum number of logs with entries in one datagram. Each log needs a page of its own.
-const LOGS_IN_A_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawStatePage>();
 
 /// The replicated state of a node, and the work on it that is in progress.
 #[derive(Debug)]
 pub(crate) struct States {
-    /// The [bucket](self) whose sums the next check for memory errors recomputes.
-    scrub_bucket: usize,
-    /// The entry slot at which the next check for memory errors continues.
-    scrub_slot: EntrySlot,
-    /// The number of the current burst. A burst is one datagram, or several that are sent in succession to the same
-    /// peer.
-    burst: u32,
-    /// The number of further gossip rounds in which this node asks other members for changes. Used only if this node
-    /// pulls changes and does not push any.
-    pull_rounds_left: u32,
-    /// `Some` while urgent changes wait for the eager push.
-    urgent_push: Option<UrgentPush>,
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
     pub own_writes: OwnWrites,
     writers: WriterLogs,
     pub folds: Folds,
-    /// The time since which a rate limit has kept this node from pushing its urgent changes.
-    push_held_since: Option<Instant>,
-    /// The logs with entries that gossip rounds still have to send. Each log waits in the urgency class of the most
-    /// urgent entry that was added since it began to wait.
-    gossip_queue: TransmitQueue<{ Class::ALL.len() }, LogSlot>,
+    scrub: Scrub,
+    gossip: Gossip,
     sync: SyncStatus,
     session: Session,
     pub store: Store,
@@ -155,14 +140,6 @@ pub(crate) struct OwnWrites {
     pub send_at: Instant,
 }
 
-/// Urgent changes that wait to be pushed, and the member that they came from.
-#[derive(Clone, Copy, Debug)]
-struct UrgentPush {
-    /// The member that sent all of the changes. `None` if there is no such member: this node wrote some of them, or
-    /// they came from several members.
-    from: Option<MemberSlot>,
-}
-
 impl States {
     pub(crate) fn new(limits: &Limits, now: Instant) -> Self {
         Self {
@@ -171,15 +148,11 @@ impl States {
             #[cfg(feature = "net")]
             tapped: None,
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
-            gossip_queue: TransmitQueue::new(Store::log_slots(limits), LOGS_IN_A_DATAGRAM),
+            gossip: Gossip::new(Store::log_slots(limits)),
             writes_groups: false,
-            burst: 0,
-            urgent_push: None,
-            push_held_since: None,
             own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now },
             writers: WriterLogs::default(),
             folds: Folds::new(limits, now),
-            pull_rounds_left: 0,
             joined_at: now,
             sync: SyncStatus::new(now),
             session: Session::default(),
@@ -197,8 +170,7 @@ impl States {
             peer_check: PeerCheck::default(),
             assembly: Assembly::new(limits, now),
             survey: Survey::new(limits.members as usize),
-            scrub_slot: EntrySlot::FIRST,
-            scrub_bucket: 0,
+            scrub: Scrub::new(),
             scratch: boxed_slice(Store::entry_len_max(limits), 0),
             requests: MemberRequests::default(),
             change_age: Histogram::default(),
@@ -214,18 +186,13 @@ impl States {
             + Watches::memory_bytes(limits.watches as usize)
             + Survey::memory_bytes(limits.members as usize)
             + CompactTimers::memory_bytes(Store::entry_slots(limits))
-            + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(Store::log_slots(limits), LOGS_IN_A_DATAGRAM)
+            + Gossip::memory_bytes(Store::log_slots(limits))
             + Marks::memory_bytes(Store::log_slots(limits))
             + Marks::memory_bytes(Store::entry_slots(limits))
             + Estimates::memory_bytes(Store::entry_slots(limits))
             + Folds::memory_bytes(limits)
             + Store::entry_len_max(limits)
             + Histogram::memory_bytes()
-    }
-
-    /// Whether gossip rounds have sent all changes often enough.
-    fn has_gossiped_all(&self) -> bool {
-        self.gossip_queue.is_empty()
     }
 
     /// Returns the [fingerprint](self) of the state.
@@ -281,4 +248,22 @@ fn push_answer(cx: &mut Context, outgoing: Outgoing) {
 /// Like [`push_answer`], for a message to the sender of a datagram.
 fn answer(cx: &mut Context, to: Sender, message: Message) {
     push_answer(cx, Outgoing { to: to.addr, receiver: to.receiver(), message });
+}
+
+/// Returns how often this node sends each change. By default, only one change in
+/// [`Config::one_miss_in`](crate::Config::one_miss_in) then misses a member, which gets it by anti-entropy once it
+/// has [settled](crate::state).
+fn sends_per_entry(cx: &Context, members: &Members) -> u32 {
+    let sends = match cx.params.sends {
+        Sends::Derived => members.timing.sends,
+        Sends::Times(n) => n,
+        // `Entry::sends` never reaches this number by counting, so the entry is sent for ever.
+        Sends::Endless => return u32::from(SENDS_DONE),
+    };
+    sends.min(crate::bounded::TRANSMISSIONS_MAX)
+}
+
+/// Returns the id of the log of this node's name and present generation.
+fn named_log(cx: &Context, members: &Members) -> LogId {
+    LogId { owner: cx.me.id, generation: members.table.get(LOCAL_SLOT).incarnation.generation() }
 }

@@ -8,6 +8,35 @@ use crate::state::store::{Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 use crate::wire::STATE_BUCKETS;
 
+/// The progress of the periodic check for memory errors.
+#[derive(Debug)]
+pub(in crate::state) struct Scrub {
+    /// The [bucket](crate::state) whose sums the next check for memory errors recomputes.
+    bucket: usize,
+    /// The entry slot at which the next check for memory errors continues.
+    slot: EntrySlot,
+}
+
+impl Scrub {
+    pub const fn new() -> Self {
+        Self { bucket: 0, slot: EntrySlot::FIRST }
+    }
+
+    /// Repairs the sums of the next bucket. Returns whether a memory error had changed them.
+    fn repair_next_sums(&mut self, store: &mut Store) -> bool {
+        let bucket = self.bucket;
+        self.bucket = (bucket + 1) % STATE_BUCKETS;
+        store.repair_sums(bucket)
+    }
+
+    /// Returns the next entry to check.
+    fn next_entry(&mut self, store: &Store) -> Option<EntrySlot> {
+        let slot = store.first_held_from(self.slot).or_else(|| store.first_held_from(EntrySlot::FIRST))?;
+        self.slot = slot.next();
+        Some(slot)
+    }
+}
+
 impl States {
     /// Marks an entry as [settled](crate::state) if it is old enough. Then sets its next deadline, such as its expiry.
     pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
@@ -147,13 +176,13 @@ impl States {
     /// Called periodically. A damaged entry is dropped, and then fetched again.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        self.scrub_sums(cx);
+        let root = self.root();
+        if self.scrub.repair_next_sums(&mut self.store) {
+            cx.counters.state_sums_mended += 1;
+            self.note_root_change(now, root);
+        }
         let store = &self.store;
-        let Some(slot) = store.first_held_from(self.scrub_slot).or_else(|| store.first_held_from(EntrySlot::FIRST))
-        else {
-            return;
-        };
-        self.scrub_slot = slot.next();
+        let Some(slot) = self.scrub.next_entry(store) else { return };
         let log = store.get(slot).log();
         let record = store.log(log);
         let is_unknown = record.owner != cx.me.id && members.table.find(record.owner).is_none();
@@ -164,18 +193,6 @@ impl States {
             self.drop_ephemeral_entries(log);
         } else {
             self.clean_up_contribution(cx, members, slot);
-        }
-    }
-
-    /// Repairs the sums of the next [bucket](crate::state), if a memory error has changed them.
-    fn scrub_sums(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        let bucket = self.scrub_bucket;
-        self.scrub_bucket = (bucket + 1) % STATE_BUCKETS;
-        let root = self.root();
-        if self.store.repair_sums(bucket) {
-            cx.counters.state_sums_mended += 1;
-            self.note_root_change(now, root);
         }
     }
 

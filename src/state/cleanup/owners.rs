@@ -101,7 +101,7 @@ impl States {
     /// Releases a log that has no entries.
     pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
         self.writers.finish(self.store.log(log).id());
-        self.gossip_queue.remove(log);
+        self.gossip.remove(log);
         self.gaps.forget_log(self.store.log(log).id());
         self.store.release_log(log);
     }

@@ -96,7 +96,7 @@ impl States {
             next = self.store.next_in_log(slot);
             self.store.get_mut(slot).sends = 0;
             self.store.gossip_from(slot);
-            self.queue_for_gossip(log, self.store.get(slot).nature().class);
+            self.gossip.add(log, self.store.get(slot).nature().class);
         }
     }
 

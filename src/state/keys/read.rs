@@ -4,9 +4,9 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::{Event, StateRef};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, Stamp};
+use crate::state::{States, named_log};
 use crate::types::{Class, Instant, NodeId, Span, debug_with_excerpt};
 
 /// A key of one owner, with its value.
@@ -127,7 +127,7 @@ impl States {
 
     /// Returns the log and the version of the last write of this node.
     pub(crate) fn last_write(&self, cx: &Context, members: &Members) -> (NodeId, u32, u64) {
-        let LogId { owner, generation } = self.writers.last.unwrap_or(States::named_log(cx, members));
+        let LogId { owner, generation } = self.writers.last.unwrap_or(named_log(cx, members));
         (owner, generation, self.watermark(owner, generation))
     }
 }

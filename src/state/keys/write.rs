@@ -3,12 +3,12 @@
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::encoding::{Dot, Removals, elements_of};
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::receive_pages::replaced_by;
 use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
+use crate::state::{States, named_log};
 use crate::types::{Class, Incarnation, MergeRule, Phase, Refusal, Span};
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, StateWant};
 
@@ -155,12 +155,12 @@ impl States {
 
     /// Returns the version of the next write to this node's [named log](LogKind::Named).
     pub(in crate::state) fn next_version(&self, cx: &Context, members: &Members) -> u64 {
-        self.reader().next_stamp(Self::named_log(cx, members)).version
+        self.reader().next_stamp(named_log(cx, members)).version
     }
 
     /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
     pub(crate) fn last_writes(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<'_> {
-        let logs = core::iter::once(Self::named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
+        let logs = core::iter::once(named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
         logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.generation)?).complete)))
     }
 

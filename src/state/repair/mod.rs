@@ -18,7 +18,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::members::zones::repair_lottery::RepairKind;
-use crate::state::{States, answer, push_answer};
+use crate::state::{States, answer, named_log, push_answer, sends_per_entry};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
     Header, Kind, RawStateListing, RawStateSums, STATE_BUCKETS, StateBuckets, StateListing, Writer, salted,
@@ -61,7 +61,7 @@ impl States {
         {
             return;
         }
-        self.begin_pulling(cx, members);
+        self.gossip.begin_pulling(cx, sends_per_entry(cx, members));
         if is_ack
             || !self.lottery.draw(now, &mut cx.rng, &members.zones, slot, RepairKind::State)
             || !cx.budgets.repair.spend(now, 1)
@@ -79,7 +79,7 @@ impl States {
         let (now, pause) = (cx.now(), cx.params.probe_interval);
         cx.differences.forget(FingerprintKind::State, || members.peer_at(slot));
         self.sync.on_equal(now, slot, position);
-        self.end_pulling();
+        self.gossip.end_pulling();
         let action = self.session.on_equal_fingerprint(slot);
         self.act(cx, members, action);
         if self.gap_search.is_due(now)
@@ -225,8 +225,7 @@ impl States {
         self.on_comparison_with(now, members, sender.id, slot);
         let mut response =
             ListingResponse::new(Directions::between(cx.params.state_mode, head.mode()), &mut self.log_marks);
-        let (named, member_for, settle) =
-            (Self::named_log(cx, members), now.since(self.joined_at), members.settle_time());
+        let (named, member_for, settle) = (named_log(cx, members), now.since(self.joined_at), members.settle_time());
         OwnLogs { store: &self.store, gaps: &self.gaps, named, now, member_for, settle }
             .compare(listing, &mut response);
         let is_checked = !head.is_back() && self.peer_check.peer() == Some(slot);

@@ -9,10 +9,10 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
 use crate::state::store::{EntryStage, LogKind, Stamp};
+use crate::state::{States, named_log};
 use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Nature, State};
 
@@ -206,7 +206,7 @@ impl States {
     /// Whether this node still writes to the log of an entry.
     fn is_in_open_log(&self, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
         let log = self.store.stamp_of(slot).log();
-        self.writers.is_open(log) || log == Self::named_log(cx, members)
+        self.writers.is_open(log) || log == named_log(cx, members)
     }
 
     /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once

@@ -209,7 +209,14 @@ impl States {
         });
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };
-            self.write_to_log(cx, members, self.new_log(cx, LogKind::Totals), (key, &scratch[..len]), nature, None)
+            self.write_to_log(
+                cx,
+                members,
+                self.writers.new_log(cx, &self.store, LogKind::Totals),
+                (key, &scratch[..len]),
+                nature,
+                None,
+            )
         });
         self.scratch = scratch;
         written

@@ -182,23 +182,27 @@ impl States {
             // or some of its input. As before a join, the program has to try again later.
             return Err(Refusal::NotJoined);
         }
-        let (kind, log) = (role.kind(), self.log_to_write(cx, members, role));
+        let (kind, log) = (role.kind(), self.writers.log_to_write(cx, members, &self.store, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
             // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
             // further additions into a new log.
             Err(Refusal::ValueTooLong { .. })
                 if !rule.replaces() && self.reader().contribution_in(log, write.key).is_some() =>
             {
-                self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
+                self.write_contribution(cx, members, self.writers.new_log(cx, &self.store, kind), (write, rule), ttl)?
             }
             written => written?,
         };
         // The loop ends, because each iteration removes something or fails.
         while !is_whole {
             is_whole = match write.op {
-                SharedOp::Remove(_) => {
-                    self.write_contribution(cx, members, self.new_log(cx, kind), (write, rule), ttl)?
-                }
+                SharedOp::Remove(_) => self.write_contribution(
+                    cx,
+                    members,
+                    self.writers.new_log(cx, &self.store, kind),
+                    (write, rule),
+                    ttl,
+                )?,
                 SharedOp::Set(_) | SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) => {
                     self.retract_the_rest(cx, members, write, rule)?
                 }
@@ -222,9 +226,9 @@ impl States {
             return self.on_write_shared(cx, members, write, ttl);
         };
         self.writers.note_clock(write.wall_ms);
-        let open = self.log_to_write(cx, members, Role::Values);
+        let open = self.writers.log_to_write(cx, members, &self.store, Role::Values);
         let log = if self.reader().contribution_in(open, write.key).is_some() {
-            self.new_log(cx, LogKind::Values)
+            self.writers.new_log(cx, &self.store, LogKind::Values)
         } else {
             open
         };
@@ -269,7 +273,7 @@ impl States {
         let result = encoded.and_then(|Encoded { len, is_whole }| {
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
-            self.keep_log_open(members, log, write.op == SharedOp::Unset);
+            self.writers.keep_log_open(members, log, write.op == SharedOp::Unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

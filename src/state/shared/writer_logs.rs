@@ -19,10 +19,10 @@ use super::SharedOp;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::keys::write::Room;
 use crate::state::reader::Reader;
-use crate::state::store::{HEADER_KEY, LogId, LogKind};
+use crate::state::store::{HEADER_KEY, LogId, LogKind, Store};
+use crate::state::{States, named_log};
 use crate::types::{MergeRule, NodeId, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
 
@@ -80,7 +80,7 @@ pub(in crate::state) struct WriterLogs {
     pub host_era: u32,
     /// The latest opening time of logs that a proposed compaction covers. This process writes only to later logs.
     pub ended_era: u32,
-    /// The cached result of [`States::older_member`]. The outer `None` means that the membership has changed since.
+    /// The cached result of [`Self::older_member`]. The outer `None` means that the membership has changed since.
     older_member: Option<Option<NodeId>>,
 }
 
@@ -129,6 +129,55 @@ impl WriterLogs {
             self.recent.push(log);
         }
     }
+
+    /// Returns any member that is up and has a protocol version below 4. In a simulation, this node may be one.
+    pub(in crate::state) fn older_member(&mut self, members: &Members) -> Option<NodeId> {
+        *self.older_member.get_or_insert_with(|| {
+            let up = members.roster.up().iter().chain(&[LOCAL_SLOT]).map(|slot| members.table.get(*slot));
+            up.filter(|member| member.protocol.1 < FOLDS_SINCE).map(|member| member.id).next()
+        })
+    }
+
+    /// Returns the log for this node's next write to a shared key. The log need not exist yet.
+    pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, store: &Store, role: Role) -> LogId {
+        if self.older_member(members).is_some() {
+            self.open.fill(None);
+            return named_log(cx, members);
+        }
+        self.open_log(role).unwrap_or_else(|| self.new_log(cx, store, role.kind()))
+    }
+
+    /// Returns the id that the next new log of this process will have.
+    pub(super) fn new_log(&self, cx: &Context, store: &Store, kind: LogKind) -> LogId {
+        let Self { opened, clock_era, ended_era, .. } = *self;
+        let with_number = |number: u64| {
+            let process = [cx.me.id.as_u64(), cx.me.boot.as_u64(), number].map(u64::to_le_bytes);
+            let era = clock_era.max(ended_era.saturating_add(1));
+            LogId::of_writer(kind, era, shared_hash(process.as_flattened()).as_u64())
+        };
+        // A former process with the same boot id may have used an id. There are more candidates than logs.
+        let mut ids = (opened..=opened + u64::from(store.log_count())).map(with_number);
+        ids.find(|id| store.is_unused(*id)).unwrap_or(with_number(opened))
+    }
+
+    /// Makes a log that was just written the open log for its [`Role`].
+    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, has_unset: bool) {
+        self.last_contribution = Some(log);
+        let role = match log.kind() {
+            LogKind::Values => Role::Values,
+            LogKind::Totals if has_unset => Role::Unsets,
+            LogKind::Totals => Role::Totals,
+            LogKind::Named | LogKind::Checkpoint => return,
+        };
+        if self.older_member(members).is_none() {
+            self.open[role as usize] = Some(log);
+        }
+    }
+
+    /// Whether a log is this node's named log, or one of its recent writer logs.
+    pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
+        log == named_log(cx, members) || self.recent.contains(&log)
+    }
 }
 
 /// Converts a wall clock in milliseconds to the opening time of a log ([era](LogId::era)), in seconds.
@@ -156,55 +205,6 @@ impl States {
         self.writers.host_era = era_at(wall_ms);
     }
 
-    /// Returns any member that is up and has a protocol version below 4. In a simulation, this node may be one.
-    pub(in crate::state) fn older_member(&mut self, members: &Members) -> Option<NodeId> {
-        *self.writers.older_member.get_or_insert_with(|| {
-            let up = members.roster.up().iter().chain(&[LOCAL_SLOT]).map(|slot| members.table.get(*slot));
-            up.filter(|member| member.protocol.1 < FOLDS_SINCE).map(|member| member.id).next()
-        })
-    }
-
-    /// Returns the id of the log of this node's name and present generation.
-    pub(in crate::state) fn named_log(cx: &Context, members: &Members) -> LogId {
-        LogId { owner: cx.me.id, generation: members.table.get(LOCAL_SLOT).incarnation.generation() }
-    }
-
-    /// Returns the log for this node's next write to a shared key. The log need not exist yet.
-    pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, role: Role) -> LogId {
-        if self.older_member(members).is_some() {
-            self.writers.open.fill(None);
-            return Self::named_log(cx, members);
-        }
-        self.writers.open_log(role).unwrap_or_else(|| self.new_log(cx, role.kind()))
-    }
-
-    /// Returns the id that the next new log of this process will have.
-    pub(super) fn new_log(&self, cx: &Context, kind: LogKind) -> LogId {
-        let WriterLogs { opened, clock_era, ended_era, .. } = self.writers;
-        let with_number = |number: u64| {
-            let process = [cx.me.id.as_u64(), cx.me.boot.as_u64(), number].map(u64::to_le_bytes);
-            let era = clock_era.max(ended_era.saturating_add(1));
-            LogId::of_writer(kind, era, shared_hash(process.as_flattened()).as_u64())
-        };
-        // A former process with the same boot id may have used an id. There are more candidates than logs.
-        let mut ids = (opened..=opened + u64::from(self.store.log_count())).map(with_number);
-        ids.find(|id| self.store.is_unused(*id)).unwrap_or(with_number(opened))
-    }
-
-    /// Makes a log that was just written the open log for its [`Role`].
-    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, has_unset: bool) {
-        self.writers.last_contribution = Some(log);
-        let role = match log.kind() {
-            LogKind::Values => Role::Values,
-            LogKind::Totals if has_unset => Role::Unsets,
-            LogKind::Totals => Role::Totals,
-            LogKind::Named | LogKind::Checkpoint => return,
-        };
-        if self.older_member(members).is_none() {
-            self.writers.open[role as usize] = Some(log);
-        }
-    }
-
     /// Writes an entry to a log of this node, which is added if it is new.
     pub(super) fn write_to_log(
         &mut self,
@@ -226,13 +226,8 @@ impl States {
         let log = self.log_of(cx, members, id.owner, id.generation).ok_or(Self::no_log_refusal(cx))?;
         let mut header = [0; 20];
         header[..16].copy_from_slice([cx.me.id.as_u64(), cx.me.boot.as_u64()].map(u64::to_le_bytes).as_flattened());
-        header[16..].copy_from_slice(&Self::named_log(cx, members).generation.to_le_bytes());
+        header[16..].copy_from_slice(&named_log(cx, members).generation.to_le_bytes());
         self.append(cx, members, log, (HEADER_KEY, &header), (Nature { shared: false, ..nature }, None), Room::ToHold)?;
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
-    }
-
-    /// Whether a log is this node's named log, or one of its recent writer logs.
-    pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
-        log == Self::named_log(cx, members) || self.writers.recent.contains(&log)
     }
 }

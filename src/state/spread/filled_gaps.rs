@@ -69,9 +69,9 @@ impl States {
     /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
     /// nothing of it.
     fn resume_gossip(&mut self, log: LogSlot) {
-        if let (Some(slot), None) = (self.store.entries_to_gossip(log).next(), self.gossip_queue.status(log)) {
+        if let (Some(slot), None) = (self.store.entries_to_gossip(log).next(), self.gossip.queue.status(log)) {
             let class = self.store.get(slot).nature().class;
-            self.gossip_queue.put(log, class as usize, 0);
+            self.gossip.queue.put(log, class as usize, 0);
         }
     }
 }

@@ -1,18 +1,13 @@
 //! Sends changes of the state to other members: urgent ones by eager push, and all in gossip rounds and piggybacked.
 
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
-use crate::config::Sends;
-use crate::context::{Context, Message, Timer};
+use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::state::messages::state_fetch::FETCH_SINCE;
-use crate::state::store::{Log, PageExtent, SENDS_DONE, STATE_PAGE_HEAD, Store};
-use crate::state::{States, UrgentPush};
+use crate::state::store::{Log, PageExtent, STATE_PAGE_HEAD, Store};
+use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Span};
-use crate::wire::{Kind, STATE_ENTRY_MAX, StateHead, Writer};
-
-/// While the budget for eager pushes is spent, this node tries this many times per gossip interval to push urgent
-/// changes.
-const PUSH_TRIES_PER_INTERVAL: u32 = 16;
+use crate::wire::{Kind, StateHead, Writer};
 
 /// The point at which a written page ends.
 #[derive(Clone, Copy, Debug)]
@@ -33,34 +28,6 @@ enum Occasion {
 }
 
 impl States {
-    /// Whether there are changes to send in gossip rounds, and this node sends changes unasked.
-    pub(crate) fn has_state_to_send(&self, cx: &Context) -> bool {
-        self.pushes_state(cx) && !self.has_gossiped_all()
-    }
-
-    /// Whether there are changes to send that are not yet in the datagrams to the current peer (the burst).
-    pub(crate) fn has_more_state(&self, cx: &Context) -> bool {
-        self.pushes_state(cx) && Class::ALL.iter().any(|class| self.gossip_queue.least_sent(*class as usize).is_some())
-    }
-
-    /// Begins a burst: one datagram, or several in succession to the same peer.
-    pub(crate) fn begin_state_burst(&mut self) {
-        self.gossip_queue.begin_burst();
-        self.burst = self.burst.wrapping_add(1);
-    }
-
-    /// Estimates the bytes that gossip rounds have to send: all unsettled entries, and a page head for each queued log.
-    pub(crate) fn state_bytes_to_send(&self, cx: &Context) -> usize {
-        if !self.has_state_to_send(cx) {
-            return 0;
-        }
-        let store = &self.store;
-        let mean_len = store.bytes_used().div_ceil(store.len().max(1) as usize);
-        let logs: u32 = Class::ALL.iter().map(|class| self.gossip_queue.waiting(*class as usize)).sum();
-        let heads = logs as usize * STATE_PAGE_HEAD;
-        heads + store.settling_count().max(logs) as usize * (STATE_ENTRY_MAX + mean_len)
-    }
-
     /// Adds changes to a datagram, the most urgent classes first, until at most `room_left` bytes of room remain.
     pub(crate) fn fill_state(
         &mut self,
@@ -91,22 +58,22 @@ impl States {
         let now = cx.now();
         let (sends, receiver_id) = (sends_per_entry(cx, members), members.table.get(receiver).id);
         while writer.remaining() > room_left {
-            let Some((log, times)) = self.gossip_queue.least_sent(class as usize) else { return true };
+            let Some((log, times)) = self.gossip.queue.least_sent(class as usize) else { return true };
             self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
             let record = *self.store.log(log);
             let Some((base, upto)) = self.versions_to_gossip(cx, log, occasion) else {
-                self.gossip_queue.remove(log);
+                self.gossip.remove(log);
                 continue;
             };
             if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver.number() + 1 {
                 // The receiver has written these entries, or has sent the latest of them to this node. So it should
                 // have them already, and they count as sent.
                 self.store.count_sends(log, base, upto);
-                self.gossip_queue.add_to_burst(log);
-                self.gossip_queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
+                self.gossip.queue.add_to_burst(log);
+                self.gossip.queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
                 continue;
             }
-            let continues = record.burst == self.burst;
+            let continues = record.burst == self.gossip.burst;
             let base = if continues { record.burst_upto } else { base };
             let Some(room) = writer.remaining().checked_sub(STATE_PAGE_HEAD) else { return false };
             let extent = self.store.page_extent(now, log, (base, upto), None, room);
@@ -126,10 +93,10 @@ impl States {
                 if let Some(first) = first.filter(|first| takes_gaps && *first < upto) {
                     self.store.count_sends(log, base, first);
                     let record = self.store.log_mut(log);
-                    (record.burst, record.burst_upto) = (self.burst, first);
+                    (record.burst, record.burst_upto) = (self.gossip.burst, first);
                 } else {
-                    self.gossip_queue.add_to_burst(log);
-                    self.gossip_queue.put(log, class as usize, times);
+                    self.gossip.queue.add_to_burst(log);
+                    self.gossip.queue.put(log, class as usize, times);
                 }
                 continue;
             }
@@ -140,12 +107,12 @@ impl States {
             if page.upto < upto {
                 // The next datagram of the burst continues after this version.
                 let record = self.store.log_mut(log);
-                (record.burst, record.burst_upto) = (self.burst, page.upto);
+                (record.burst, record.burst_upto) = (self.gossip.burst, page.upto);
             } else {
-                self.gossip_queue.add_to_burst(log);
+                self.gossip.queue.add_to_burst(log);
             }
             cx.counters.state_told += self.store.count_sends(log, base, page.upto);
-            self.gossip_queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
+            self.gossip.queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
         }
         false
     }
@@ -232,50 +199,14 @@ impl States {
 
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.
     pub(crate) const fn has_state_to_push(&self) -> bool {
-        self.urgent_push.is_some() || self.serving.is_any_open() || !self.own_writes.unsent.is_empty()
+        self.gossip.has_urgent() || self.serving.is_any_open() || !self.own_writes.unsent.is_empty()
     }
 
     /// Pushes new urgent changes. Then, if nothing else waits to be sent, continues with the pages that members have
     /// requested.
     pub(crate) fn push_urgent_state_and_pages(&mut self, cx: &mut Context, members: &Members) {
-        if self.urgent_push.is_some() {
-            self.push_urgent_state(cx, members);
-        }
+        self.gossip.push_urgent(cx, members);
         self.serve_next(cx);
-    }
-
-    /// Sends urgent changes at once to a few selected peers (eager push), but not back to the member that they came
-    /// from. If the budget for eager pushes does not suffice, the changes wait, together with those that arrive
-    /// meanwhile. So if a key is written again and again, only its latest value is sent. Changes that have waited for
-    /// one gossip interval are pushed to as many peers as the budget permits. The other peers get them by gossip
-    /// rounds.
-    fn push_urgent_state(&mut self, cx: &mut Context, members: &Members) {
-        let now = cx.now();
-        let Some(UrgentPush { from }) = self.urgent_push.take() else { return };
-        if !cx.is_member() || !self.pushes_state(cx) {
-            return;
-        }
-        let peers = members.eager_peers(cx);
-        let since = *self.push_held_since.get_or_insert(now);
-        let interval = cx.params.gossip_interval;
-        let waits = cx.params.eager_per_second > 0 && now.since(since) < interval;
-        if waits && !cx.budgets.eager.covers(now, peers.len() as u32) {
-            self.urgent_push = Some(UrgentPush { from });
-            cx.arm_earlier(Timer::StatePush, now + interval / PUSH_TRIES_PER_INTERVAL);
-            return;
-        }
-        self.push_held_since = None;
-        for slot in peers {
-            if Some(slot) == from {
-                continue;
-            }
-            if cx.budgets.eager.spend(now, 1) {
-                cx.counters.state_pushed += 1;
-                cx.push(members.outgoing(slot, Message::UrgentState));
-            } else {
-                cx.counters.eager_held += 1;
-            }
-        }
     }
 
     /// Writes the changes of the logs in the urgent class, and nothing else.
@@ -288,19 +219,6 @@ impl States {
     ) {
         self.write_changes(cx, members, writer, receiver, (Class::Urgent, Occasion::EagerPush), 0);
     }
-}
-
-/// Returns how often this node sends each change. By default, only one change in
-/// [`Config::one_miss_in`](crate::Config::one_miss_in) then misses a member, which gets it by anti-entropy once it
-/// has [settled](crate::state).
-pub(super) fn sends_per_entry(cx: &Context, members: &Members) -> u32 {
-    let sends = match cx.params.sends {
-        Sends::Derived => members.timing.sends,
-        Sends::Times(n) => n,
-        // `Entry::sends` never reaches this number by counting, so the entry is sent for ever.
-        Sends::Endless => return u32::from(SENDS_DONE),
-    };
-    sends.min(crate::bounded::TRANSMISSIONS_MAX)
 }
 
 /// Schedules a gossip round, because there are changes to send. If gossip rounds have stopped, the first one comes

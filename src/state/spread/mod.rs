@@ -4,6 +4,6 @@ mod filled_gaps;
 pub(crate) mod gossip;
 pub(crate) mod long_entries;
 mod own_pages;
-pub(crate) mod pull;
+pub(crate) mod pending;
 pub(crate) mod receive_pages;
 mod store_entries;

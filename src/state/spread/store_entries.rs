@@ -4,14 +4,13 @@
 //! An entry after a gap in a writer log is *held back*: it is invisible and replaces nothing until the gap is filled.
 //! If that never happens, the entry cannot be forwarded and is dropped, and its predecessor stays valid.
 
-use super::gossip::sends_per_entry;
 use super::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::encoding::Contribution;
 use crate::state::store::{Born, EntryStage, Full, SENDS_DONE, Stamp};
-use crate::state::{States, UrgentPush};
+use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
 
@@ -39,11 +38,9 @@ impl States {
         self.store.get_mut(slot).sends = sends_before.min(u32::from(SENDS_DONE)) as u8;
         if sends_before < sends {
             self.store.gossip_from(slot);
-            self.queue_for_gossip(entry.log(), class);
+            self.gossip.add(entry.log(), class);
             if class == Class::Urgent && !old {
-                let from = from.and_then(|sender| sender.slot);
-                let has_others = self.urgent_push.is_some_and(|push| push.from != from);
-                self.urgent_push = Some(UrgentPush { from: if has_others { None } else { from } });
+                self.gossip.note_urgent(from.and_then(|sender| sender.slot));
             }
         }
         let root = self.root();
@@ -109,14 +106,6 @@ impl States {
             }
         }
         self.store.log_mut(log).complete = to;
-    }
-
-    /// Queues a log for gossip rounds, as if it had not been sent before. If the log already waits in a more urgent
-    /// class, it stays in that class.
-    pub(in crate::state) fn queue_for_gossip(&mut self, log: LogSlot, class: Class) {
-        let class = class as usize;
-        let class = self.gossip_queue.status(log).map_or(class, |(other, _)| other.min(class));
-        self.gossip_queue.put(log, class, 0);
     }
 
     /// Stores an entry of a log in place of the entries `replaced`, and returns its slot.

@@ -36,7 +36,7 @@ impl States {
             logs.insert(0, write);
         }
         let first = logs[0].log();
-        if self.is_own_log_id(cx, members, first) {
+        if self.writers.is_own_log_id(cx, members, first) {
             let others = self.last_writes(cx, members).filter(|last| last.version > 0 && last.log() != first);
             logs.extend(others.take(logs.remaining_capacity()));
         }
