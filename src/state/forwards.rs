@@ -1,4 +1,5 @@
-//! Passes calls of the node and of the checkpoints on to the one mechanism that answers them. The documentation is there.
+//! Passes calls of the node and of the checkpoints on to the one mechanism that answers them. The documentation is
+//! there.
 
 use super::States;
 use super::disk::Ticket;

@@ -19,7 +19,7 @@ use crate::state::encoding::Contribution;
 use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, ttl_ms};
 use crate::state::reader::Reader;
 use crate::state::shared::values::Held;
-use crate::state::spread::receive_pages::Replaced;
+use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Full, LogId, Store};
 use crate::types::{NodeId, Refusal, Span};
 use crate::wire::{Draft, Nature};

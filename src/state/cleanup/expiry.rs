@@ -4,6 +4,8 @@ use crate::bounded::EntrySlot;
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
+use crate::state::reader::Reader;
+use crate::state::repair::missing_versions::Gaps;
 use crate::state::store::{Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 use crate::wire::STATE_BUCKETS;
@@ -37,6 +39,25 @@ impl Scrub {
     }
 }
 
+impl Reader<'_> {
+    /// Returns the time at which an entry lapses or is removed, but no time in the past.
+    pub(in crate::state) fn ends_at(self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
+        let lifetime = lifetime(self.store, cx, slot, entry)?;
+        let end = match self.estimates.certain_end(slot, lifetime) {
+            Some(certain) if self.estimates.has_lapsed(slot) => certain,
+            Some(_) | None => entry.born.at_age(lifetime),
+        };
+        Some(end.max(cx.now()))
+    }
+
+    /// Whether the true age of an entry may be below its lifetime, whatever its
+    /// [estimate](crate::state::disk::estimates).
+    fn may_have_time_left(self, cx: &Context, slot: EntrySlot, entry: &Entry) -> bool {
+        let end = lifetime(self.store, cx, slot, entry).and_then(|lifetime| self.estimates.certain_end(slot, lifetime));
+        end.is_some_and(|end| cx.now() < end)
+    }
+}
+
 impl States {
     /// Marks an entry as [settled](crate::state) if it is old enough. Then sets its next deadline, such as its expiry.
     pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
@@ -53,7 +74,7 @@ impl States {
             EntryStage::Settling | EntryStage::Settled => None,
             EntryStage::Free | EntryStage::Superseded => return,
         };
-        let end = self.ends_at(cx, slot, &entry);
+        let end = self.reader().ends_at(cx, slot, &entry);
         let stranded_check = self.store.is_after_gap(cx.me.id, slot).then(|| now + settle);
         match settling.into_iter().chain(end).chain(stranded_check).min() {
             Some(due) => {
@@ -66,24 +87,6 @@ impl States {
             self.schedule_obsolete_checks(cx, slot);
         }
         self.arm_deadlines(cx);
-    }
-
-    /// Returns the time at which an entry lapses or is removed, but no time in the past.
-    pub(in crate::state) fn ends_at(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
-        let lifetime = lifetime(&self.store, cx, slot, entry)?;
-        let end = match self.estimates.certain_end(slot, lifetime) {
-            Some(certain) if self.estimates.has_lapsed(slot) => certain,
-            Some(_) | None => entry.born.at_age(lifetime),
-        };
-        Some(end.max(cx.now()))
-    }
-
-    /// Whether the true age of an entry may be below its lifetime, whatever its
-    /// [estimate](crate::state::disk::estimates).
-    fn may_have_time_left(&self, cx: &Context, slot: EntrySlot, entry: &Entry) -> bool {
-        let end =
-            lifetime(&self.store, cx, slot, entry).and_then(|lifetime| self.estimates.certain_end(slot, lifetime));
-        end.is_some_and(|end| cx.now() < end)
     }
 
     /// Hides an entry whose estimated age has reached its end.
@@ -114,7 +117,7 @@ impl States {
             match entry.stage() {
                 EntryStage::Superseded => self.store.release_ghost(slot),
                 EntryStage::Settling | EntryStage::Settled
-                    if self.ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
+                    if self.reader().ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
                 {
                     if entry.is_shared() && !entry.is_tombstone() {
                         self.remove_replaced_by_expired(cx, members, slot);
@@ -122,13 +125,15 @@ impl States {
                     if !self.store.still_holds(slot, &entry) {
                         continue;
                     }
-                    if self.may_have_time_left(cx, slot, &entry) {
+                    if self.reader().may_have_time_left(cx, slot, &entry) {
                         self.lapse(cx, members, slot);
                     } else {
                         self.end_entry(cx, slot, &entry);
                     }
                 }
-                EntryStage::Settling | EntryStage::Settled if self.is_stranded(cx, members, slot) => {
+                EntryStage::Settling | EntryStage::Settled
+                    if is_stranded(&self.store, &mut self.gaps, cx, members, slot) =>
+                {
                     self.emit_changed(cx, slot, entry.is_tombstone());
                     self.drop_entry(now, slot);
                 }
@@ -142,21 +147,6 @@ impl States {
         }
         self.note_root_change(now, root);
         self.arm_deadlines(cx);
-    }
-
-    /// Whether an entry follows a gap that will probably never be filled: the owner is not up or its zone is
-    /// unreachable, and the log is not being fetched. Such an entry cannot be forwarded, because a page must have all
-    /// entries in its range (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison brings the entry
-    /// back.
-    ///
-    /// In a writer log this applies even while the writer is up. The entry is held back but is part of the fingerprint,
-    /// so no comparison would find the gap.
-    fn is_stranded(&mut self, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
-        let log = self.store.log(self.store.get(slot).log());
-        let (owner, generation) = (log.owner, log.generation);
-        let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.is_unreachable(owner));
-        let is_away = !log.owner_is_up || is_unreachable();
-        self.store.is_after_gap(cx.me.id, slot) && is_away && self.gaps.find(owner, generation).is_none()
     }
 
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
@@ -230,4 +220,19 @@ impl States {
 /// Returns the age at which an entry ends: its time to live, or for a tombstone its retention time.
 fn lifetime(store: &Store, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Span> {
     store.ttl(slot).into_iter().chain(entry.is_tombstone().then_some(cx.params.tombstone_retention)).min()
+}
+
+/// Whether an entry follows a gap that will probably never be filled: the owner is not up or its zone is
+/// unreachable, and the log is not being fetched. Such an entry cannot be forwarded, because a page must have all
+/// entries in its range (rule R13 in `docs/rules.md`). If a member has the whole log, a comparison brings the entry
+/// back.
+///
+/// In a writer log this applies even while the writer is up. The entry is held back but is part of the fingerprint,
+/// so no comparison would find the gap.
+fn is_stranded(store: &Store, gaps: &mut Gaps, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
+    let log = store.log(store.get(slot).log());
+    let (owner, generation) = (log.owner, log.generation);
+    let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.is_unreachable(owner));
+    let is_away = !log.owner_is_up || is_unreachable();
+    store.is_after_gap(cx.me.id, slot) && is_away && gaps.find(owner, generation).is_none()
 }

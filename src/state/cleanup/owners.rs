@@ -35,10 +35,13 @@ impl States {
             self.release_old_logs(cx, members);
         }
         let added = self.store.add_log(owner, generation, now);
+        let (me, id) = (cx.me.id, LogId { owner, generation });
+        // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
+        // removed. The next comparison with a node that still has the log, such as the member itself, removes it again.
         let log = match added {
-            None if self.release_an_empty_log(now)
-                || self.release_log_of_member(cx)
-                || self.make_room_for_checkpoint(cx, LogId { owner, generation }) =>
+            None if self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= now)
+                || self.release_oldest_log(|log| log.owner != me && log.owner_down_since < now)
+                || self.make_room_for_checkpoint(cx, id) =>
             {
                 self.store.add_log(owner, generation, now)?
             }
@@ -65,20 +68,6 @@ impl States {
                 break;
             }
         }
-    }
-
-    /// Releases an empty log whose owner had already gone at the time `before`. If there are several, takes the one
-    /// whose owner has been gone for longest. Returns whether there was one.
-    fn release_an_empty_log(&mut self, before: Instant) -> bool {
-        self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= before)
-    }
-
-    /// Releases an empty log of another member that is up. Returns whether there was one.
-    ///
-    /// Without the log, this node may accept a late copy of a key that the member has removed. The next comparison with
-    /// a node that still has the log, such as the member itself, then removes the key again.
-    fn release_log_of_member(&mut self, cx: &Context) -> bool {
-        self.release_oldest_log(|log| log.owner != cx.me.id && log.owner_down_since < cx.now())
     }
 
     /// Releases the empty log for which `may_go` returns `true`. If there are several, takes the one whose owner has

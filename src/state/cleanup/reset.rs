@@ -83,20 +83,9 @@ impl States {
         while let Some(log) = self.store.first_log_from(at) {
             at = log.next();
             if self.store.is_own_log(cx.me.id, log) {
-                self.gossip_log_again(log);
+                self.gossip.add_again(&mut self.store, log);
                 cx.arm_gossip_round();
             }
-        }
-    }
-
-    /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.
-    fn gossip_log_again(&mut self, log: LogSlot) {
-        let mut next = self.store.first_after(log, 0);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            self.store.get_mut(slot).sends = 0;
-            self.store.gossip_from(slot);
-            self.gossip.add(log, self.store.get(slot).nature().class);
         }
     }
 

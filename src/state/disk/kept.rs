@@ -68,8 +68,8 @@ impl Kept {
         Ticket(self.awaited)
     }
 
-    /// Like [`Self::request`], but the last snapshot is enough if it has all durable entries. `changes` is the number of
-    /// durable changes of the store.
+    /// Like [`Self::request`], but the last snapshot is enough if it has all durable entries. `changes` is the number
+    /// of durable changes of the store.
     pub fn request_entries(&mut self, changes: u64) -> Ticket {
         if self.ended_changes != Some(changes) || !self.gapped.is_empty() {
             return self.request();

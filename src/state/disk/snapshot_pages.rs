@@ -48,8 +48,8 @@ pub(super) struct Copier<'a> {
 }
 
 impl Copier<'_> {
-    /// Appends at most one record to `out`. Returns `Ok(false)` if the snapshot is up to date, and `Err` with the slot of
-    /// a damaged entry. Removals come first, so that restoring never needs more room than the store has.
+    /// Appends at most one record to `out`. Returns `Ok(false)` if the snapshot is up to date, and `Err` with the slot
+    /// of a damaged entry. Removals come first, so that restoring never needs more room than the store has.
     pub fn step(&mut self, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         if let Some(removal) = tracker.removals.pop() {

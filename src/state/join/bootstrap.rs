@@ -136,8 +136,8 @@ impl Walk {
     }
 
     /// Returns the requests for the lost parts of the state, and for the next part unless too many were lost, with the
-    /// time to wait for the answer. Returns `None` if the walk takes too long, or if several requests in succession have
-    /// brought nothing new.
+    /// time to wait for the answer. Returns `None` if the walk takes too long, or if several requests in succession
+    /// have brought nothing new.
     pub(super) fn request(
         &mut self,
         now: Instant,
@@ -197,8 +197,8 @@ impl Walk {
         Some(Arrival { wait: is_new.then_some(self.timeout), asks_again: is_last && !self.has_copied_all() })
     }
 
-    /// Handles a page that follows a gap in its log. `held` is the [watermark](crate::state). If the gap is a lost span,
-    /// the page is requested again with it, because only a page without a gap before it advances the watermark.
+    /// Handles a page that follows a gap in its log. `held` is the [watermark](crate::state). If the gap is a lost
+    /// span, the page is requested again with it, because only a page without a gap before it advances the watermark.
     pub fn on_page_after_gap(&mut self, head: &StateHead, held: u64) {
         let at = |after| StatePoint { owner: head.owner, life: head.life, after };
         if self.missing.any_between(at(held), at(head.base)) {

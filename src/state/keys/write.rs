@@ -6,7 +6,7 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::encoding::{Dot, Removals, elements_of};
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
-use crate::state::spread::receive_pages::replaced_by;
+use crate::state::spread::store_entries::replaced_by;
 use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
 use crate::state::{States, named_log};
 use crate::types::{Class, Incarnation, MergeRule, Phase, Refusal, Span};
@@ -151,11 +151,6 @@ impl States {
             let _is_listed = unsent.try_push(want);
         }
         Ok(())
-    }
-
-    /// Returns the version of the next write to this node's [named log](LogKind::Named).
-    pub(in crate::state) fn next_version(&self, cx: &Context, members: &Members) -> u64 {
-        self.reader().next_stamp(named_log(cx, members)).version
     }
 
     /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
-use crate::state::spread::receive_pages::Replaced;
+use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Full, Store};
 use crate::types::{Class, Refusal};
 use crate::wire::Nature;

@@ -199,7 +199,8 @@ impl OwnLogs<'_> {
         let (log, other) = (candidates.next(), candidates.next());
         drop(candidates);
         let Some(log) = log else {
-            // If the log is of this node's name, in its present generation or a later one, another process has written it.
+            // If the log is of this node's name, in its present generation or a later one, another process has written
+            // it.
             let may_be_own = theirs.owner == LogDigest::alike(self.named.owner).0;
             response.may_show_namesake |= may_be_own && theirs.is_as_late_as(self.named.generation);
             // This node does not hold the log, and knows only a part of the owner's id. So request the log by this
@@ -286,8 +287,8 @@ impl OwnLogs<'_> {
     }
 }
 
-/// Writes a listing of the logs in the [buckets](crate::state) `differing`, from the first owner id in `head` on. If they
-/// do not all fit, returns the id at which the next listing must begin.
+/// Writes a listing of the logs in the [buckets](crate::state) `differing`, from the first owner id in `head` on. If
+/// they do not all fit, returns the id at which the next listing must begin.
 pub(super) fn write_listing(
     store: &Store,
     differing: &StateBuckets,

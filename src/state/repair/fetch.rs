@@ -150,9 +150,9 @@ impl Fetching {
         debug_assert!(WINDOW_MIN <= self.window && self.window <= WINDOW_MAX);
     }
 
-    /// Returns the step after a datagram was read. If the datagram was part of an answer, this node waits for the rest of
-    /// the answer, or sends the next request. If there is no request, it sends one for the versions that the datagram has
-    /// shown to be missing.
+    /// Returns the step after a datagram was read. If the datagram was part of an answer, this node waits for the rest
+    /// of the answer, or sends the next request. If there is no request, it sends one for the versions that the
+    /// datagram has shown to be missing.
     fn step_after_datagram(&mut self, now: Instant, gaps: &Gaps) -> Step {
         let has_filled = core::mem::replace(&mut self.fills_seen, gaps.fills()) != gaps.fills();
         let has_missing_part = core::mem::take(&mut self.has_missing_piece) || has_filled;
@@ -177,8 +177,8 @@ impl Fetching {
         }
     }
 
-    /// Returns the step after the next datagram of the answer has not arrived in time. `is_up` says whether the instance
-    /// that was asked is still up.
+    /// Returns the step after the next datagram of the answer has not arrived in time. `is_up` says whether the
+    /// instance that was asked is still up.
     fn step_after_timeout(&mut self, gaps: &mut Gaps, is_up: bool) -> Step {
         // Everything that was requested from this member may have arrived from others, or is now requested from others.
         let Some(request) = self.request.take().filter(|request| gaps.has_any_from(request.supplier)) else {

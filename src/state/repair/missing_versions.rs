@@ -7,7 +7,7 @@
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Sender;
 use crate::state::messages::state_fetch::StateRange;
-use crate::state::store::{LogId, Store};
+use crate::state::store::{Log, LogId, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED};
 
@@ -173,15 +173,15 @@ impl Gaps {
         true
     }
 
-    /// Like [`Self::add_missing`], for versions before a page of `sender`. Returns `false` also if there was no room for
-    /// an entry lately. The versions that a listing shows are requested even then. These requests stay few, because
+    /// Like [`Self::add_missing`], for versions before a page of `sender`. Returns `false` also if there was no room
+    /// for an entry lately. The versions that a listing shows are requested even then. These requests stay few, because
     /// comparisons that repair nothing become more and more rare.
     pub fn add_before_page(&mut self, now: Instant, sender: Sender, log: (NodeId, u32), versions: (u64, u64)) -> bool {
         now >= self.paused_until && self.add_missing(log, versions, sender.slot.unwrap_or(MemberSlot::NONE))
     }
 
-    /// Records the gap of a log that has entries above its watermark, unless the log is recorded already. Returns whether
-    /// it was added.
+    /// Records the gap of a log that has entries above its watermark, unless the log is recorded already. Returns
+    /// whether it was added.
     pub fn add_gap_of(&mut self, store: &Store, slot: LogSlot, supplier: MemberSlot) -> bool {
         let (log, last) = (store.log(slot), store.last_version(slot));
         last > log.complete
@@ -342,6 +342,46 @@ impl Gaps {
             let IncompleteLog { owner, generation, supplier: of, .. } = logs[gap.log];
             (of == supplier).then_some(StateRange { owner, life: generation, after: gap.after, upto: gap.upto })
         })
+    }
+
+    /// Whether no version of a log after `base` and up to `upto` is missing here.
+    pub fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
+        upto <= log.complete || self.is_held((log.owner, log.generation), (base, upto))
+    }
+
+    /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
+    /// page also shows which earlier entries are gone, and advances the watermark.
+    pub fn needs_long_page(&mut self, log: &Log, versions: (u64, u64)) -> bool {
+        let &Log { owner, generation, complete, .. } = log;
+        match self.find(owner, generation) {
+            Some(_) => !self.is_held((owner, generation), versions),
+            None => complete < versions.1,
+        }
+    }
+
+    /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
+    /// this node has requested the log because the peer's copy differs, it does not request this part again.
+    pub fn note_compared(&mut self, (owner, generation): (NodeId, u32), (base, upto): (u64, u64)) {
+        let Some(index) = self.find(owner, generation) else { return };
+        let requested_upto = self.get(index).known_upto;
+        let upto = upto.min(requested_upto);
+        if base < upto {
+            self.fill(index, (base, upto), 0);
+        }
+        if self.complete_upto(index) == requested_upto {
+            self.forget(index);
+        }
+    }
+
+    /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
+    pub fn request_damaged_log(&mut self, sender: Sender, log: &Log) {
+        let &Log { owner, generation, complete, .. } = log;
+        if self.find(owner, generation).is_none() {
+            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
+            // another attempt.
+            let _is_recorded =
+                self.add_missing((owner, generation), (0, complete), sender.slot.unwrap_or(MemberSlot::NONE));
+        }
     }
 }
 

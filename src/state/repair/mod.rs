@@ -1,8 +1,8 @@
 //! Anti-entropy: compares fingerprints and digests with a peer, and fetches or sends the versions that are missing.
 //!
 //! `sync` decides when to compare, `sync_session` drives a comparison, and `digests` finds the differences.
-//! `missing_versions` records them, `fetch` requests them, and `serve` answers such requests. This file and `send_pages`
-//! connect these mechanisms, and carry out their results.
+//! `missing_versions` records them, `fetch` requests them, and `serve` answers such requests. This file and
+//! `send_pages` connect these mechanisms, and carry out their results.
 
 mod digests;
 mod directions;
@@ -32,8 +32,8 @@ use sync_session::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout
 const SAVED_PART: u32 = 10;
 
 impl States {
-    /// Compares the fingerprint in a peer's header with this node's, and begins a comparison if a difference lasts. An ack
-    /// (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
+    /// Compares the fingerprint in a peer's header with this node's, and begins a comparison if a difference lasts. An
+    /// ack (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
     pub(crate) fn compare_state(
         &mut self,
         cx: &mut Context,
@@ -178,8 +178,8 @@ impl States {
         }
     }
 
-    /// Postpones the next comparison, because one with this member is in progress. Also requests the missing versions of
-    /// the member's own log, if this node holds later ones.
+    /// Postpones the next comparison, because one with this member is in progress. Also requests the missing versions
+    /// of the member's own log, if this node holds later ones.
     ///
     /// Listings show only watermarks. So they do not reveal entries after a gap that a former process has written under
     /// the member's name and generation. The request does: the member sees versions that it never wrote, and takes a
@@ -238,8 +238,8 @@ impl States {
         cx.counters.state_diverged += response.diverged.len() as u64;
         response.diverged.iter().for_each(|owner| self.sync.note_diverged(*owner));
         if response.needs_listing_back && !head.is_back() {
-            // The peer has to request or send some entries, and might never begin such a comparison itself. If only this
-            // node differs from the others, most datagrams that the peer receives show no difference.
+            // The peer has to request or send some entries, and might never begin such a comparison itself. If only
+            // this node differs from the others, most datagrams that the peer receives show no difference.
             send_listing(
                 cx,
                 &mut self.sync,

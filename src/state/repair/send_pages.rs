@@ -22,8 +22,8 @@ impl States {
         fetch: &StateFetch<'_>,
     ) {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
-        // If a member asks for writes that this node has never made, another process has written in this node's name, and
-        // the member has at least one of its entries. Entries of the next generation replace them (rule R9 in
+        // If a member asks for writes that this node has never made, another process has written in this node's name,
+        // and the member has at least one of its entries. Entries of the next generation replace them (rule R9 in
         // `docs/rules.md`).
         if let Some(range) = fetch.ranges().filter(|range| is_unwritten(&self.store, members, cx.me.id, range)).last() {
             self.requests.raise_above = Some(range.life);
@@ -87,7 +87,8 @@ impl States {
         match self.write_state_page(cx, members, writer, log, (after, upto), at.last_entry) {
             Some(page) if page.upto < upto => Some(Sent::Page { upto: page.upto, last: page.last }),
             None if !writer.is_empty() => None,
-            // The first entry of the range is too long for one datagram, so send it in pieces, and then continue after it.
+            // The first entry of the range is too long for one datagram, so send it in pieces, and then continue after
+            // it.
             None if writer.needed() > writer.datagram_len() => {
                 let entry = self.store.first_after(log, after);
                 let upto = entry.map_or(upto, |slot| self.store.get(slot).version());
@@ -181,8 +182,8 @@ impl States {
 fn is_unwritten(store: &Store, members: &Members, me: NodeId, range: &StateRange) -> bool {
     let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
     let written = || store.find_log(me, generation).map_or(0, |log| store.log(log).complete);
-    // Listings have only a prefix of each id. So a peer may mistake the writes of another owner with the same prefix for
-    // this node's, and request them here.
+    // Listings have only a prefix of each id. So a peer may mistake the writes of another owner with the same prefix
+    // for this node's, and request them here.
     let (first, last) = LogDigest::alike(me);
     range.owner == me
         && (range.life, range.upto) > (generation, written())

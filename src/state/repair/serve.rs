@@ -95,8 +95,8 @@ pub(super) enum Sent {
     Page { upto: u64, last: Option<EntrySlot> },
     /// This number of chunks of the entry with the version `upto`, which is too long for one datagram.
     Piece { upto: u64, entry: Option<EntrySlot>, chunks: u8, is_last: bool },
-    /// Either the whole range, or nothing more of it can be sent, because its first entry is too long for the receiver or
-    /// damaged by a memory error.
+    /// Either the whole range, or nothing more of it can be sent, because its first entry is too long for the receiver
+    /// or damaged by a memory error.
     All,
 }
 
@@ -141,8 +141,8 @@ impl Serving {
         self.open_count = self.transfers.iter().filter(|transfer| transfer.is_open()).count() as u32;
     }
 
-    /// Stores a transfer, unless it has nothing to send. It replaces the last one to the same member, or a finished one if
-    /// the table is full. Returns `false` if all transfers in a full table are still in progress.
+    /// Stores a transfer, unless it has nothing to send. It replaces the last one to the same member, or a finished one
+    /// if the table is full. Returns `false` if all transfers in a full table are still in progress.
     fn store(&mut self, new: Transfer) -> bool {
         if new.ranges.is_empty() {
             return true;
@@ -164,8 +164,8 @@ impl Serving {
 
     /// Handles a request for versions of some logs. Returns `false` if too many members are being served.
     ///
-    /// A member repeats its request when nothing arrives for a while. Of the copies that are read within `repeat_after`,
-    /// only one is answered.
+    /// A member repeats its request when nothing arrives for a while. Of the copies that are read within
+    /// `repeat_after`, only one is answered.
     pub(super) fn on_fetch(
         &mut self,
         (now, repeat_after): (Instant, Span),
@@ -189,7 +189,8 @@ impl Serving {
     }
 
     /// Like [`Self::on_fetch`], for requests for everything after a version. Members of protocol version 1 send only
-    /// these, and continue where the answer ended. Later versions send them if they know only a prefix of the owner's id.
+    /// these, and continue where the answer ended. Later versions send them if they know only a prefix of the owner's
+    /// id.
     pub(super) fn on_wants(
         &mut self,
         now: Instant,
@@ -260,8 +261,8 @@ impl Serving {
                 (transfer.ranges[0].after, transfer.last_entry, transfer.chunks_sent) = (upto, entry, 0);
                 chunks == 0
             }
-            // In answer to state-wants, a log ends with its first piece, and the receiver fetches the others. Members of
-            // protocol version 1 ignore the piece, and do not accept pages after a gap.
+            // In answer to state-wants, a log ends with its first piece, and the receiver fetches the others. Members
+            // of protocol version 1 ignore the piece, and do not accept pages after a gap.
             Sent::Piece { .. } | Sent::All => {
                 transfer.ranges.remove(0);
                 transfer.last_entry = None;

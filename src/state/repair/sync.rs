@@ -126,8 +126,8 @@ impl SyncStatus {
     }
 
     /// Notes that a peer has another fingerprint, and returns whether a comparison is due. An entry
-    /// [settles](crate::state) at the same age everywhere, so the fingerprints of healthy nodes differ only for moments.
-    /// A difference has to last for an eighth of the settle time.
+    /// [settles](crate::state) at the same age everywhere, so the fingerprints of healthy nodes differ only for
+    /// moments. A difference has to last for an eighth of the settle time.
     pub(super) fn on_different(
         &mut self,
         now: Instant,
@@ -159,7 +159,8 @@ impl SyncStatus {
         (stable || restless) && (lasts || predecessor_differs) && now >= self.next_comparison_at
     }
 
-    /// Notes that this node begins a comparison with `peer`. Returns an event if the last ones have brought nothing new.
+    /// Notes that this node begins a comparison with `peer`. Returns an event if the last ones have brought nothing
+    /// new.
     pub(super) fn on_comparison(
         &mut self,
         now: Instant,

@@ -112,6 +112,7 @@ pub(in crate::state) struct Session {
 /// The next action of a session. After each of the first four, it waits for [`Session::timeout`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
+#[expect(clippy::large_enum_variant, reason = "nothing is allocated after the start")]
 pub(super) enum Action {
     /// Send the sums of all buckets to this peer.
     SendSums(MemberSlot),
@@ -142,7 +143,8 @@ impl Session {
         self.comparison.map(|comparison| (comparison.peer, comparison.boot))
     }
 
-    /// Begins a comparison. `fruitless` is the number of comparisons with this peer that have not removed the difference.
+    /// Begins a comparison. `fruitless` is the number of comparisons with this peer that have not removed the
+    /// difference.
     pub(super) fn begin(&mut self, (peer, boot): (MemberSlot, BootId), fruitless: u8) -> Action {
         // If several comparisons could not remove a difference, lost datagrams are not the cause. Probably one of the
         // two nodes has no room for the entries.
@@ -234,8 +236,8 @@ impl Session {
 
     /// Handles an ack whose fingerprint differs from this node's. If it answers the final ping of a comparison, some
     /// datagrams of the comparison were lost. If this node has sent the peer pages from only a few logs, it sends them
-    /// again. Otherwise the comparison begins again, if `spend` gets the budget for that. After several attempts without
-    /// a result, the comparison ends.
+    /// again. Otherwise the comparison begins again, if `spend` gets the budget for that. After several attempts
+    /// without a result, the comparison ends.
     pub(super) fn on_differing_ack(&mut self, peer: MemberSlot, spend: impl FnOnce() -> bool) -> Action {
         let Some(comparison @ Comparison { step: Step::Pinged, .. }) = self.with(Some(peer)) else {
             return Action::None;

@@ -9,10 +9,10 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
 use crate::state::store::{EntryStage, LogKind, Stamp};
-use crate::state::{States, named_log};
 use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Nature, State};
 
@@ -166,11 +166,11 @@ impl States {
         if !is_obsolete || self.reader().keeps_elements_out(cx, &held) {
             return false;
         }
-        if overwritten.is_some_and(|born| self.may_be_cut_off(cx, members, born.age(now))) {
+        if overwritten.is_some_and(|born| may_be_cut_off(self.folds.in_minority_at, cx, members, born.age(now))) {
             self.check_again_at(cx, slot, now + members.settle_time());
             return true;
         }
-        if self.is_in_open_log(cx, members, slot) {
+        if self.writers.still_writes(cx, members, self.store.stamp_of(slot).log()) {
             return cx.is_member() && self.remove_own_contribution(cx, members, slot);
         }
         if self.store.log(entry.log()).owner_is_up {
@@ -187,26 +187,9 @@ impl States {
     }
 
     fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {
-        let end = self.ends_at(cx, slot, self.store.get(slot));
+        let end = self.reader().ends_at(cx, slot, self.store.get(slot));
         self.deadlines.set(cx.now(), slot, end.map_or(at, |end| end.min(at)));
         self.arm_deadlines(cx);
-    }
-
-    /// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the
-    /// writes that it has overwritten must stay: their removal would travel, and leave the key without any value.
-    fn may_be_cut_off(&self, cx: &Context, members: &Members, age: Span) -> bool {
-        let (now, patience) = (cx.now(), members.settle_time() * CUT_NOTICED_SETTLE_TIMES);
-        let has_others = members.up_count() > 1 || members.missing.count() > 0;
-        let is_unheard = has_others && now.since(members.heard_anybody_at) > age;
-        let may_learn_it = age < patience && (members.suspicions.len() > 0 || members.zones.is_any_unreachable());
-        // The checkpoint of the other side arrives only some time after the partition has healed.
-        is_unheard || may_learn_it || self.folds.in_minority_at.is_some_and(|at| now.since(at) < patience)
-    }
-
-    /// Whether this node still writes to the log of an entry.
-    fn is_in_open_log(&self, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
-        let log = self.store.stamp_of(slot).log();
-        self.writers.is_open(log) || log == named_log(cx, members)
     }
 
     /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once
@@ -260,7 +243,7 @@ impl States {
                 return;
             }
             let Some(slot) = self.reader().replaced_by_expired(expired) else { return };
-            if !self.is_in_open_log(cx, members, slot) {
+            if !self.writers.still_writes(cx, members, self.store.stamp_of(slot).log()) {
                 self.drop_targets(cx, &[slot, expired], None);
                 if self.store.get(slot).is_held() {
                     self.drop_obsolete(cx, slot);
@@ -286,7 +269,7 @@ impl States {
                 .all(|slot| members.table.get(*slot).id > cx.me.id || !members.is_reachable(*slot))
         };
         let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
-        let Some(key) = Key::new(held.key).filter(|_| is_needed) else { return };
+        let (Some(key), true) = (Key::new(held.key), is_needed) else { return };
         let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
             let mut targets = states
                 .reader()
@@ -310,4 +293,15 @@ impl States {
         }
         written.is_ok()
     }
+}
+
+/// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the
+/// writes that it has overwritten must stay: their removal would travel, and leave the key without any value.
+fn may_be_cut_off(in_minority_at: Option<Instant>, cx: &Context, members: &Members, age: Span) -> bool {
+    let (now, patience) = (cx.now(), members.settle_time() * CUT_NOTICED_SETTLE_TIMES);
+    let has_others = members.up_count() > 1 || members.missing.count() > 0;
+    let is_unheard = has_others && now.since(members.heard_anybody_at) > age;
+    let may_learn_it = age < patience && (members.suspicions.len() > 0 || members.zones.is_any_unreachable());
+    // The checkpoint of the other side arrives only some time after the partition has healed.
+    is_unheard || may_learn_it || in_minority_at.is_some_and(|at| now.since(at) < patience)
 }

@@ -105,8 +105,8 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 
 impl<'a> Reader<'a> {
     /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
-    /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for those of a checkpoint
-    /// that is not installed.
+    /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for
+    /// those of a checkpoint that is not installed.
     pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
         let (entry, stamp) = (self.store.get(slot), self.store.stamp_of(slot));
         if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.store.is_held_back(slot) {

@@ -178,6 +178,11 @@ impl WriterLogs {
     pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
         log == named_log(cx, members) || self.recent.contains(&log)
     }
+
+    /// Whether this node still writes to a log.
+    pub(super) fn still_writes(&self, cx: &Context, members: &Members, log: LogId) -> bool {
+        self.is_open(log) || log == named_log(cx, members)
+    }
 }
 
 /// Converts a wall clock in milliseconds to the opening time of a log ([era](LogId::era)), in seconds.
@@ -190,7 +195,7 @@ impl Reader<'_> {
     pub(in crate::state) fn writer_slot(self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
         let record = self.store.log(log);
         let Some(writer) = self.store.writer_of(record.id()) else {
-            return members.table.find(record.owner).filter(|_| record.owner_is_up);
+            return if record.owner_is_up { members.table.find(record.owner) } else { None };
         };
         let is_up =
             |slot: &MemberSlot| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
@@ -218,7 +223,7 @@ impl States {
         if id.kind() == LogKind::Named {
             return self.write_own(cx, members, key, value, nature, ttl);
         }
-        if let Some(log) = self.store.find_log(id.owner, id.generation).filter(|_| self.writers.is_open(id)) {
+        if let (Some(log), true) = (self.store.find_log(id.owner, id.generation), self.writers.is_open(id)) {
             return self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite);
         }
         self.make_room_for_log(cx, members, (key, value), (nature, ttl))?;

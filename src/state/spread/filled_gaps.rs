@@ -35,7 +35,7 @@ impl States {
             self.drop_maybe_removed(cx, log);
         }
         if is_filled {
-            self.resume_gossip(log);
+            self.gossip.resume(&self.store, log);
             self.recheck_superseded(cx, log, log_gaps.held_upto);
         }
     }
@@ -64,14 +64,5 @@ impl States {
             }
         }
         self.arm_deadlines(cx);
-    }
-
-    /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
-    /// nothing of it.
-    fn resume_gossip(&mut self, log: LogSlot) {
-        if let (Some(slot), None) = (self.store.entries_to_gossip(log).next(), self.gossip.queue.status(log)) {
-            let class = self.store.get(slot).nature().class;
-            self.gossip.queue.put(log, class as usize, 0);
-        }
     }
 }

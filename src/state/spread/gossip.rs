@@ -86,7 +86,7 @@ impl States {
                 }
                 let first = extent.first.map(|slot| self.store.get(slot).version());
                 let announced = extent.first.map_or(0, |slot| self.write_piece(now, writer, slot, (base, 0)).0);
-                if let Some(version) = first.filter(|_| announced > 0) {
+                if let (Some(version), 1..) = (first, announced) {
                     cx.counters.state_told += self.store.count_sends(log, base, version);
                 }
                 let takes_gaps = members.table.get(receiver).protocol.1 >= FETCH_SINCE;
@@ -172,9 +172,11 @@ impl States {
         extent: PageExtent,
     ) -> Option<WrittenPage> {
         let now = cx.now();
-        let is_complete = extent.upto <= base || self.has_all_between(self.store.log(log), (base, extent.upto));
+        let is_complete = extent.upto <= base || self.gaps.has_all_between(self.store.log(log), (base, extent.upto));
         debug_assert!(is_complete, "receivers drop what a page omits");
-        extent.corrupt.into_iter().for_each(|slot| self.drop_corrupt(cx, members, slot));
+        if let Some(slot) = extent.corrupt {
+            self.drop_corrupt(cx, members, slot);
+        }
         let record = self.store.log(log);
         let &Log { owner, generation, partial, lost, .. } = record;
         let (floor, upto) = (record.floor.min(record.complete), extent.upto);
@@ -190,11 +192,6 @@ impl States {
             (before, last, next) = (entry.draft.version, Some(slot), self.store.next_in_log(slot));
         }
         Some(WrittenPage { upto, last })
-    }
-
-    /// Whether no version of a log after `base` and up to `upto` is missing here.
-    pub(super) fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
-        upto <= log.complete || self.gaps.is_held((log.owner, log.generation), (base, upto))
     }
 
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.

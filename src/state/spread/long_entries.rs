@@ -13,7 +13,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::state_piece::{CHUNK, StatePiece};
 use crate::state::repair::sync_session::answer_timeout;
-use crate::state::store::{Log, LogId, Store};
+use crate::state::store::{LogId, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 
@@ -91,7 +91,7 @@ impl States {
         let record = self.store.log(self.store.get(slot).log());
         let entry = self.store.wire_entry(now, slot);
         let upto = entry.draft.version;
-        debug_assert!(self.has_all_between(record, (base, upto)), "receivers drop what a page omits");
+        debug_assert!(self.gaps.has_all_between(record, (base, upto)), "receivers drop what a page omits");
         let head = StateHead {
             owner: record.owner,
             life: record.generation,
@@ -124,9 +124,9 @@ impl States {
         let Some(log) = self.log_of_piece(cx, members, sender, piece) else { return };
         if self.store.log(log).lost && is_own_present_log(cx, members, owner, generation) {
             // A memory error has destroyed an entry somewhere in this log.
-            self.request_damaged_log(sender, log);
+            self.gaps.request_damaged_log(sender, self.store.log(log));
         }
-        if !self.needs_long_page(log, versions) {
+        if !self.gaps.needs_long_page(self.store.log(log), versions) {
             cx.counters.state_known += 1;
             return;
         }
@@ -185,16 +185,5 @@ impl States {
             return None;
         }
         held.or_else(|| self.log_for_page(cx, members, LogId { owner, generation }).ok())
-    }
-
-    /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
-    /// page also shows which earlier entries are gone, and advances the watermark.
-    fn needs_long_page(&mut self, log: LogSlot, versions: (u64, u64)) -> bool {
-        let &Log { owner, generation, complete, .. } = self.store.log(log);
-        let gaps = &mut self.gaps;
-        match gaps.find(owner, generation) {
-            Some(_) => !gaps.is_held((owner, generation), versions),
-            None => complete < versions.1,
-        }
     }
 }

@@ -6,4 +6,4 @@ pub(crate) mod long_entries;
 mod own_pages;
 pub(crate) mod pending;
 pub(crate) mod receive_pages;
-mod store_entries;
+pub(crate) mod store_entries;

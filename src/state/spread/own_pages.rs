@@ -4,12 +4,11 @@
 //! the sender has dropped or ignored an entry, or it can supply an entry that a memory error has destroyed here.
 
 use super::receive_pages::source_of;
-use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::store::Log;
-use crate::types::NodeId;
+use crate::state::{States, named_log};
 use crate::wire::{StateEntry, WholePage};
 
 impl States {
@@ -39,7 +38,7 @@ impl States {
             self.restore_own_entries(cx, members, sender, log, page);
         } else {
             self.on_page_from(cx, members, sender.slot);
-            self.note_compared((head.owner, head.life), (head.base, head.upto));
+            self.gaps.note_compared((head.owner, head.life), (head.base, head.upto));
         }
     }
 
@@ -63,26 +62,11 @@ impl States {
             }
             return true;
         }
-        let is_unwritten = upto >= self.next_version(cx, members);
+        let is_unwritten = upto >= self.reader().next_stamp(named_log(cx, members)).version;
         if is_unwritten {
             self.requests.raise_above = Some(generation);
         }
         is_unwritten
-    }
-
-    /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
-    /// this node has requested the log because the peer's copy differs, it does not request this part again.
-    fn note_compared(&mut self, (owner, generation): (NodeId, u32), (base, upto): (u64, u64)) {
-        let gaps = &mut self.gaps;
-        let Some(index) = gaps.find(owner, generation) else { return };
-        let requested_upto = gaps.get(index).known_upto;
-        let upto = upto.min(requested_upto);
-        if base < upto {
-            gaps.fill(index, (base, upto), 0);
-        }
-        if gaps.complete_upto(index) == requested_upto {
-            gaps.forget(index);
-        }
     }
 
     /// Takes back entries of this node's own log that a memory error has destroyed (rule R20 in `docs/rules.md`).
@@ -107,7 +91,7 @@ impl States {
     /// damaged ([`Log::lost`]) until all of it has arrived.
     fn note_restored(&mut self, sender: Sender, log: LogSlot, (base, upto): (u64, u64)) {
         let &Log { owner, generation, .. } = self.store.log(log);
-        self.request_damaged_log(sender, log);
+        self.gaps.request_damaged_log(sender, self.store.log(log));
         let gaps = &mut self.gaps;
         let Some(index) = gaps.find(owner, generation) else { return };
         gaps.fill(index, (base, upto), 0);
@@ -115,17 +99,6 @@ impl States {
         if gaps.complete_upto(index) == requested.known_upto {
             gaps.forget(index);
             self.store.log_mut(log).lost = requested.held_upto > 0;
-        }
-    }
-
-    /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
-    pub(super) fn request_damaged_log(&mut self, sender: Sender, log: LogSlot) {
-        let &Log { owner, generation, complete, .. } = self.store.log(log);
-        if self.gaps.find(owner, generation).is_none() {
-            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
-            // another attempt.
-            let _is_recorded =
-                self.gaps.add_missing((owner, generation), (0, complete), sender.slot.unwrap_or(MemberSlot::NONE));
         }
     }
 
@@ -140,9 +113,11 @@ impl States {
     /// name had used its generation and version for an entry that is gone.
     pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
-        let own_log = self.store.find_log(head.owner, head.life);
         let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.generation();
-        let Some(log) = own_log.filter(|_| is_present && !head.partial && !head.lost && cx.is_member()) else { return };
+        if !is_present || head.partial || head.lost || !cx.is_member() {
+            return;
+        }
+        let Some(log) = self.store.find_log(head.owner, head.life) else { return };
         self.for_each_own_entry(log, (head.base, head.upto), |states, slot| {
             let version = states.store.get(slot).version();
             if !page.entries().any(|held| held.draft.version == version) {

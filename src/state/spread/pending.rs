@@ -179,6 +179,26 @@ impl Gossip {
             }
         }
     }
+
+    /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.
+    pub fn add_again(&mut self, store: &mut Store, log: LogSlot) {
+        let mut next = store.first_after(log, 0);
+        while let Some(slot) = next {
+            next = store.next_in_log(slot);
+            store.get_mut(slot).sends = 0;
+            store.gossip_from(slot);
+            self.add(log, store.get(slot).nature().class);
+        }
+    }
+
+    /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
+    /// nothing of it.
+    pub fn resume(&mut self, store: &Store, log: LogSlot) {
+        if let (Some(slot), None) = (store.entries_to_gossip(log).next(), self.queue.status(log)) {
+            let class = store.get(slot).nature().class;
+            self.queue.put(log, class as usize, 0);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -8,12 +8,14 @@
 //! Writer logs and checkpoints have a stricter rule, because every removal raises their floor. If a page omits an entry
 //! above the floor, that entry was only superseded, by a write that may never arrive. So the entry stays until its
 //! successor arrives, and a node that has neither accepts it. Otherwise the crash of a writer could lose all its
-//! earlier additions to a counter. For the same reason, entries after a gap are [held back](crate::state::store::Store::is_held_back).
+//! earlier additions to a counter. For the same reason, entries after a gap are [held
+//! back](crate::state::store::Store::is_held_back).
 
 use arrayvec::ArrayVec;
 
 use super::gossip::schedule_round_within;
-use crate::bounded::{EntrySlot, LogSlot};
+use super::store_entries::replaced_by;
+use crate::bounded::LogSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
@@ -22,19 +24,9 @@ use crate::state::store::{Born, Log, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, 
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
 
-/// The number of times that this node forwards an entry that is already [settled](crate::state) on arrival. It is a
-/// compromise: this node does not know whether half of the cluster lacks the entry, or hardly any member.
-pub(super) const SENDS_OF_OLD_ENTRIES: u32 = 2;
-const _: () =
-    assert!(SENDS_DONE as u32 - SENDS_OF_OLD_ENTRIES < MAYBE_REMOVED as u32, "a count must not look like the mark");
-
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
-
-/// The slots of the entries that a new entry replaces. There is at most one, unless the new entry is a contribution to
-/// a shared key: it can replace several contributions from earlier generations of its writer.
-pub(in crate::state) type Replaced = ArrayVec<EntrySlot, 16>;
 
 /// The versions for which a page's entry replaces the stored one, because two processes with one name have used them.
 type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
@@ -460,49 +452,6 @@ pub(super) fn source_of(members: &Members, sender: Sender, page: &WholePage<'_>)
     let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
     let floor = if page.head().partial { 0 } else { page.head().floor };
     PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2, floor }
-}
-
-/// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
-/// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
-/// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
-pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
-    let record = store.log(log);
-    let (owner, generation) = (record.owner, record.generation);
-    let mut replaced = Replaced::new();
-    if !draft.nature.shared {
-        if let Some(slot) = store.find(owner, draft.key) {
-            let other = store.get(slot);
-            let is_newer = (generation, draft.version) > (store.log(other.log()).generation, other.version());
-            is_newer.then(|| replaced.push(slot))?;
-        }
-        return Some(replaced);
-    }
-    let new = Contribution::read(draft.value);
-    let stamp = Stamp { owner, life: generation, version: draft.version };
-    let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
-    for slot in store.contributions(draft.key) {
-        let other = store.stamp_of(slot);
-        if other.owner != owner {
-            continue;
-        }
-        // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
-        if is_held_back != store.is_held_back(slot) && other.has_same_generation(&stamp) {
-            continue;
-        }
-        let held = Contribution::read(store.value(slot));
-        let superseded =
-            other.covers(&stamp) || other.life > generation && held.is_some_and(|held| held.supersedes(&stamp));
-        if superseded {
-            return None;
-        }
-        let replaces =
-            other.life == generation || other.life < generation && new.is_some_and(|new| new.supersedes(&other));
-        // If the new contribution replaces more earlier ones than the list has room for, the others stay.
-        if replaces && replaced.try_push(slot).is_err() {
-            break;
-        }
-    }
-    Some(replaced)
 }
 
 /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if

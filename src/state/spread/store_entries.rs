@@ -4,15 +4,26 @@
 //! An entry after a gap in a writer log is *held back*: it is invisible and replaces nothing until the gap is filled.
 //! If that never happens, the entry cannot be forwarded and is dropped, and its predecessor stays valid.
 
-use super::receive_pages::{Replaced, SENDS_OF_OLD_ENTRIES};
+use arrayvec::ArrayVec;
+
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::encoding::Contribution;
-use crate::state::store::{Born, EntryStage, Full, SENDS_DONE, Stamp};
+use crate::state::store::{Born, EntryStage, Full, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
+
+/// The number of times that this node forwards an entry that is already [settled](crate::state) on arrival. It is a
+/// compromise: this node does not know whether half of the cluster lacks the entry, or hardly any member.
+const SENDS_OF_OLD_ENTRIES: u32 = 2;
+const _: () =
+    assert!(SENDS_DONE as u32 - SENDS_OF_OLD_ENTRIES < MAYBE_REMOVED as u32, "a count must not look like the mark");
+
+/// The slots of the entries that a new entry replaces. There is at most one, unless the new entry is a contribution to
+/// a shared key: it can replace several contributions from earlier generations of its writer.
+pub(in crate::state) type Replaced = ArrayVec<EntrySlot, 16>;
 
 impl States {
     /// Handles an entry that was just stored: queues it for gossip and the eager push, settles it or schedules that,
@@ -183,8 +194,9 @@ impl States {
     /// Removes an entry that this node has found to be useless, and raises the [floor](crate::state) of its log. The
     /// floor makes other members drop the entry too, so every local clean-up that does so must come through here.
     ///
-    /// An entry that is [held back](crate::state::store::Store::is_held_back) has not replaced its predecessor yet, and a floor above the
-    /// gap would show the missing versions as removed. So its version counts as missing again instead.
+    /// An entry that is [held back](crate::state::store::Store::is_held_back) has not replaced its predecessor yet, and
+    /// a floor above the gap would show the missing versions as removed. So its version counts as missing again
+    /// instead.
     pub(in crate::state) fn drop_for_good(&mut self, now: Instant, slot: EntrySlot) {
         let entry = *self.store.get(slot);
         if self.store.is_held_back(slot) {
@@ -204,4 +216,47 @@ impl States {
         self.store.remove(slot);
         self.note_root_change(now, root);
     }
+}
+
+/// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
+/// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
+/// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
+pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
+    let record = store.log(log);
+    let (owner, generation) = (record.owner, record.generation);
+    let mut replaced = Replaced::new();
+    if !draft.nature.shared {
+        if let Some(slot) = store.find(owner, draft.key) {
+            let other = store.get(slot);
+            let is_newer = (generation, draft.version) > (store.log(other.log()).generation, other.version());
+            is_newer.then(|| replaced.push(slot))?;
+        }
+        return Some(replaced);
+    }
+    let new = Contribution::read(draft.value);
+    let stamp = Stamp { owner, life: generation, version: draft.version };
+    let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
+    for slot in store.contributions(draft.key) {
+        let other = store.stamp_of(slot);
+        if other.owner != owner {
+            continue;
+        }
+        // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
+        if is_held_back != store.is_held_back(slot) && other.has_same_generation(&stamp) {
+            continue;
+        }
+        let held = Contribution::read(store.value(slot));
+        let superseded =
+            other.covers(&stamp) || other.life > generation && held.is_some_and(|held| held.supersedes(&stamp));
+        if superseded {
+            return None;
+        }
+        let replaces =
+            other.life == generation || other.life < generation && new.is_some_and(|new| new.supersedes(&other));
+        // If the new contribution replaces more earlier ones than the list has room for, the others stay.
+        if replaces && replaced.try_push(slot).is_err() {
+            break;
+        }
+    }
+    Some(replaced)
 }

@@ -25,8 +25,8 @@ impl Store {
         Some(LogWriter { id, boot, generation: u32::from_le_bytes(*generation.first_chunk()?) })
     }
 
-    /// Returns the id of the member that writes the log with this owner id. Logs of shared keys have made-up owner ids, and
-    /// their first entry says who writes them. Returns `owner` itself if there is no such entry.
+    /// Returns the id of the member that writes the log with this owner id. Logs of shared keys have made-up owner ids,
+    /// and their first entry says who writes them. Returns `owner` itself if there is no such entry.
     pub fn member_behind(&self, owner: NodeId) -> NodeId {
         self.header_of(owner).map_or(owner, |writer| writer.id)
     }

@@ -162,9 +162,9 @@ impl States {
     }
 }
 
-/// Counts a late answer, or sends a page to a member that reports too low a version although its fingerprint equals this
-/// node's. It lacks only entries that expired or were garbage-collected before they reached it, so anti-entropy finds no
-/// difference. The page, even an empty one, tells it that these versions are not missing.
+/// Counts a late answer, or sends a page to a member that reports too low a version although its fingerprint equals
+/// this node's. It lacks only entries that expired or were garbage-collected before they reached it, so anti-entropy
+/// finds no difference. The page, even an empty one, tells it that these versions are not missing.
 fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
     cx.counters.late_answers += u64::from(reply == Reply::Late);
     let Reply::Lacks { write: Stamp { owner, life, version }, complete, root } = reply else { return };

@@ -148,7 +148,8 @@ impl Survey {
         }
     }
 
-    /// Asks the next members in the slots `0..slots` that have not confirmed yet. Returns whether another round follows.
+    /// Asks the next members in the slots `0..slots` that have not confirmed yet. Returns whether another round
+    /// follows.
     ///
     /// `knows_logs` says whether a member answers a survey of logs, or returns `None` if it is not to be asked. `send`
     /// returns `false` if the outbox is full.
