@@ -3,16 +3,17 @@
 //! This happens only if a member was away for longer than `down_retention`, a backup was restored, or two clusters were
 //! founded separately. The writes are not repeated, because a concurrent checkpoint that includes them may still win.
 
+use super::installed::{is_contained_in, replaces};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::events::{Key, Notice};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::encoding::{Checkpoint, Fate};
+use crate::state::encoding::Checkpoint;
 use crate::state::shared::values::{has_element_upto, is_set};
-use crate::state::store::{LogId, LogKind};
-use crate::types::NodeId;
+use crate::state::store::LogKind;
+use crate::types::{Instant, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
 const BYTES_PER_KEY: usize = 32;
@@ -27,11 +28,19 @@ pub(super) struct Dropped {
     read: usize,
     /// The number of reports for which there was no room.
     unnamed: u64,
+    rival: Option<Rival>,
+}
+
+/// The last checkpoint that has lost here against a concurrent one.
+#[derive(Clone, Copy, Debug)]
+struct Rival {
+    era: u32,
+    lost_at: Instant,
 }
 
 impl Dropped {
     pub(super) fn new(limits: &Limits) -> Self {
-        Self { records: Vec::with_capacity(Self::memory_bytes(limits)), read: 0, unnamed: 0 }
+        Self { records: Vec::with_capacity(Self::memory_bytes(limits)), read: 0, unnamed: 0, rival: None }
     }
 
     pub(super) const fn memory_bytes(limits: &Limits) -> usize {
@@ -89,7 +98,7 @@ impl States {
 
     /// Reports the writes that a checkpoint is about to replace without containing them.
     pub(super) fn report_dropped_writes(&mut self, cx: &mut Context, members: &Members, new: &Checkpoint) {
-        let is_child = new.seal.parent == self.folds.checkpoint();
+        let is_child = new.seal.parent == self.folds.installed.id();
         // A checkpoint lists only the latest logs that earlier checkpoints have replaced, so an unlisted log need not be
         // lost. If this node passed its logs to a member before it stopped, that member has merged or reported them. A
         // new node has only logs that came from members.
@@ -101,35 +110,21 @@ impl States {
             let id = self.store.log(log).id();
             let line = new.line_of(&self.store, id);
             let is_own = self.writer_of(id).is_some_and(|writer| writer.boot == cx.me.boot);
-            if id.kind().is_of_writer() && self.is_replaced(new, log) && (line.is_some() || !trusts || is_own) {
+            if id.kind().is_of_writer() && replaces(new, &self.store, id) && (line.is_some() || !trusts || is_own) {
                 self.report_after(cx, log, line.map_or(0, |line| line.upto.version));
             }
         }
-        if let Some(former) =
-            self.folds.installed.filter(|former| !is_child && !trusts && !self.is_contained_in(former, new))
+        if let Some(former) = self
+            .folds
+            .installed
+            .get()
+            .filter(|former| !is_child && !trusts && !is_contained_in(&self.store, former, new))
         {
             // The two checkpoints may differ in any key, and the source logs are gone. So report the keys of both.
             self.report_after(cx, former.log, 0);
             self.report_after(cx, new.log, 0);
-            self.folds.replaced_rival = Some((former.id.era(), cx.now()));
+            self.folds.dropped.rival = Some(Rival { era: former.id.era(), lost_at: cx.now() });
         }
-    }
-
-    /// Whether the checkpoint `new` includes all writes that `former` has merged: it descends from `former`, or from its
-    /// parent and the same logs.
-    fn is_contained_in(&self, former: &Checkpoint, new: &Checkpoint) -> bool {
-        let store = &self.store;
-        let is_ancestor = |id: LogId| new.seal.parent == Some(id) || new.line_of(store, id).is_some();
-        let parent = former.seal.parent;
-        let is_in_new = |index| {
-            former.line(store, index).is_some_and(|line| {
-                let same = new.line_of(store, line.upto.log());
-                line.fate == Fate::Kept
-                    || line.upto.log().kind() == LogKind::Checkpoint
-                    || same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
-            })
-        };
-        is_ancestor(former.id) || parent.is_none_or(is_ancestor) && (0..former.seal.lines).all(is_in_new)
     }
 
     /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:
@@ -139,7 +134,7 @@ impl States {
     ///   The removal of that element may be gone too.
     /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
     pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: EntrySlot) {
-        let Some((installed, held)) = self.folds.installed.zip(self.held_at(slot)) else { return };
+        let Some((installed, held)) = self.folds.installed.get().zip(self.held_at(slot)) else { return };
         let (id, record) = (held.stamp.log(), self.store.log(self.store.get(slot).log()));
         let is_unknown = || held.stamp.version > installed.version_of(&self.store, id);
         let is_late = match id.kind() {
@@ -155,10 +150,34 @@ impl States {
             }
             LogKind::Named | LogKind::Checkpoint => return,
         };
-        let comes_back =
-            self.folds.replaced_rival.is_some_and(|(era, at)| id.era() <= era && record.owner_down_since >= at);
+        let comes_back = self
+            .folds
+            .dropped
+            .rival
+            .is_some_and(|rival| id.era() <= rival.era && record.owner_down_since >= rival.lost_at);
         if is_late || comes_back {
             self.report(cx, slot);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_beyond_the_room_are_counted() {
+        let mut dropped = Dropped::new(&Limits { state_keys: 0, ..Limits::for_members(1) });
+        // Each record has 16 bytes.
+        let (key, writer, room) = (b"7 bytes", Some(NodeId::from_u64(1)), BYTES_MIN / 16);
+        let named = Notice::WriteDropped { key: Key::new(key).expect("it is short"), writer };
+        for (reports, last, reason) in [
+            (room + 2, Some(Notice::MoreWritesDropped { count: 2 }), "two do not fit"),
+            (room, None, "all fit, since the earlier ones were read"),
+        ] {
+            (0..reports).for_each(|_| dropped.push(key, writer));
+            assert!((0..room).all(|_| dropped.pop() == Some(named)), "{reason}");
+            assert_eq!((dropped.pop(), dropped.pop()), (last, None), "{reason}");
         }
     }
 }

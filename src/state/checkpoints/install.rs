@@ -1,14 +1,16 @@
 //! Installs a complete [checkpoint](super), and atomically drops the logs that it replaces.
 
+use super::installed::replaces;
+use super::need::Change;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::encoding::{Checkpoint, Fate};
+use crate::state::encoding::Checkpoint;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::is_set;
-use crate::state::store::{EntryStage, LogKind};
+use crate::state::store::{EntryStage, LogKind, Store};
 
 impl States {
     /// Installs the log in a slot if it is a checkpoint that has just become complete. This may delete other logs.
@@ -19,17 +21,15 @@ impl States {
         let Some(new) = Checkpoint::in_log(&self.store, log) else { return };
         let root = self.root();
         // No value changes if this node has verified the proposal's digests, and has the checkpoint's parent installed.
-        let is_expected = self.folds.pledges.find(new.id).is_some_and(|pledge| pledge.is_checked)
-            && new.seal.parent == self.folds.checkpoint();
+        let is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == self.folds.installed.id();
         self.report_dropped_writes(cx, members, &new);
         self.drop_folded_entries(cx, &new, is_expected);
-        self.folds.installed = Some(new);
-        self.release_logs(cx, |states, log| states.is_replaced(&new, log));
+        self.folds.installed.set(new);
+        self.release_logs(cx, |store, log| replaces(&new, store, store.log(log).id()));
         self.store.mark_all_changed();
         self.folds.status.checkpoints += 1;
-        (self.folds.status.waits_for, self.folds.leading, self.folds.asked_at) = (None, None, None);
-        self.folds.has_handed_over = false;
-        self.folds.pledges.forget_below(new.id);
+        (self.folds.status.waits_for, self.folds.has_handed_over) = (None, false);
+        self.folds.votes.on_installed(new.id);
         self.end_era(new.id);
         self.restart_peer_check(cx);
         self.review_entries(cx, &new, is_expected);
@@ -39,7 +39,7 @@ impl States {
             self.sweep_closed_sets(cx, members);
         }
         self.note_root_change(cx.now(), root);
-        self.note_other_change(cx, members);
+        self.note_need(cx, members, Change::Other);
     }
 
     /// Drops the entries of sets in [closed](super) logs that have no effect any more.
@@ -50,18 +50,6 @@ impl States {
             let has_several_writers = self.others(&first).next().is_some();
             if let (Some(key), true) = (Key::new(first.key), has_several_writers) {
                 self.drop_spent_sets(cx, members, key.as_bytes());
-            }
-        }
-    }
-
-    /// Whether a checkpoint replaces a whole log.
-    pub(super) fn is_replaced(&self, by: &Checkpoint, log: LogSlot) -> bool {
-        let id = self.store.log(log).id();
-        match id.kind() {
-            LogKind::Named => false,
-            LogKind::Checkpoint => by.id.outranks(id),
-            LogKind::Values | LogKind::Totals => {
-                id.era() <= by.id.era() && by.line_of(&self.store, id).is_none_or(|line| line.fate == Fate::Folded)
             }
         }
     }
@@ -77,7 +65,7 @@ impl States {
             from = log.next();
             let id = self.store.log(log).id();
             let is_named = id.kind() == LogKind::Named;
-            if !(is_named && new.seal.named_lines > 0 || self.is_replaced(new, log)) {
+            if !(is_named && new.seal.named_lines > 0 || replaces(new, &self.store, id)) {
                 continue;
             }
             let (upto, mut next) = (new.version_of(&self.store, id), self.store.first_after(log, 0));
@@ -102,9 +90,9 @@ impl States {
     }
 
     /// Releases the logs that `is_released` selects, with all their entries.
-    pub(super) fn release_logs(&mut self, cx: &mut Context, is_released: impl Fn(&Self, LogSlot) -> bool) {
+    pub(super) fn release_logs(&mut self, cx: &mut Context, is_released: impl Fn(&Store, LogSlot) -> bool) {
         let (root, mut released) = (self.root(), self.take_log_marks());
-        self.store.logs().filter(|log| is_released(self, *log)).for_each(|log| released.insert(log));
+        self.store.logs().filter(|log| is_released(&self.store, *log)).for_each(|log| released.insert(log));
         for slot in self.store.used_slots() {
             let entry = *self.store.get(slot);
             match entry.stage() {

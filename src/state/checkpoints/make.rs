@@ -3,7 +3,9 @@
 use arrayvec::ArrayVec;
 
 use super::digests::is_covered;
+use super::kept::totals_to_keep;
 use super::lineage::Lineage;
+use super::need::Change;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::context::{Context, Timer};
 use crate::events::Key;
@@ -28,9 +30,10 @@ impl States {
     pub(super) fn make_checkpoint(&mut self, cx: &mut Context, members: &Members, id: LogId) {
         if !self.is_unused(id) {
             // Another process has written under this id, so the next proposal takes another one.
-            return self.note_other_change(cx, members);
+            return self.note_need(cx, members, Change::Other);
         }
-        let kept = self.totals_to_keep(id.era());
+        let mut kept = self.take_log_marks();
+        totals_to_keep(self, id.era(), &mut kept);
         let log = self.log_of(cx, members, id.owner, id.generation);
         let written = log.ok_or(Self::no_log_refusal(cx)).and_then(|log| {
             self.write_totals(cx, members, log, &kept)?;
@@ -46,56 +49,6 @@ impl States {
                 self.release_logs(cx, |_, other| Some(other) == log);
                 self.note_refusal(cx, members);
                 cx.arm(Timer::Fold, cx.now() + members.settle_time() * RETRY_AFTER);
-            }
-        }
-    }
-
-    /// Returns the logs whose [totals](crate::state::shared) a checkpoint of this era cannot replace:
-    ///
-    /// - A checkpoint has one entry for each key. If concurrent writes have different merge rules, it merges only those
-    ///   of one rule.
-    /// - An unset must stay as long as one of its targets can still be live.
-    ///
-    /// The caller must put the result back into `log_marks`.
-    pub(super) fn totals_to_keep(&mut self, era: u32) -> Marks<LogSlot> {
-        let mut kept = self.take_log_marks();
-        let store = &self.store;
-        let is_candidate = |held: &Held<'_>| is_total(held) && is_covered(&held.stamp, era);
-        let mut from = EntrySlot::FIRST;
-        while let Some(first) = self.next_key_with(from, is_candidate) {
-            from = first.slot.next();
-            if self.contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule) {
-                continue;
-            }
-            let all = || self.counting(first.key).filter(is_candidate);
-            let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
-            let rule = all().min_by_key(rank).map(|held| held.head.rule);
-            all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(store.get(held.slot).log()));
-        }
-        // Iterate to a fixed point: keeping one log may require keeping the logs that unset its totals.
-        loop {
-            let has_target = |held: Held<'_>, kept: &Marks<LogSlot>| {
-                held.named_stamps().any(|target| match target.log().kind() {
-                    LogKind::Checkpoint => false,
-                    LogKind::Totals => {
-                        target.log().era() > era
-                            || store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
-                    }
-                    LogKind::Named | LogKind::Values => target.log().era() > era || self.may_count(held.key, &target),
-                })
-            };
-            let mut is_last = true;
-            for log in store.logs() {
-                let id = store.log(log).id();
-                let mut held = store.entries_after(log, 0).filter_map(|slot| self.held_at(slot));
-                let may_go = id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(log);
-                if may_go && held.any(|held| has_target(held, &kept)) {
-                    kept.insert(log);
-                    is_last = false;
-                }
-            }
-            if is_last {
-                return kept;
             }
         }
     }
@@ -155,12 +108,12 @@ impl States {
         log: LogSlot,
         kept: &Marks<LogSlot>,
     ) -> Result<Seal, Refusal> {
-        let (parent, era) = (self.folds.installed, self.store.log(log).id().era());
+        let (parent, era) = (self.folds.installed.get(), self.store.log(log).id().era());
         let lines_in_entry =
             ((Store::entry_len_max(&cx.params.limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX);
         let mut seal =
-            Seal { parent: self.folds.checkpoint(), lines: 0, named_lines: 0, lines_in_entry: lines_in_entry as u32 };
-        let mut logs = core::mem::take(&mut self.folds.gains);
+            Seal { parent: self.folds.installed.id(), lines: 0, named_lines: 0, lines_in_entry: lines_in_entry as u32 };
+        let mut logs = core::mem::take(&mut self.folds.per_log);
         let lineage =
             parent.map(|parent| Lineage::of(&parent, &self.store, &cx.params.limits, &mut logs)).unwrap_or_default();
         logs.clear();
@@ -174,7 +127,7 @@ impl States {
                 next_inherited += 1;
                 continue;
             }
-            let own = logs.get(next_log).map(|log| self.line_about(LogSlot::new(*log), era, kept));
+            let own = logs.get(next_log).map(|log| line_about(self, LogSlot::new(*log), era, kept));
             if own == Some(None) {
                 next_log += 1;
                 continue;
@@ -204,21 +157,21 @@ impl States {
                 break Ok(seal);
             }
         };
-        self.folds.gains = logs;
+        self.folds.per_log = logs;
         written
     }
+}
 
-    /// Returns the record of a log for a checkpoint's list of source logs, or `None` if the log is not listed.
-    fn line_about(&self, log: LogSlot, era: u32, kept: &Marks<LogSlot>) -> Option<Line> {
-        let record = self.store.log(log);
-        let (id, mut held) = (record.id(), self.store.entries_after(log, 0).filter_map(|slot| self.held_at(slot)));
-        let (version, is_kept) = match id.kind() {
-            LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
-            LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),
-            LogKind::Totals => (record.complete, id.era() > era || kept.contains(log)),
-            LogKind::Checkpoint if self.is_installed(id) => (0, false),
-            LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
-        };
-        Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })
-    }
+/// Returns the record of a log for a checkpoint's list of source logs, or `None` if the log is not listed.
+fn line_about(keys: &States, log: LogSlot, era: u32, kept: &Marks<LogSlot>) -> Option<Line> {
+    let record = keys.store.log(log);
+    let (id, mut held) = (record.id(), keys.store.entries_after(log, 0).filter_map(|slot| keys.held_at(slot)));
+    let (version, is_kept) = match id.kind() {
+        LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
+        LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),
+        LogKind::Totals => (record.complete, id.era() > era || kept.contains(log)),
+        LogKind::Checkpoint if keys.is_installed(id) => (0, false),
+        LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
+    };
+    Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })
 }

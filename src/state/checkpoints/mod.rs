@@ -9,33 +9,43 @@
 //! - *Fold*: the compaction of all writer logs up to an [era](LogId::era). One member, the *leader*, proposes it and
 //!   collects votes.
 //! - *Checkpoint*: the result. It is a log with one merged total for each key, and a manifest of its source logs.
-//! - *Pledge*: a member's promise to list a proposed checkpoint as a target in its unsets (see `pledges`).
+//! - *Pledge*: a member's promise to list a proposed checkpoint as a target in its unsets (see `votes`).
 //! - *Closed* log: the installed checkpoint covers its era. *Void* log: that checkpoint has also replaced it.
 //! - *Absent* member: not up, but perhaps still running with writes that no other member has.
 //!
-//! A fold passes through `need`, `lead`, `vote`, `make` and `install`, in this order.
+//! A fold passes through `need`, `votes`, `make` and `install`, in this order. `votes` is a pure state machine, and
+//! `voting` connects it to the node.
 
 mod digests;
 mod dropped;
 mod install;
-mod lead;
+mod installed;
+mod kept;
 mod lineage;
 mod make;
 mod need;
-mod pledges;
 mod removed;
 mod room;
-mod vote;
+#[cfg(test)]
+mod tests;
+mod votes;
+mod voting;
 
 pub(crate) use removed::EVERY_MISSING_MEMBER;
 
+use core::hash::{Hash, Hasher};
+
 use super::States;
 use super::disk::Ticket;
-use super::encoding::{Checkpoint, Fate};
-use super::store::{LogId, LogKind, Stamp, Store};
-use crate::bounded::boxed_slice;
+use super::shared::values::Held;
+use super::shared::writer_logs::Role;
+use super::store::{LogId, Stamp, Store};
 use crate::config::Limits;
+use crate::context::Context;
+use crate::members::Members;
 use crate::types::{Instant, NodeId};
+use installed::Installed;
+use votes::Votes;
 
 /// The progress of folding, which compacts the logs of shared keys: see [`Node::folding`](crate::Node::folding).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -52,28 +62,15 @@ pub struct Folding {
 /// The installed [checkpoint](self) of this node, and its state as leader or voter of the next fold.
 #[derive(Debug)]
 pub(crate) struct Folds {
-    installed: Option<Checkpoint>,
+    installed: Installed,
     pub status: Folding,
-    pub pledges: pledges::Pledges,
-    /// The snapshot that will store this node's latest agreement to a proposed checkpoint on disk.
+    votes: Votes,
+    /// The snapshot that will store this node's latest pledge on disk.
     pledge_ticket: Option<Ticket>,
-    /// This node's proposal, if it leads a fold.
-    leading: Option<lead::Leading>,
-    /// The number of proposals that this process has made.
-    proposals: u32,
-    /// The vote of each member on this node's proposal, by slot.
-    votes: Box<[lead::Vote]>,
-    /// The time of the last request of another leader.
-    asked_at: Option<Instant>,
-    /// A rate limit: the earliest time at which this node computes digests for a leader again.
-    checks_from: Instant,
     need: need::Need,
-    /// For each log, the number of entries that a compaction would free.
-    gains: Vec<u32>,
+    /// Scratch space with a number for each log.
+    per_log: Vec<u32>,
     dropped: dropped::Dropped,
-    /// The last checkpoint that lost here against a concurrent one: the opening time up to which it covered logs, and
-    /// the time at which it lost.
-    replaced_rival: Option<(u32, Instant)>,
     /// Whether the previous process passed all its entries on to a member before it stopped, and this one is not ready yet.
     pub has_handed_over: bool,
     /// Whether this node has started from a snapshot.
@@ -87,19 +84,13 @@ pub(crate) struct Folds {
 impl Folds {
     pub(super) fn new(limits: &Limits, now: Instant) -> Self {
         Self {
-            installed: None,
+            installed: Installed::default(),
             status: Folding::default(),
-            pledges: pledges::Pledges::default(),
+            votes: Votes::new(limits.members as usize, now),
             pledge_ticket: None,
-            leading: None,
-            proposals: 0,
-            votes: boxed_slice(limits.members as usize, lead::Vote::None),
-            asked_at: None,
-            checks_from: now,
             need: need::Need::default(),
-            gains: Vec::with_capacity(Store::log_slots(limits)),
+            per_log: Vec::with_capacity(Store::log_slots(limits)),
             dropped: dropped::Dropped::new(limits),
-            replaced_rival: None,
             has_handed_over: false,
             is_restored: false,
             has_caught_up: false,
@@ -108,74 +99,104 @@ impl Folds {
     }
 
     pub(super) const fn memory_bytes(limits: &Limits) -> usize {
-        limits.members as usize * size_of::<lead::Vote>()
+        Votes::memory_bytes(limits.members as usize)
             + Store::log_slots(limits) * size_of::<u32>()
             + dropped::Dropped::memory_bytes(limits)
     }
 
-    /// Returns the id of the installed checkpoint.
-    fn checkpoint(&self) -> Option<LogId> {
-        self.installed.map(|installed| installed.id)
+    /// Returns this node's pledges, the oldest first.
+    pub(super) fn pledges(&self) -> &[votes::Pledge] {
+        self.votes.pledges()
+    }
+}
+
+/// The votes derive `Hash` for the model checker.
+impl Hash for LogId {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.owner, self.generation).hash(hasher);
     }
 }
 
 impl States {
-    /// Whether a log is that of the installed checkpoint.
+    /// See [`Installed::is`].
     pub(super) fn is_installed(&self, log: LogId) -> bool {
-        self.folds.checkpoint() == Some(log)
+        self.folds.installed.is(log)
     }
 
-    /// Whether a log is a checkpoint that is not installed here.
+    /// See [`Installed::is_pending`].
     pub(super) fn is_pending(&self, log: LogId) -> bool {
-        log.kind() == LogKind::Checkpoint && !self.is_installed(log)
+        self.folds.installed.is_pending(log)
     }
 
-    /// Whether a log is a checkpoint that this node would install once it is complete.
+    /// See [`Installed::awaits`].
     pub(super) fn is_awaited(&self, log: LogId) -> bool {
-        self.is_pending(log) && !self.is_void(log)
+        self.folds.installed.awaits(log)
     }
 
-    /// Whether a log is *closed*: it was opened no later than the time up to which the installed checkpoint compacts
-    /// logs. Only a writer that was cut off for a long time still writes to such a log.
+    /// See [`Installed::closes`].
     pub(super) fn is_closed(&self, log: LogId) -> bool {
-        self.folds.installed.is_some_and(|installed| log.era() <= installed.id.era())
+        self.folds.installed.closes(log)
     }
 
-    /// Whether a log is *void*: the installed checkpoint has replaced it, so its pages are ignored.
+    /// See [`Installed::voids`].
     pub(super) fn is_void(&self, log: LogId) -> bool {
-        let Some(installed) = self.folds.installed.filter(|_| self.is_closed(log)) else { return false };
-        match log.kind() {
-            LogKind::Named => false,
-            LogKind::Checkpoint => installed.id.outranks(log),
-            LogKind::Values | LogKind::Totals => {
-                self.store.find_log(log.owner, log.generation).is_none()
-                    && installed.line_of(&self.store, log).is_none_or(|line| line.fate == Fate::Folded)
-            }
-        }
+        self.folds.installed.voids(&self.store, log)
     }
 
-    /// Whether the installed checkpoint has replaced this write to a counter, maximum or minimum.
+    /// See [`Installed::has_folded`].
     pub(super) fn is_folded(&self, write: &Stamp) -> bool {
-        match write.log().kind() {
-            LogKind::Named => self.folds.installed.is_some_and(|installed| {
-                installed.seal.named_lines > 0 && write.version <= installed.version_of(&self.store, write.log())
-            }),
-            LogKind::Values => false,
-            LogKind::Totals | LogKind::Checkpoint => self.is_void(write.log()),
+        self.folds.installed.has_folded(&self.store, write)
+    }
+
+    /// See [`Installed::folded_version`].
+    pub(super) fn folded_version(&self, log: LogId) -> u64 {
+        self.folds.installed.folded_version(&self.store, log)
+    }
+
+    /// See [`Installed::last_generation`].
+    pub(super) fn last_folded_generation(&self, owner: NodeId) -> u32 {
+        self.folds.installed.last_generation(&self.store, owner)
+    }
+
+    /// Returns the proposed checkpoints that this node has agreed to, but not installed. When this node unsets a
+    /// counter, maximum or minimum, it lists them as overwritten.
+    pub(super) fn open_proposals(&self) -> impl Iterator<Item = LogId> + '_ {
+        self.folds.pledges().iter().map(|pledge| pledge.proposal).filter(|proposal| self.is_pending(*proposal))
+    }
+
+    /// Returns the opening time ([era](LogId::era)) up to which this node has stopped writing its logs.
+    pub(crate) const fn ended_era(&self) -> u32 {
+        self.writers.ended_era
+    }
+
+    /// Stops writing this node's logs that a checkpoint covers.
+    ///
+    /// Also stops writing its log of unsets, unless the checkpoint is still pending and all of these unsets list it as
+    /// overwritten. The next unset in that log would inherit their lists, and would be [reported as
+    /// late](States::report_if_late).
+    fn end_era(&mut self, checkpoint: LogId) {
+        self.writers.end_era(checkpoint.era());
+        let Some(id) = self.writers.open_log(Role::Unsets) else { return };
+        let entries =
+            self.store.find_log(id.owner, id.generation).into_iter().flat_map(|log| self.store.entries_after(log, 0));
+        let is_covered =
+            |held: &Held<'_>| self.is_pending(checkpoint) && held.named_stamps().any(|named| named.log() == checkpoint);
+        if entries.filter_map(|slot| self.held_at(slot)).any(|held| held.has_stamps() && !is_covered(&held)) {
+            self.writers.finish(id);
         }
     }
 
-    /// Returns the version up to which the installed checkpoint includes a writer's log that it has replaced. Returns 0
-    /// for all other logs.
-    pub(super) fn folded_version(&self, log: LogId) -> u64 {
-        let installed = self.folds.installed.filter(|_| log.kind().is_of_writer() && self.is_void(log));
-        installed.map_or(0, |installed| installed.version_of(&self.store, log))
-    }
-
-    /// Returns the highest generation of a member among the source logs of the installed checkpoint, or 0.
-    pub(super) fn last_folded_generation(&self, owner: NodeId) -> u32 {
-        let Some(installed) = self.folds.installed.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
-        let lines = (0..installed.seal.lines).map_while(|index| installed.line(&self.store, index));
-        lines.filter(|line| line.upto.owner == owner).map(|line| line.upto.life).max().unwrap_or(0)
+    /// Whether this node has joined during or after a compaction, and may still lack the checkpoint or some of its
+    /// input. It must not unset a counter, set, maximum or minimum then: the unset could miss the checkpoint, or remove
+    /// additions that this node never saw.
+    ///
+    /// Being ready does not prove that it has the input, since its seed may have lacked it. So it also waits for as long
+    /// as a leader asks for a vote that it cannot give.
+    pub(super) fn is_behind_fold(&self, cx: &Context, members: &Members) -> bool {
+        let (folds, has_pledged) = (&self.folds, self.open_proposals().next().is_some());
+        if !folds.has_caught_up {
+            return has_pledged || self.writers.ended_era > folds.installed.id().map_or(0, LogId::era);
+        }
+        has_pledged && folds.votes.lacks_input(cx.now(), members.settle_time())
     }
 }

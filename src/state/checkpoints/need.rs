@@ -3,7 +3,8 @@
 //! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
 //! the store is three quarters full. It covers the oldest eras, enough of them to free half of the reclaimable entries.
 
-use crate::bounded::{EntrySlot, LogSlot};
+use super::kept::totals_to_keep;
+use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::config::Limits;
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -26,129 +27,168 @@ pub(super) struct Need {
     has_refused: bool,
 }
 
+/// A change after which a fold may be needed.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Change {
+    /// An entry of a shared key was stored.
+    Stored,
+    /// There was no room for an entry.
+    Refused,
+    /// A member has come or gone, or a checkpoint was installed, so a fold may free more entries.
+    Other,
+}
+
+impl Need {
+    /// Records a change. Returns whether a store of this many entries has changed enough for a new check.
+    fn note(&mut self, change: Change, entries: u32) -> bool {
+        match change {
+            Change::Stored => self.stored = self.stored.saturating_add(1),
+            Change::Refused => self.has_refused = true,
+            Change::Other => self.has_changed = true,
+        }
+        self.has_changed || self.has_refused || self.stored.saturating_mul(2) >= entries / GAIN_PART
+    }
+}
+
 impl States {
-    /// Whether three quarters of any limit are used, or the store has `limits.state_owners` logs.
-    fn is_short_of_room(&self, limits: &Limits) -> bool {
-        self.is_filling(limits) || self.store.log_count() >= limits.state_owners
-    }
-
-    fn is_filling(&self, limits: &Limits) -> bool {
-        let store = &self.store;
-        let uses = [
-            (store.len() as usize, limits.state_keys as usize),
-            (store.bytes_used(), limits.state_bytes as usize),
-            (store.log_count() as usize, Store::own_logs_max(limits)),
-        ];
-        uses.iter().any(|(used, max)| used * 4 >= max * 3)
-    }
-
     /// Notes that an entry of a shared key was stored, which may make a compaction necessary.
     pub(in crate::state) fn note_contribution(&mut self, cx: &mut Context, members: &Members) {
-        self.folds.need.stored = self.folds.need.stored.saturating_add(1);
-        self.schedule_need_check(cx, members);
+        self.note_need(cx, members, Change::Stored);
     }
 
     /// Notes that there was no room for an entry.
     pub(in crate::state) fn note_refusal(&mut self, cx: &mut Context, members: &Members) {
-        self.folds.need.has_refused = true;
-        self.schedule_need_check(cx, members);
+        self.note_need(cx, members, Change::Refused);
     }
 
-    /// Notes a new checkpoint or membership change, after which a fold may free more entries.
-    pub(super) fn note_other_change(&mut self, cx: &mut Context, members: &Members) {
-        self.folds.need.has_changed = true;
-        self.schedule_need_check(cx, members);
-    }
-
-    fn schedule_need_check(&mut self, cx: &mut Context, members: &Members) {
-        let Need { stored, has_changed, has_refused } = self.folds.need;
-        let is_due = has_changed || has_refused || stored.saturating_mul(2) >= self.store.len() / GAIN_PART;
-        let may_gain = self.store.has_shared_keys() && (has_refused || self.is_short_of_room(&cx.params.limits));
-        if is_due && (may_gain || self.folds.status.waits_for.is_some()) && !cx.is_armed(Timer::Fold) {
-            cx.arm(Timer::Fold, cx.now() + self.wait_before_leading(cx, members));
+    /// Notes a change, and sets the timer if it is time to check for a fold.
+    pub(super) fn note_need(&mut self, cx: &mut Context, members: &Members, change: Change) {
+        let (store, is_due) = (&self.store, self.folds.need.note(change, self.store.len()));
+        let may_gain =
+            store.has_shared_keys() && (self.folds.need.has_refused || is_short_of_room(store, &cx.params.limits));
+        if is_due && (may_gain || self.folds.votes.waits_for().is_some()) && !cx.is_armed(Timer::Fold) {
+            let wait = self.folds.votes.wait_before_leading(&self.input_of_votes(cx, members));
+            cx.arm(Timer::Fold, cx.now() + wait);
         }
     }
 
-    /// If the store needs a compaction, returns the opening time ([era](LogId::era)) up to which it should cover logs.
+    /// If the store needs a compaction, returns the era up to which it should cover logs.
     pub(super) fn era_to_fold(&mut self, cx: &Context, members: &Members) -> Option<u32> {
-        let has_refused = core::mem::take(&mut self.folds.need).has_refused;
-        let limits = &cx.params.limits;
-        if !has_refused && !self.is_short_of_room(limits) {
+        let (has_refused, limits) = (core::mem::take(&mut self.folds.need).has_refused, &cx.params.limits);
+        if !has_refused && !is_short_of_room(&self.store, limits) {
             return None;
         }
-        self.count_gains(members);
-        let (store, gains) = (&self.store, &self.folds.gains);
-        let gain_up_to = |era: u32| -> u32 {
-            store.logs().filter(|log| store.log(*log).id().era() <= era).map(|log| gains[log.index()]).sum()
-        };
-        let total = gain_up_to(u32::MAX);
-        let has_many_logs = || gains.iter().filter(|gain| **gain > 0).count() >= limits.state_owners as usize;
-        let is_worth_it = total >= store.len() / GAIN_PART && (self.is_filling(limits) || has_many_logs());
-        if total == 0 || !has_refused && !is_worth_it {
-            return None;
-        }
-        let eras = store.logs().map(|log| store.log(log).id());
-        let last = eras.clone().map(|id| id.era()).max().unwrap_or(0);
-        let (mut low, mut high) = (0, last);
-        while low < high && !has_refused {
-            let middle = low + (high - low) / 2;
-            (low, high) = if gain_up_to(middle) >= total.div_ceil(2) { (low, middle) } else { (middle + 1, high) };
-        }
-        // The new checkpoint must outrank all known ones, including incomplete ones.
-        let checkpoints = eras.filter(|id| id.kind() == LogKind::Checkpoint);
-        let lowest = checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?;
-        // A log must stay if it unsets a write in a log that is too new for this compaction. If that leaves too little
-        // to free, compact all logs.
-        let era = high.max(lowest);
-        Some(if self.gain_of_fold(era) * 4 >= total { era } else { last.max(lowest) })
+        let (mut gains, mut kept) = (core::mem::take(&mut self.folds.per_log), self.take_log_marks());
+        count_gains(self, members, &mut gains, &mut kept);
+        let era = choose_era(&self.store, limits, &gains, has_refused, |era| {
+            totals_to_keep(self, era, &mut kept);
+            let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
+            folded.map(|log| gains[log.index()]).sum()
+        });
+        (self.folds.per_log, self.log_marks) = (gains, kept);
+        era
     }
+}
 
-    /// Returns the number of entries that a compaction of the logs opened up to the time `era` would free, as of the
-    /// last [`States::count_gains`].
-    fn gain_of_fold(&mut self, era: u32) -> u32 {
-        let kept = self.totals_to_keep(era);
-        let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
-        let gain = folded.map(|log| self.folds.gains[log.index()]).sum();
-        self.log_marks = kept;
-        gain
+/// Whether three quarters of any limit are used, or the store has `limits.state_owners` logs.
+fn is_short_of_room(store: &Store, limits: &Limits) -> bool {
+    is_filling(store, limits) || store.log_count() >= limits.state_owners
+}
+
+fn is_filling(store: &Store, limits: &Limits) -> bool {
+    let uses = [
+        (store.len() as usize, limits.state_keys as usize),
+        (store.bytes_used(), limits.state_bytes as usize),
+        (store.log_count() as usize, Store::own_logs_max(limits)),
+    ];
+    uses.iter().any(|(used, max)| used * 4 >= max * 3)
+}
+
+/// Returns the era up to which a fold should cover logs, if one is worth it. `gains` has the number of entries that
+/// each log would free by itself, and `gain_of_fold` returns the number that a fold up to an era really frees.
+fn choose_era(
+    store: &Store,
+    limits: &Limits,
+    gains: &[u32],
+    has_refused: bool,
+    gain_of_fold: impl FnOnce(u32) -> u32,
+) -> Option<u32> {
+    let gain_up_to = |era: u32| -> u32 {
+        store.logs().filter(|log| store.log(*log).id().era() <= era).map(|log| gains[log.index()]).sum()
+    };
+    let total = gain_up_to(u32::MAX);
+    let has_many_logs = || gains.iter().filter(|gain| **gain > 0).count() >= limits.state_owners as usize;
+    let is_worth_it = total >= store.len() / GAIN_PART && (is_filling(store, limits) || has_many_logs());
+    if total == 0 || !has_refused && !is_worth_it {
+        return None;
     }
+    let eras = store.logs().map(|log| store.log(log).id());
+    let last = eras.clone().map(|id| id.era()).max().unwrap_or(0);
+    let (mut low, mut high) = (0, last);
+    while low < high && !has_refused {
+        let middle = low + (high - low) / 2;
+        (low, high) = if gain_up_to(middle) >= total.div_ceil(2) { (low, middle) } else { (middle + 1, high) };
+    }
+    // The new checkpoint must outrank all known ones, including incomplete ones.
+    let checkpoints = eras.filter(|id| id.kind() == LogKind::Checkpoint);
+    let lowest = checkpoints.map(|id| id.era()).max().unwrap_or(0).checked_add(1)?;
+    // A log must stay if it unsets a write in a log that is too new for this compaction. If that leaves too little
+    // to free, compact all logs.
+    let era = high.max(lowest);
+    Some(if gain_of_fold(era) * 4 >= total { era } else { last.max(lowest) })
+}
 
-    /// Counts for each log the entries that a compaction would free. Leaves out what a running writer has added to a
-    /// counter, set, maximum or minimum, since the writer would write that again.
-    fn count_gains(&mut self, members: &Members) {
-        let kept = self.totals_to_keep(u32::MAX);
-        let mut gains = core::mem::take(&mut self.folds.gains);
-        gains.clear();
-        let store = &self.store;
-        let is_finished = |log: LogSlot| {
-            store.log(log).id().era() <= self.writers.ended_era || self.writer_slot(members, log).is_none()
+/// Counts for each log the entries that a compaction would free. Leaves out what a running writer has added to a
+/// counter, set, maximum or minimum, since the writer would write that again.
+fn count_gains(keys: &States, members: &Members, gains: &mut Vec<u32>, kept: &mut Marks<LogSlot>) {
+    totals_to_keep(keys, u32::MAX, kept);
+    gains.clear();
+    let store = &keys.store;
+    let is_finished =
+        |log: LogSlot| store.log(log).id().era() <= keys.writers.ended_era || keys.writer_slot(members, log).is_none();
+    for log in store.logs() {
+        let held = || store.entries_after(log, 0).filter_map(|slot| keys.held_at(slot));
+        let gain = match store.log(log).id().kind() {
+            LogKind::Named => held().filter(is_total).count(),
+            LogKind::Totals if !kept.contains(log) && is_finished(log) => held().count() + 1,
+            LogKind::Totals if !kept.contains(log) => held().filter(|held| held.head.absent).count(),
+            LogKind::Values => usize::from(held().next().is_none() && is_finished(log)),
+            LogKind::Totals | LogKind::Checkpoint => 0,
         };
-        for log in store.logs() {
-            let held = || store.entries_after(log, 0).filter_map(|slot| self.held_at(slot));
-            let gain = match store.log(log).id().kind() {
-                LogKind::Named => held().filter(is_total).count(),
-                LogKind::Totals if !kept.contains(log) && is_finished(log) => held().count() + 1,
-                LogKind::Totals if !kept.contains(log) => held().filter(|held| held.head.absent).count(),
-                LogKind::Values => usize::from(held().next().is_none() && is_finished(log)),
-                LogKind::Totals | LogKind::Checkpoint => 0,
-            };
-            gains.resize(log.index(), 0);
-            gains.push(if kept.contains(log) { 0 } else { gain as u32 });
+        gains.resize(log.index(), 0);
+        gains.push(if kept.contains(log) { 0 } else { gain as u32 });
+    }
+    // A writer's entry for a set can be freed if it has no element left, and the checkpoint covers its log.
+    let log_of = |held: &Held<'_>| store.get(held.slot).log();
+    let may_go = |held: &Held<'_>| is_set(held) && !keys.is_closed(held.stamp.log()) && is_finished(log_of(held));
+    let mut from = EntrySlot::FIRST;
+    while let Some(first) = keys.next_key_with(from, may_go) {
+        from = first.slot.next();
+        keys.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
+        let mut last = None;
+        for found in keys.elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
+        {
+            gains[log_of(&found.holder).index()] -= u32::from(may_go(&found.holder));
         }
-        // A writer's entry for a set can be freed if it has no element left, and the checkpoint covers its log.
-        let log_of = |held: &Held<'_>| store.get(held.slot).log();
-        let may_go = |held: &Held<'_>| is_set(held) && !self.is_closed(held.stamp.log()) && is_finished(log_of(held));
-        let mut from = EntrySlot::FIRST;
-        while let Some(first) = self.next_key_with(from, may_go) {
-            from = first.slot.next();
-            self.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
-            let mut last = None;
-            for found in
-                self.elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
-            {
-                gains[log_of(&found.holder).index()] -= u32::from(may_go(&found.holder));
-            }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_waits_for_enough_changes() {
+        let cases: [(&[Change], u32, bool, &str); 5] = [
+            (&[Change::Stored; 2], 64, true, "one entry in 32 is new"),
+            (&[Change::Stored], 64, false, "fewer are new"),
+            (&[Change::Refused], 64, true, "a write was refused"),
+            (&[Change::Other], 64, true, "a member has come or gone"),
+            (&[Change::Other, Change::Stored], 6_400, true, "an earlier change still counts"),
+        ];
+        for (changes, entries, is_due, reason) in cases {
+            let mut need = Need::default();
+            assert_eq!(changes.iter().fold(false, |_, change| need.note(*change, entries)), is_due, "{reason}");
         }
-        (self.folds.gains, self.log_marks) = (gains, kept);
     }
 }

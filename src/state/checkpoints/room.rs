@@ -24,10 +24,9 @@ impl States {
         let Some(log) = covered.min_by_key(|log| (has_contributions(*log), store.log(*log).id().era())) else {
             return false;
         };
-        match self.folds.pledges.find(id) {
-            // The checkpoint includes the evicted writes, but values will differ until it is complete.
-            Some(pledge) => pledge.is_checked = false,
-            None => self.report_after(cx, log, 0),
+        // After a pledge, the checkpoint includes the evicted writes, but values will differ until it is complete.
+        if !self.folds.votes.forget_check(id) {
+            self.report_after(cx, log, 0);
         }
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {

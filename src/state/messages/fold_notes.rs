@@ -69,7 +69,7 @@ fn age_ms(now: Instant, at: Instant) -> U32 {
 impl RawFoldNotes {
     pub(crate) fn of(states: &States, now: Instant) -> Self {
         let mut notes = Self { ended_era: states.ended_era().into(), ..Self::new_zeroed() };
-        for (raw, pledge) in notes.pledges.iter_mut().zip(states.folds.pledges.all()) {
+        for (raw, pledge) in notes.pledges.iter_mut().zip(states.folds.pledges()) {
             let cutoff_age_ms = pledge.cutoff.map_or(NO_CUTOFF.into(), |at| age_ms(now, at));
             let proposal = LogId::encode(Some(pledge.proposal));
             *raw = RawPledge { proposal, leader: pledge.leader.into(), number: pledge.number.into(), cutoff_age_ms };
@@ -81,13 +81,25 @@ impl RawFoldNotes {
         self.ended_era.get()
     }
 
-    pub(in crate::state) fn pledges(&self, now: Instant) -> impl Iterator<Item = Pledge> + '_ {
-        self.pledges.iter().filter_map(move |raw| {
-            let proposal = LogId::decode(&raw.proposal).filter(|id| id.kind() == LogKind::Checkpoint)?;
-            let age = Some(raw.cutoff_age_ms.get()).filter(|age| *age != NO_CUTOFF);
-            let cutoff = age.map(|age| now - Span::millis(age.into()));
-            Some(Pledge { proposal, leader: raw.leader.get(), number: raw.number.get(), cutoff, is_checked: false })
-        })
+    /// Returns each pledge with its proposal.
+    pub(in crate::state) fn pledges(&self) -> impl Iterator<Item = (LogId, &RawPledge)> {
+        let pledges = self.pledges.iter().filter_map(|raw| Some((LogId::decode(&raw.proposal)?, raw)));
+        pledges.filter(|(proposal, _)| proposal.kind() == LogKind::Checkpoint)
+    }
+}
+
+impl RawPledge {
+    pub(in crate::state) const fn leader(&self) -> u32 {
+        self.leader.get()
+    }
+
+    pub(in crate::state) const fn number(&self) -> u32 {
+        self.number.get()
+    }
+
+    pub(in crate::state) fn cutoff(&self, now: Instant) -> Option<Instant> {
+        let age = self.cutoff_age_ms.get();
+        (age != NO_CUTOFF).then(|| now - Span::millis(age.into()))
     }
 }
 
@@ -103,22 +115,6 @@ impl<'a> Body<'a> for FoldNotes<'a> {
 
 /// The number of leaders whose proposals a node remembers. Usually there is only one.
 pub(in crate::state) const PLEDGES_MAX: usize = 3;
-
-/// A node's agreement to a proposed checkpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pledge {
-    pub proposal: LogId,
-    /// The lower half of the leader's boot id.
-    pub leader: u32,
-    /// The number of the proposal among those of its leader. A later one replaces it.
-    pub number: u32,
-    /// The fold waits for members that became absent before this time. `None` until this node and the leader agree on
-    /// which members are up.
-    pub cutoff: Option<Instant>,
-    /// Whether this process has itself compared its logs with the leader's. It votes only then, and not on an agreement
-    /// that it has from a seed or a snapshot.
-    pub is_checked: bool,
-}
 
 impl States {
     /// Writes the notes for a node that joins.
