@@ -179,7 +179,7 @@ impl Design {
         let Member { replica, clock, .. } = members[host];
         if records.writes.len() < self.bounds.writes {
             let has_key = !(replica.entries(records) | replica.sum(records)).is_empty();
-            let eras = clock.max(replica.lowest_era(self.rules, records))..=self.last_era();
+            let eras = clock.max(replica.lowest_era(records))..=self.last_era();
             for new_log in eras.map(Some).chain(replica.open.map(|_| None)) {
                 steps.push(Step::Write { host, unsets: false, new_log });
                 steps.extend(has_key.then_some(Step::Write { host, unsets: true, new_log }));
@@ -193,14 +193,14 @@ impl Design {
     fn list_folding(self, Cluster { records, members, .. }: &Cluster, host: usize, steps: &mut Vec<Step>) {
         let (member, rules) = (&members[host], self.rules);
         if let Some(Proposal { checkpoint, confirmed }) = member.proposal {
-            if confirmed.len() as usize == HOSTS || self.bounds.has_accidents || !rules.has(Rule::AllConfirm) {
+            if confirmed.len() as usize == HOSTS || self.bounds.has_accidents {
                 let through = records.checkpoint(checkpoint).through;
                 let has_rival = records.checkpoints.iter().any(|other| other.through == through && other.luck != 0);
                 steps.push(Step::Commit { host, wins: true });
                 steps.extend(has_rival.then_some(Step::Commit { host, wins: false }));
             }
             for (host, voter) in members.iter().enumerate().filter(|(host, _)| !confirmed.has(*host as u8)) {
-                let knows_the_same = voter.processes == member.processes || !rules.has(Rule::SameProcesses);
+                let knows_the_same = voter.processes == member.processes;
                 let is_asked = voter.processes[host] == member.processes[host];
                 if is_asked && knows_the_same && voter.replica.agrees(rules, records, &member.replica, checkpoint) {
                     steps.push(Step::Confirm { host, checkpoint });
@@ -275,7 +275,7 @@ impl Design {
         let proposal = proposals.find(|open| open.checkpoint == checkpoint).expect("only proposals are confirmed");
         proposal.confirmed = proposal.confirmed | Set::of(host as u8);
         cluster.members[host].replica.pledge(self.rules, &cluster.records, checkpoint);
-        if host == RESTARTED && self.rules.has(Rule::PledgesAreStored) {
+        if host == RESTARTED {
             // A backup is a disk that has missed this write.
             if self.bounds.has_accidents {
                 cluster.disk.is_backup = true;
@@ -305,9 +305,7 @@ impl Design {
             if member.processes[other] != processes[other] && self.rules.has(Rule::RefuseFormerProcesses) {
                 member.mail[other] = Mail::default();
             }
-            if self.rules.has(Rule::PledgesAreInherited) {
-                member.replica.inherit(self.rules, &cluster.records, &replica);
-            }
+            member.replica.inherit(self.rules, &cluster.records, &replica);
             member.processes[other] = processes[other];
             if member.clock == 0 {
                 member.clock = clock;
@@ -327,7 +325,7 @@ impl Design {
             let is_outdated = is.proposal.is_none()
                 || is.replica.checkpoint != was.replica.checkpoint
                 || has_new_logs && self.rules.has(Rule::NewLogsVoidVotes)
-                || is.processes != was.processes && self.rules.has(Rule::NewProcessesVoidVotes);
+                || is.processes != was.processes;
             if luck != 0 || !is_outdated {
                 continue;
             }

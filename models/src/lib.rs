@@ -1,5 +1,6 @@
 //! A model of shared keys with eras and checkpoints, for the model checker `stateright`. `README.md` in this package
-//! has the promises, the rules, the bounds, and what the model leaves out.
+//! has the promises, the rules, the bounds, and what the model leaves out. It takes the outcome of the votes as given:
+//! `tests/folds` checks the engine's own code for them.
 //!
 //! - `rule`: the rules of the design. Each can be switched off, to show that it is needed.
 //! - `records`: writes and checkpoints, and the value that follows from them.

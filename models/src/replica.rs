@@ -61,15 +61,18 @@ impl Replica {
     }
 
     /// Returns the lowest era in which it may write.
-    pub fn lowest_era(&self, rules: Rules, records: &Records) -> Era {
-        let pledges = if rules.has(Rule::PledgeEndsEra) { self.pledges } else { Set::EMPTY };
-        (pledges | Set::of(self.checkpoint)).iter().map(|index| records.checkpoint(index).through).fold(0, Era::max) + 1
+    pub fn lowest_era(&self, records: &Records) -> Era {
+        (self.pledges | Set::of(self.checkpoint))
+            .iter()
+            .map(|index| records.checkpoint(index).through)
+            .fold(0, Era::max)
+            + 1
     }
 
     /// Finishes the open log if a new pledge or checkpoint demands it.
     fn finish_log(&mut self, rules: Rules, records: &Records) {
         let Some(last) = self.open.map(|index| records.write(index)) else { return };
-        if last.era < self.lowest_era(rules, records) || last.has_unset() && rules.has(Rule::PledgeEndsLogWithUnset) {
+        if last.era < self.lowest_era(records) || last.has_unset() && rules.has(Rule::PledgeEndsLogWithUnset) {
             self.open = None;
         }
     }
@@ -141,7 +144,7 @@ impl Replica {
         let old = |writes| records.up_to(records.checkpoint(proposal).through, writes);
         let unsets = records.unsets_before(proposal, self.entries(records));
         self.checkpoint == leader.checkpoint
-            && (old(self.known) == old(leader.known) || !rules.has(Rule::SameLogs))
+            && old(self.known) == old(leader.known)
             && (unsets.is_within(leader.known) || !rules.has(Rule::SameUnsets))
             && (old(self.dropped).is_within(leader.dropped) || !rules.has(Rule::SameEntries))
     }

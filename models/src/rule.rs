@@ -17,34 +17,20 @@ pub enum Rule {
     CheckpointBeforeUnset,
     /// A member takes late datagrams of a process whose successor it knows.
     RefuseFormerProcesses,
-    /// A leader does not wait for a member that has been away for a short time.
-    AllConfirm,
-    /// A member confirms although it has other versions of the logs to be folded.
-    SameLogs,
     /// A member confirms although it holds an unset of a later era that the leader lacks.
     SameUnsets,
     /// A member confirms although it has dropped an entry that the leader holds.
     SameEntries,
-    /// A member confirms although it knows other processes than the leader.
-    SameProcesses,
     /// A leader keeps its votes when it gets another version of a log to be folded.
     NewLogsVoidVotes,
-    /// A leader keeps its votes when it meets a new process.
-    NewProcessesVoidVotes,
     /// A checkpoint folds a log with an unset whose target it does not fold.
     KeepUnsetsOfLiveLogs,
-    /// A member goes on writing in an era that it has pledged.
-    PledgeEndsEra,
     /// A member replaces an entry with an unset from before a pledge or a checkpoint.
     PledgeEndsLogWithUnset,
     /// An unset does not name the checkpoints that its writer has pledged.
     UnsetNamesPledges,
     /// A member forgets its other pledges when it installs a checkpoint.
     PledgesOutliveRivals,
-    /// A member confirms before its pledge is on its disk.
-    PledgesAreStored,
-    /// A new process does not get the pledges of the members that it meets.
-    PledgesAreInherited,
     /// A member drops an entry because of an unset that names a pledge.
     PledgedUnsetsDropNothing,
     /// A member silently drops a write that the manifest does not list.
@@ -59,7 +45,7 @@ pub enum Rule {
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 19] = [
         Self::WriterIsProcess,
         Self::FounderUsesClock,
         Self::UnsetsStay,
@@ -67,20 +53,13 @@ impl Rule {
         Self::HigherCheckpointWins,
         Self::CheckpointBeforeUnset,
         Self::RefuseFormerProcesses,
-        Self::AllConfirm,
-        Self::SameLogs,
         Self::SameUnsets,
         Self::SameEntries,
-        Self::SameProcesses,
         Self::NewLogsVoidVotes,
-        Self::NewProcessesVoidVotes,
         Self::KeepUnsetsOfLiveLogs,
-        Self::PledgeEndsEra,
         Self::PledgeEndsLogWithUnset,
         Self::UnsetNamesPledges,
         Self::PledgesOutliveRivals,
-        Self::PledgesAreStored,
-        Self::PledgesAreInherited,
         Self::PledgedUnsetsDropNothing,
         Self::TellBeyondManifest,
         Self::TellLateUnsets,

@@ -89,15 +89,8 @@ fn need_for(rule: Rule) -> (Design, Promise) {
         Rule::SameEntries => (Bounds { has_drops: true, ..RESTART }, NothingBack),
         Rule::NewLogsVoidVotes => (Bounds { writes: 3, ..ONE_FOLD }, NothingLost),
         Rule::HigherCheckpointWins => (Bounds { writes: 1, ..ONE_FOLD }, NoNeedlessNotice),
-        Rule::AllConfirm | Rule::SameLogs | Rule::SameUnsets | Rule::PledgeEndsEra | Rule::UnsetNamesPledges => {
-            (ONE_FOLD, NoNeedlessNotice)
-        }
-        Rule::FounderUsesClock
-        | Rule::RefuseFormerProcesses
-        | Rule::SameProcesses
-        | Rule::NewProcessesVoidVotes
-        | Rule::PledgesAreInherited
-        | Rule::PledgesAreStored => (Bounds { writes: 1, ..DISK }, NoNeedlessNotice),
+        Rule::SameUnsets | Rule::UnsetNamesPledges => (ONE_FOLD, NoNeedlessNotice),
+        Rule::FounderUsesClock | Rule::RefuseFormerProcesses => (Bounds { writes: 1, ..DISK }, NoNeedlessNotice),
         Rule::PledgesOutliveRivals | Rule::CoveredRivalIsNoLoss => (RIVALS, NoNeedlessNotice),
         Rule::TellBeyondManifest => (Bounds { has_accidents: true, ..ONE_FOLD }, NothingLost),
         Rule::TellLateUnsets => (Bounds { has_accidents: true, ..ONE_FOLD }, NothingBack),
