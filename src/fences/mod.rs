@@ -9,15 +9,16 @@
 //! The voters agree by Paxos on the list of those that have a *seat* ([`Seating`]), because a mere count cannot tell a
 //! replaced voter from one that is cut off. A node that declares voters but has no fence takes part only in that.
 //!
-//! - `electorate`: finds the voters among the members, and decides what a majority is.
+//! - `electorate`: finds the voters among the members, and decides what a majority is. `counting` keeps it current.
 //! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
-//! - `given`: the votes that this node has given to others.
-//! - `poll`: the votes that this node has received.
+//! - `voting` gives votes to others, and `given` remembers them.
+//! - `requests` asks for votes, and `poll` holds those that have arrived.
 //! - `releases`: asks for the release of members that are down. `inquiry` has the questions of the program.
 //! - `stored`: the seats in a snapshot.
 
 mod agreement;
 mod choice;
+mod counting;
 mod declaration;
 mod electorate;
 mod given;
@@ -25,36 +26,27 @@ mod inquiry;
 pub(crate) mod messages;
 mod poll;
 mod releases;
+mod requests;
 pub(crate) mod seating;
 pub(crate) mod stored;
+mod voting;
 
 use crate::bounded::{MemberSlot, SetQueue};
 use crate::config::{Params, SeenVoters, Standing};
-use crate::context::{Context, Sender, Timer};
-use crate::events::Notice;
+use crate::context::{Context, Timer};
+use crate::members::Members;
 use crate::members::table::MembershipChange;
-use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId, Phase, Span};
-use crate::wire::State;
 use agreement::Agreement;
-use electorate::{Electorate, SEATS_VERSION, is_older};
-use given::{GivenVotes, Margin, Vote};
+use electorate::{Electorate, SEATS_VERSION};
+use given::{GivenVotes, Margin};
 use inquiry::Inquiry;
-use messages::seating::{OwnSeating, SeatingSection};
-use messages::seating_vote::RawSeatingVote;
-use messages::vote::RawVote;
-use messages::vote_request::RawVoteRequest;
-use poll::{Poll, ReceivedVote};
-use seating::{SEATS_MAX, Seating};
+use poll::Poll;
+use seating::Seating;
 
-/// The time between two requests to the same voter, in thousandths of a vote's lifetime. If two requests in a row are
-/// lost, the third one still renews the vote before it expires.
-const REQUEST_INTERVAL_PERMILLE: u64 = 300;
 /// A vote names the voter's list of voters by a hash. This many recent hashes are accepted, since one change of the
 /// list takes three steps.
 const DIGESTS_KEPT: usize = 4;
-/// The grace period in which a node learns of the members in a new list of voters, in probe intervals.
-const NEWS_INTERVALS: u32 = 4;
 /// The delay from a membership change to the recount of the voters, for each member in the table. So recounting takes a
 /// bounded share of the time while thousands of members join.
 const COUNT_DELAY: Span = Span::micros(10);
@@ -186,106 +178,6 @@ impl Fences {
         }
     }
 
-    /// Counts the voters again if members have changed. Declares the agreed list of voters invalid if too few of them
-    /// are left to ever change it.
-    fn refresh(&mut self, cx: &mut Context, members: &Members) {
-        if !core::mem::take(&mut self.is_outdated) {
-            return;
-        }
-        self.count(cx, members);
-        let Seating { is_void, seats, .. } = &self.seating;
-        if cx.phase() == Phase::Joined && !is_void && !self.electorate.can_agree(members, seats) {
-            self.void_seats(cx, members);
-        }
-    }
-
-    /// Declares the agreed list of voters invalid. Until the next agreement, a majority is computed from their number.
-    fn void_seats(&mut self, cx: &mut Context, members: &Members) {
-        let remaining = self.seating.seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
-        self.adopt(cx, members, Seating::new(self.seating.epoch, true, remaining));
-    }
-
-    /// Declares the agreed list of voters invalid if so many proposed voters have left that no member can get a fence.
-    /// A majority of the listed voters must hold that proposal, so that no member elsewhere still gets a fence by the
-    /// list.
-    fn give_up_lost_proposal(&mut self, cx: &mut Context, members: &Members) {
-        let seats = &self.seating.seats;
-        let is_known = || self.own_poll.until_among(seats, seating::majority_of(seats.len()), false) > cx.now();
-        if !self.seating.is_void && self.electorate.is_proposal_lost(&self.seating) && is_known() {
-            self.void_seats(cx, members);
-        }
-    }
-
-    /// Records the proposed voters that the sender has seen leave. A proposal travels with this knowledge, since it may outlive
-    /// all members that have seen the departures.
-    fn learn_departures(&mut self, members: &Members, section: &SeatingSection<'_>) {
-        let was_lost = self.electorate.is_proposal_lost(&self.seating);
-        for id in section.left().filter(|id| self.seating.proposal.contains(id)) {
-            let is_up = members.table.find(id).is_some_and(|slot| members.table.get(slot).state.is_up());
-            if !is_up {
-                self.electorate.note_left(id);
-            }
-        }
-        self.note_if_proposal_lost(was_lost);
-    }
-
-    /// Drops the votes if the proposed list of voters has just lost its majority. From here on, a vote counts only if it
-    /// shows that the voter knows that list.
-    fn note_if_proposal_lost(&mut self, was_lost: bool) {
-        if self.electorate.is_proposal_lost(&self.seating) && !was_lost {
-            self.own_poll.clear();
-        }
-    }
-
-    /// Counts the voters, and drops the votes of members that are no voters any more.
-    fn count(&mut self, cx: &mut Context, members: &Members) {
-        let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
-        let was_proposal_lost = self.electorate.is_proposal_lost(&self.seating);
-        self.electorate.update(members, &self.seating);
-        self.note_if_proposal_lost(was_proposal_lost);
-        let (electorate, seating) = (&self.electorate, &self.seating);
-        let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
-        self.own_poll.retain(counts);
-        self.release_poll.retain(counts);
-        self.inquiry.poll.retain(counts);
-        if self.seating.is_void && self.electorate.counted() < counted {
-            self.delay_releases(cx);
-        }
-        if cx.phase() == Phase::Joined && self.electorate.summary() != summary {
-            self.agreement.hurry(cx);
-        }
-    }
-
-    /// Installs a newer [`Seating`]. If the voters differ, recounts them, and for a while declares no member to be
-    /// without a fence.
-    fn adopt(&mut self, cx: &mut Context, members: &Members, seating: Seating) {
-        if seating == self.seating {
-            return;
-        }
-        self.digests.rotate_right(1);
-        self.digests[0] = seating.digest();
-        let former = core::mem::replace(&mut self.seating, seating);
-        if former.rank() != self.seating.rank() {
-            let seen = self.electorate.seen();
-            self.electorate.note_seats(members, &former, &self.seating);
-            self.count(cx, members);
-            let standings = [seen, self.electorate.seen()].map(|seen| seen.standing());
-            if !former.is_void && !self.seating.is_void && standings == [Standing::Majority, Standing::Minority] {
-                self.former_count = Some((seen, cx.now() + cx.params.probe_interval * NEWS_INTERVALS));
-            }
-            self.delay_releases(cx);
-            // The new list of voters may be out of date already.
-            self.is_outdated = true;
-            self.agreement.note_new_seats(cx, self.ttl);
-        }
-    }
-
-    /// Declares no member to be without a fence until all votes given so far have expired.
-    fn delay_releases(&mut self, cx: &Context) {
-        self.releases_from = cx.now() + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
-        self.inquiry.forget_releases();
-    }
-
     /// Recounts the voters, reports a change of this node's fence, requests the next votes, and drives the agreement on
     /// the [`Seating`].
     pub(crate) fn on_fence_timer(&mut self, cx: &mut Context, members: &Members) {
@@ -310,196 +202,6 @@ impl Fences {
         }
         if let Some(at) = self.ttl.map(|_| self.poll_at).into_iter().chain(self.agreement.retry_at).min() {
             cx.arm_earlier(Timer::Fence, at);
-        }
-    }
-
-    /// Requests votes again soon if some were ignored for naming an unknown list of voters, which may be known by now.
-    fn repeat_missed_poll(&mut self, cx: &mut Context) {
-        if core::mem::take(&mut self.has_missed_a_vote) {
-            self.poll_at = self.poll_at.min(cx.now() + self.request_interval() / 8);
-            cx.arm_earlier(Timer::Fence, self.poll_at);
-        }
-    }
-
-    fn request_interval(&self) -> Span {
-        self.ttl.unwrap_or_default().permille(REQUEST_INTERVAL_PERMILLE)
-    }
-
-    /// Asks the next batch of voters for a vote about `subject`. Returns the wait before the following batch.
-    fn request_votes(&mut self, cx: &mut Context, members: &Members, purpose: Purpose, subject: NodeId) -> Span {
-        let vote = if purpose == Purpose::OwnFence { Vote::Fence } else { Vote::Release };
-        let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
-        let may_vote = self.may_give(now, vote) && self.has_room_for(now, members, subject);
-        let voters = self.electorate.up();
-        let turn = match purpose {
-            Purpose::OwnFence => self.own_poll.next_voters(voters.len()),
-            Purpose::Release => self.release_poll.next_voters(voters.len()),
-            Purpose::Inquiry => self.inquiry.poll.next_voters(voters.len()),
-        };
-        // The wait gets jitter, so that nodes that started together do not stay in step.
-        let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
-        let has_older = voters[turn.clone()].iter().any(|slot| is_older(members.table.get(*slot)));
-        let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
-        let wait = wait.permille(1_000 - u64::from(cx.rng.below(100)));
-        let mut votes_itself = false;
-        for slot in &voters[turn] {
-            if *slot == LOCAL_SLOT {
-                votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
-                continue;
-            }
-            // A voter that has just started may have no other way to learn the agreed list of voters.
-            let voter = members.table.get(*slot);
-            let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
-            if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
-                cx.push(members.outgoing(*slot, OwnSeating { asks: false }.into()));
-            }
-            cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
-        }
-        if votes_itself {
-            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.is_informed };
-            self.count_vote(cx, members, subject, vote);
-        }
-        wait
-    }
-
-    /// Whether this voter sends the whole list of voters with each vote. It does so while it knows a valid list, but
-    /// may not yet name it by its hash in votes (see `is_informed`).
-    const fn sends_seating_with_votes(&self) -> bool {
-        !self.is_informed && !self.seating.is_void
-    }
-
-    /// Whether this kind of vote may be given now. Votes that release a dead member are withheld while a change of the
-    /// voters is pending or imminent, because the change must wait until all such votes have expired.
-    fn may_give(&self, now: Instant, vote: Vote) -> bool {
-        let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
-        vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
-    }
-
-    /// Whether this voter has room for a vote about `subject`; see [`UNKNOWN_RELEASES_MAX`].
-    fn has_room_for(&self, now: Instant, members: &Members, subject: NodeId) -> bool {
-        members.table.find(subject).is_some() || self.given_votes.releases(now) < UNKNOWN_RELEASES_MAX
-    }
-
-    /// Whether a member died before the one at `newcomer` had joined, and may still hold a fence by a vote of this node.
-    /// A newcomer never hears of such a member, so its first fence waits until that vote has expired.
-    fn has_missed_a_holder(&self, now: Instant, members: &Members, newcomer: MemberSlot) -> bool {
-        let joined_at = members.table.get(newcomer).settles_or_down_at;
-        members.roster.down().iter().map(|slot| members.table.get(*slot)).any(|member| {
-            member.state == State::Dead
-                && member.settles_or_down_at < joined_at
-                && self.given_votes.backs_fence(now, member.id)
-        })
-    }
-
-    /// Gives the sender the vote that it requests, unless the member table or an earlier vote of this node contradicts
-    /// it.
-    pub(crate) fn on_vote_request(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        request: &RawVoteRequest,
-    ) {
-        let Some(ttl) = self.ttl else { return };
-        let (now, subject) = (cx.now(), request.subject());
-        // A member that asks about itself wants a fence. One that asks about another member wants it confirmed that the
-        // other holds none.
-        let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
-        let is_up = releases::is_up(members, subject);
-        let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
-        let misleads = if self.seating.is_void {
-            // The requester may not know the voters across a partition, and mistake its side for a majority.
-            self.knows_seats && self.electorate.is_outnumbered()
-        } else {
-            // A requester of an older protocol version would count the vote even if this voter is not in the agreed
-            // list yet.
-            asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
-        };
-        let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
-        let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
-        let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(now, members, slot));
-        let may_give = self.may_give(now, vote) && self.has_room_for(now, members, subject);
-        if may_vote && !misleads && !waits && may_give && self.given_votes.give(now, subject, vote, ttl) {
-            if let (Vote::Fence, Some(slot)) = (vote, newcomer) {
-                self.given_votes.note_instance(subject, members.table.get(slot).boot);
-            }
-            cx.counters.votes_given += 1;
-            let answer = if self.knows_seats && self.is_informed && !asker_is_older {
-                RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
-            } else {
-                request.answer(ttl).into()
-            };
-            if let Err(reason) = cx.answer(sender, answer) {
-                cx.counters.count_drop(reason);
-            }
-        } else {
-            cx.counters.votes_refused += 1;
-        }
-    }
-
-    /// Counts a received vote. Its lifetime began when this node sent the request. `digest` is the hash of the voter's
-    /// [`Seating`], if the vote has one.
-    pub(crate) fn on_vote(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        (vote, digest): (&RawVote, Option<u32>),
-    ) {
-        let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
-        self.refresh(cx, members);
-        if !self.electorate.up().contains(&slot) || vote.sent() > cx.now() {
-            return;
-        }
-        if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
-            cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
-            // The voter may know a list of voters among which this node has no majority.
-            if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(&self.seating) {
-                self.has_missed_a_vote = true;
-                return;
-            }
-        }
-        let is_older = self.knows_seats && is_older(members.table.get(slot));
-        let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
-        // A voter of an older protocol version takes no part in Paxos, so it cannot have forgotten a proposal.
-        let is_informed = is_older || digest.is_some();
-        let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
-        self.count_vote(cx, members, vote.subject(), received);
-    }
-
-    /// Counts a vote. If this makes a majority, extends the fence of this node, or reports that the member `subject`
-    /// holds no fence any more.
-    fn count_vote(&mut self, cx: &mut Context, members: &Members, subject: NodeId, vote: ReceivedVote) {
-        let now = cx.now();
-        if subject == cx.me.id {
-            let is_first = !self.own_poll.has_vote(vote.voter, now) && vote.until > now;
-            if is_first && cx.phase() == Phase::Joined && self.electorate.up().len() <= SEATS_MAX {
-                self.agreement.hurry(cx);
-            }
-            self.own_poll.count_vote(vote);
-            self.valid_until = self.valid_until.max(self.electorate.majority_until(&self.seating, &self.own_poll));
-            self.is_informed |= self.is_valid(cx);
-            self.notify_if_changed(cx);
-        } else {
-            self.count_release(cx, members, subject, vote);
-        }
-    }
-
-    /// Whether the fence of this node is valid now.
-    fn is_valid(&self, cx: &Context) -> bool {
-        cx.phase() == Phase::Joined && cx.now() < self.valid_until
-    }
-
-    /// Emits a notice if the fence of this node has become valid or invalid. While it is valid, makes sure that the
-    /// timer fires when it ends.
-    fn notify_if_changed(&mut self, cx: &mut Context) {
-        let valid = self.is_valid(cx);
-        if valid {
-            cx.arm_earlier(Timer::Fence, self.valid_until);
-        }
-        if valid != self.was_valid {
-            self.was_valid = valid;
-            cx.notify(Notice::Fence { valid });
         }
     }
 }

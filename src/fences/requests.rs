@@ -1,0 +1,141 @@
+//! Requests votes, counts those that arrive, and extends the fence of this node.
+
+use super::electorate::is_older;
+use super::given::{Margin, Vote};
+use super::messages::seating::OwnSeating;
+use super::messages::vote::RawVote;
+use super::messages::vote_request::RawVoteRequest;
+use super::poll::ReceivedVote;
+use super::seating::SEATS_MAX;
+use super::{Fences, Purpose};
+use crate::context::{Context, Sender, Timer};
+use crate::events::Notice;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::types::{NodeId, Phase, Span};
+
+/// The time between two requests to the same voter, in thousandths of a vote's lifetime. If two requests in a row are
+/// lost, the third one still renews the vote before it expires.
+const REQUEST_INTERVAL_PERMILLE: u64 = 300;
+
+impl Fences {
+    pub(super) fn request_interval(&self) -> Span {
+        self.ttl.unwrap_or_default().permille(REQUEST_INTERVAL_PERMILLE)
+    }
+
+    /// Asks the next batch of voters for a vote about `subject`. Returns the wait before the following batch.
+    pub(super) fn request_votes(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        purpose: Purpose,
+        subject: NodeId,
+    ) -> Span {
+        let vote = if purpose == Purpose::OwnFence { Vote::Fence } else { Vote::Release };
+        let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
+        let may_vote = self.may_give(now, vote) && self.has_room_for(now, members, subject);
+        let voters = self.electorate.up();
+        let turn = match purpose {
+            Purpose::OwnFence => self.own_poll.next_voters(voters.len()),
+            Purpose::Release => self.release_poll.next_voters(voters.len()),
+            Purpose::Inquiry => self.inquiry.poll.next_voters(voters.len()),
+        };
+        // The wait gets jitter, so that nodes that started together do not stay in step.
+        let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
+        let has_older = voters[turn.clone()].iter().any(|slot| is_older(members.table.get(*slot)));
+        let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
+        let wait = wait.permille(1_000 - u64::from(cx.rng.below(100)));
+        let mut votes_itself = false;
+        for slot in &voters[turn] {
+            if *slot == LOCAL_SLOT {
+                votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
+                continue;
+            }
+            // A voter that has just started may have no other way to learn the agreed list of voters.
+            let voter = members.table.get(*slot);
+            let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
+            if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
+                cx.push(members.outgoing(*slot, OwnSeating { asks: false }.into()));
+            }
+            cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
+        }
+        if votes_itself {
+            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.is_informed };
+            self.count_vote(cx, members, subject, vote);
+        }
+        wait
+    }
+
+    /// Requests votes again soon if some were ignored for naming an unknown list of voters, which may be known by now.
+    pub(super) fn repeat_missed_poll(&mut self, cx: &mut Context) {
+        if core::mem::take(&mut self.has_missed_a_vote) {
+            self.poll_at = self.poll_at.min(cx.now() + self.request_interval() / 8);
+            cx.arm_earlier(Timer::Fence, self.poll_at);
+        }
+    }
+
+    /// Counts a received vote. Its lifetime began when this node sent the request. `digest` is the hash of the voter's
+    /// [`Seating`], if the vote has one.
+    pub(crate) fn on_vote(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        (vote, digest): (&RawVote, Option<u32>),
+    ) {
+        let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
+        self.refresh(cx, members);
+        if !self.electorate.up().contains(&slot) || vote.sent() > cx.now() {
+            return;
+        }
+        if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
+            cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
+            // The voter may know a list of voters among which this node has no majority.
+            if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(&self.seating) {
+                self.has_missed_a_vote = true;
+                return;
+            }
+        }
+        let is_older = self.knows_seats && is_older(members.table.get(slot));
+        let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
+        // A voter of an older protocol version takes no part in Paxos, so it cannot have forgotten a proposal.
+        let is_informed = is_older || digest.is_some();
+        let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
+        self.count_vote(cx, members, vote.subject(), received);
+    }
+
+    /// Counts a vote. If this makes a majority, extends the fence of this node, or reports that the member `subject`
+    /// holds no fence any more.
+    fn count_vote(&mut self, cx: &mut Context, members: &Members, subject: NodeId, vote: ReceivedVote) {
+        let now = cx.now();
+        if subject == cx.me.id {
+            let is_first = !self.own_poll.has_vote(vote.voter, now) && vote.until > now;
+            if is_first && cx.phase() == Phase::Joined && self.electorate.up().len() <= SEATS_MAX {
+                self.agreement.hurry(cx);
+            }
+            self.own_poll.count_vote(vote);
+            self.valid_until = self.valid_until.max(self.electorate.majority_until(&self.seating, &self.own_poll));
+            self.is_informed |= self.is_valid(cx);
+            self.notify_if_changed(cx);
+        } else {
+            self.count_release(cx, members, subject, vote);
+        }
+    }
+
+    /// Whether the fence of this node is valid now.
+    pub(super) fn is_valid(&self, cx: &Context) -> bool {
+        cx.phase() == Phase::Joined && cx.now() < self.valid_until
+    }
+
+    /// Emits a notice if the fence of this node has become valid or invalid. While it is valid, makes sure that the
+    /// timer fires when it ends.
+    pub(super) fn notify_if_changed(&mut self, cx: &mut Context) {
+        let valid = self.is_valid(cx);
+        if valid {
+            cx.arm_earlier(Timer::Fence, self.valid_until);
+        }
+        if valid != self.was_valid {
+            self.was_valid = valid;
+            cx.notify(Notice::Fence { valid });
+        }
+    }
+}

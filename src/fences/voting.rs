@@ -1,0 +1,89 @@
+//! Answers the vote requests of other members.
+
+use super::electorate::is_older;
+use super::given::Vote;
+use super::messages::seating_vote::RawSeatingVote;
+use super::messages::vote_request::RawVoteRequest;
+use super::{Fences, UNKNOWN_RELEASES_MAX, releases};
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Sender};
+use crate::members::Members;
+use crate::types::{Instant, NodeId, Phase};
+use crate::wire::State;
+
+impl Fences {
+    /// Gives the sender the vote that it requests, unless the member table or an earlier vote of this node contradicts
+    /// it.
+    pub(crate) fn on_vote_request(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        request: &RawVoteRequest,
+    ) {
+        let Some(ttl) = self.ttl else { return };
+        let (now, subject) = (cx.now(), request.subject());
+        // A member that asks about itself wants a fence. One that asks about another member wants it confirmed that the
+        // other holds none.
+        let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
+        let is_up = releases::is_up(members, subject);
+        let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
+        let misleads = if self.seating.is_void {
+            // The requester may not know the voters across a partition, and mistake its side for a majority.
+            self.knows_seats && self.electorate.is_outnumbered()
+        } else {
+            // A requester of an older protocol version would count the vote even if this voter is not in the agreed
+            // list yet.
+            asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
+        };
+        let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
+        let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
+        let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(now, members, slot));
+        let may_give = self.may_give(now, vote) && self.has_room_for(now, members, subject);
+        if may_vote && !misleads && !waits && may_give && self.given_votes.give(now, subject, vote, ttl) {
+            if let (Vote::Fence, Some(slot)) = (vote, newcomer) {
+                self.given_votes.note_instance(subject, members.table.get(slot).boot);
+            }
+            cx.counters.votes_given += 1;
+            let answer = if self.knows_seats && self.is_informed && !asker_is_older {
+                RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
+            } else {
+                request.answer(ttl).into()
+            };
+            if let Err(reason) = cx.answer(sender, answer) {
+                cx.counters.count_drop(reason);
+            }
+        } else {
+            cx.counters.votes_refused += 1;
+        }
+    }
+
+    /// Whether this voter sends the whole list of voters with each vote. It does so while it knows a valid list, but
+    /// may not yet name it by its hash in votes (see `is_informed`).
+    pub(super) const fn sends_seating_with_votes(&self) -> bool {
+        !self.is_informed && !self.seating.is_void
+    }
+
+    /// Whether this kind of vote may be given now. Votes that release a dead member are withheld while a change of the
+    /// voters is pending or imminent, because the change must wait until all such votes have expired.
+    pub(super) fn may_give(&self, now: Instant, vote: Vote) -> bool {
+        let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
+        vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
+    }
+
+    /// Whether this voter has room for a vote about `subject`; see [`UNKNOWN_RELEASES_MAX`].
+    pub(super) fn has_room_for(&self, now: Instant, members: &Members, subject: NodeId) -> bool {
+        members.table.find(subject).is_some() || self.given_votes.releases(now) < UNKNOWN_RELEASES_MAX
+    }
+
+    /// Whether a member died before the one at `newcomer` had joined, and may still hold a fence by a vote of this node.
+    /// A newcomer never hears of such a member, so its first fence waits until that vote has expired.
+    fn has_missed_a_holder(&self, now: Instant, members: &Members, newcomer: MemberSlot) -> bool {
+        let joined_at = members.table.get(newcomer).settles_or_down_at;
+        members.roster.down().iter().map(|slot| members.table.get(*slot)).any(|member| {
+            member.state == State::Dead
+                && member.settles_or_down_at < joined_at
+                && self.given_votes.backs_fence(now, member.id)
+        })
+    }
+}
