@@ -3,7 +3,8 @@
 use super::Fences;
 use super::given::Margin;
 use super::messages::seating::SeatingSection;
-use super::seating::{self, Seating};
+use super::seats::majority::majority_until;
+use super::seats::seating::Seating;
 use crate::config::Standing;
 use crate::context::Context;
 use crate::members::Members;
@@ -20,25 +21,23 @@ impl Fences {
             return;
         }
         self.count(cx, members);
-        let Seating { is_void, seats, .. } = &self.seating;
+        let Seating { is_void, seats, .. } = self.seating();
         if cx.phase() == Phase::Joined && !is_void && !self.electorate.can_agree(members, seats) {
             self.void_seats(cx, members);
         }
     }
 
-    /// Declares the agreed list of voters invalid. Until the next agreement, a majority is computed from their number.
     fn void_seats(&mut self, cx: &mut Context, members: &Members) {
-        let remaining = self.seating.seats.iter().copied().filter(|id| !self.electorate.is_gone(*id)).collect();
-        self.adopt(cx, members, Seating::new(self.seating.epoch, true, remaining));
+        let replaced = self.agreement.void(|id| self.electorate.is_gone(id));
+        self.note_seating(cx, members, replaced);
     }
 
     /// Declares the agreed list of voters invalid if so many proposed voters have left that no member can get a fence.
     /// A majority of the listed voters must hold that proposal, so that no member elsewhere still gets a fence by the
     /// list.
     pub(super) fn give_up_lost_proposal(&mut self, cx: &mut Context, members: &Members) {
-        let seats = &self.seating.seats;
-        let is_known = || self.own_poll.until_among(seats, seating::majority_of(seats.len()), false) > cx.now();
-        if !self.seating.is_void && self.electorate.is_proposal_lost(&self.seating) && is_known() {
+        let is_known = || majority_until(&self.seating().seats, self.own_poll.votes(), false) > cx.now();
+        if !self.seating().is_void && self.electorate.is_proposal_lost(self.seating()) && is_known() {
             self.void_seats(cx, members);
         }
     }
@@ -46,8 +45,8 @@ impl Fences {
     /// Records the proposed voters that the sender has seen leave. A proposal travels with this knowledge, since it may outlive
     /// all members that have seen the departures.
     pub(super) fn learn_departures(&mut self, members: &Members, section: &SeatingSection<'_>) {
-        let was_lost = self.electorate.is_proposal_lost(&self.seating);
-        for id in section.left().filter(|id| self.seating.proposal.contains(id)) {
+        let was_lost = self.electorate.is_proposal_lost(self.seating());
+        for id in section.left().filter(|id| self.agreement.seating().proposal.contains(id)) {
             let is_up = members.table.find(id).is_some_and(|slot| members.table.get(slot).state.is_up());
             if !is_up {
                 self.electorate.note_left(id);
@@ -59,7 +58,7 @@ impl Fences {
     /// Drops the votes if the proposed list of voters has just lost its majority. From here on, a vote counts only if it
     /// shows that the voter knows that list.
     fn note_if_proposal_lost(&mut self, was_lost: bool) {
-        if self.electorate.is_proposal_lost(&self.seating) && !was_lost {
+        if self.electorate.is_proposal_lost(self.seating()) && !was_lost {
             self.own_poll.clear();
         }
     }
@@ -67,43 +66,41 @@ impl Fences {
     /// Counts the voters, and drops the votes of members that are no voters any more.
     fn count(&mut self, cx: &mut Context, members: &Members) {
         let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
-        let was_proposal_lost = self.electorate.is_proposal_lost(&self.seating);
-        self.electorate.update(members, &self.seating);
+        let was_proposal_lost = self.electorate.is_proposal_lost(self.seating());
+        self.electorate.update(members, self.agreement.seating());
         self.note_if_proposal_lost(was_proposal_lost);
-        let (electorate, seating) = (&self.electorate, &self.seating);
+        let (electorate, seating) = (&self.electorate, self.agreement.seating());
         let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
         self.own_poll.retain(counts);
         self.release_poll.retain(counts);
         self.inquiry.poll.retain(counts);
-        if self.seating.is_void && self.electorate.counted() < counted {
+        if self.seating().is_void && self.electorate.counted() < counted {
             self.delay_releases(cx);
         }
         if cx.phase() == Phase::Joined && self.electorate.summary() != summary {
-            self.agreement.hurry(cx);
+            self.hurry(cx);
         }
     }
 
-    /// Installs a newer [`Seating`]. If the voters differ, recounts them, and for a while declares no member to be
-    /// without a fence.
-    pub(super) fn adopt(&mut self, cx: &mut Context, members: &Members, seating: Seating) {
-        if seating == self.seating {
-            return;
-        }
+    /// Draws the consequences if the agreement has replaced its [`Seating`]. If the voters differ, recounts them, and for
+    /// a while declares no member to be without a fence.
+    pub(super) fn note_seating(&mut self, cx: &mut Context, members: &Members, replaced: Option<Seating>) {
+        let Some(former) = replaced else { return };
         self.digests.rotate_right(1);
-        self.digests[0] = seating.digest();
-        let former = core::mem::replace(&mut self.seating, seating);
-        if former.rank() != self.seating.rank() {
+        self.digests[0] = self.seating().digest();
+        if former.rank() != self.seating().rank() {
             let seen = self.electorate.seen();
-            self.electorate.note_seats(members, &former, &self.seating);
+            self.electorate.note_seats(members, &former, self.agreement.seating());
             self.count(cx, members);
             let standings = [seen, self.electorate.seen()].map(|seen| seen.standing());
-            if !former.is_void && !self.seating.is_void && standings == [Standing::Majority, Standing::Minority] {
+            if !former.is_void && !self.seating().is_void && standings == [Standing::Majority, Standing::Minority] {
                 self.former_count = Some((seen, cx.now() + cx.params.probe_interval * NEWS_INTERVALS));
             }
             self.delay_releases(cx);
             // The new list of voters may be out of date already.
             self.is_outdated = true;
-            self.agreement.note_new_seats(cx, self.ttl);
+            self.pacing.note_new_seats(cx.now(), self.intervals(cx));
+            self.hurry(cx);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::Fences;
 use super::electorate::Declared;
-use super::seating::Seating;
+use super::seats::seating::Seating;
 use crate::config::{SeenVoters, Voters, VotersError};
 use crate::context::Context;
 use crate::members::Members;
@@ -11,7 +11,7 @@ use crate::types::{NodeId, Phase};
 impl Fences {
     /// Returns the agreed list of voters, as this node knows it.
     pub(crate) const fn seating(&self) -> &Seating {
-        &self.seating
+        self.agreement.seating()
     }
 
     /// Whether members may become voters or stop being voters while they run.
@@ -20,7 +20,7 @@ impl Fences {
     /// voter would count at once. So more votes could count at the same time than are declared. This cannot happen
     /// after a restart, because a voter first waits until the votes of its earlier instance have expired.
     fn may_change_voters(&self, phase: Phase) -> bool {
-        phase == Phase::Idle || self.ttl.is_none() || !self.seating.is_void
+        phase == Phase::Idle || self.ttl.is_none() || !self.seating().is_void
     }
 
     /// Returns the key of the voters' tag if changing the tags from `former` to `new` would change whether this node is
@@ -42,7 +42,7 @@ impl Fences {
         }
         self.electorate.declared = declared;
         if cx.phase() == Phase::Joined {
-            self.agreement.hurry(cx);
+            self.hurry(cx);
         }
         Ok(())
     }

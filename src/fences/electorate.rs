@@ -3,7 +3,8 @@
 use arrayvec::ArrayString;
 
 use super::poll::Poll;
-use super::seating::{SEATS_MAX, Seating, Seats, majority_of};
+use super::seats::majority::{Needed, quorum_until};
+use super::seats::seating::{SEATS_MAX, Seating, Seats, majority_of};
 use crate::bounded::MemberSlot;
 use crate::config::{SeenVoters, Voters};
 use crate::members::table::Member;
@@ -101,6 +102,11 @@ impl Electorate {
     /// Returns the slots of all members with the tag of the voters, in whatever state.
     pub fn voters<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = MemberSlot> + 'a {
         members.table.slots().filter(|slot| self.is_voter(members, *slot))
+    }
+
+    /// Whether the member counts while no seats are in force.
+    pub fn counts_by_number(&self, members: &Members, slot: MemberSlot) -> bool {
+        members.table.get(slot).state != State::Left && self.is_voter(members, slot)
     }
 
     /// Whether a vote of this member counts.
@@ -268,18 +274,7 @@ impl Electorate {
 
     /// Returns the time until which a poll has unexpired votes of a quorum, or zero if it has no quorum.
     pub fn majority_until(&self, seating: &Seating, poll: &Poll) -> Instant {
-        let by_number = poll.until(majority_of(self.counted));
-        let by_seats = |only_informed: bool| {
-            let lists = [(!seating.is_void, &seating.seats), (seating.has_proposal(), &seating.proposal)];
-            let until = |seats: &Seats| poll.until_among(seats, majority_of(seats.len()), only_informed);
-            lists.into_iter().filter(|(applies, _)| *applies).map(|(_, seats)| until(seats)).min()
-        };
-        // A restarted voter may have forgotten a change of the agreed list of voters. A quorum that needs its vote must
-        // also be a majority by number.
-        let with_all = by_seats(false).map_or(by_number, |until| until.min(by_number));
-        match by_seats(true) {
-            Some(informed) if !seating.is_void => with_all.max(informed.min(poll.until(self.seen.majority() as usize))),
-            Some(_) | None => with_all,
-        }
+        let needed = Needed { by_number: majority_of(self.counted), by_seats: self.seen.majority() as usize };
+        quorum_until(seating, poll.votes(), needed)
     }
 }

@@ -10,14 +10,13 @@
 //! replaced voter from one that is cut off. A node that declares voters but has no fence takes part only in that.
 //!
 //! - `electorate`: finds the voters among the members, and decides what a majority is. `counting` keeps it current.
-//! - `seating`, `choice`, `agreement`: the seats, who should have them, and how the voters change them.
+//! - `seats`: the seats and the agreement on them. `reseating` connects it, and `candidates` judges the members for it.
 //! - `voting` gives votes to others, and `given` remembers them.
 //! - `requests` asks for votes, and `poll` holds those that have arrived.
 //! - `releases`: asks for the release of members that are down. `inquiry` has the questions of the program.
 //! - `stored`: the seats in a snapshot.
 
-mod agreement;
-mod choice;
+mod candidates;
 mod counting;
 mod declaration;
 mod electorate;
@@ -27,7 +26,8 @@ pub(crate) mod messages;
 mod poll;
 mod releases;
 mod requests;
-pub(crate) mod seating;
+mod reseating;
+mod seats;
 pub(crate) mod stored;
 mod voting;
 
@@ -37,12 +37,13 @@ use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::MembershipChange;
 use crate::types::{Instant, NodeId, Phase, Span};
-use agreement::Agreement;
 use electorate::{Electorate, SEATS_VERSION};
 use given::{GivenVotes, Margin};
 use inquiry::Inquiry;
 use poll::Poll;
-use seating::Seating;
+use seats::agreement::Agreement;
+use seats::pacing::Pacing;
+use seats::seating::Seating;
 
 /// A vote names the voter's list of voters by a hash. This many recent hashes are accepted, since one change of the
 /// list takes three steps.
@@ -62,12 +63,10 @@ pub(crate) struct Fences {
     ttl: Option<Span>,
     /// Whether this node's protocol version has the Paxos agreement on the list of voters.
     knows_seats: bool,
-    seating: Seating,
     /// The hashes of the present [`Seating`] and of those before it, the newest first.
     digests: [u32; DIGESTS_KEPT],
     agreement: Agreement,
-    /// Whether this process has held a fence. If so, it has seen the list of voters of a majority since its start.
-    is_informed: bool,
+    pacing: Pacing,
     /// Whether members have changed since the voters were last counted.
     is_outdated: bool,
     /// When the next voters are asked to renew this node's fence.
@@ -112,10 +111,9 @@ impl Fences {
         Some(Box::new(Self {
             ttl,
             knows_seats,
-            seating: Seating::none(),
             digests: [Seating::none().digest(); DIGESTS_KEPT],
-            agreement: Agreement::default(),
-            is_informed: false,
+            agreement: Agreement::new(),
+            pacing: Pacing::default(),
             is_outdated: true,
             poll_at: Instant::ZERO,
             has_missed_a_vote: false,
@@ -157,7 +155,8 @@ impl Fences {
     /// Starts the protocol when this node becomes a member: asks for the [`Seating`] now, and for votes from `at` on.
     pub(crate) fn begin(&mut self, cx: &mut Context, at: Instant) {
         (self.poll_at, self.is_outdated) = (at, true);
-        self.agreement.begin(cx);
+        self.pacing.begin();
+        self.hurry(cx);
         if self.ttl.is_some() {
             cx.arm(Timer::Release, at);
         }
@@ -197,10 +196,10 @@ impl Fences {
             self.give_up_lost_proposal(cx, members);
             self.poll_at = now + self.request_votes(cx, members, Purpose::OwnFence, me);
         }
-        if polls || self.agreement.retry_at.is_some_and(|at| at <= now) {
+        if polls || self.pacing.retry_at().is_some_and(|at| at <= now) {
             self.tend_seats(cx, members);
         }
-        if let Some(at) = self.ttl.map(|_| self.poll_at).into_iter().chain(self.agreement.retry_at).min() {
+        if let Some(at) = self.ttl.map(|_| self.poll_at).into_iter().chain(self.pacing.retry_at()).min() {
             cx.arm_earlier(Timer::Fence, at);
         }
     }

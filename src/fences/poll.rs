@@ -2,20 +2,11 @@
 
 use core::ops::Range;
 
+use super::seats::majority::ReceivedVote;
 use crate::types::{Instant, NodeId};
 
 /// The maximum number of voters that are asked at the same moment.
 const AT_ONCE: usize = 32;
-
-/// The latest vote of one voter.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ReceivedVote {
-    pub voter: NodeId,
-    /// The expiry of the vote.
-    pub until: Instant,
-    /// Whether the vote proves that the voter has accepted no list of voters that this node does not know.
-    pub is_informed: bool,
-}
 
 /// The votes about one member that this node has received.
 #[derive(Debug)]
@@ -85,17 +76,9 @@ impl Poll {
         self.votes.iter().any(|vote| vote.voter == voter && now < vote.until && vote.is_informed)
     }
 
-    /// Returns the time until which at least `count` votes are unexpired, or zero if fewer voters have voted.
-    pub fn until(&self, count: usize) -> Instant {
-        count.checked_sub(1).and_then(|last| self.votes.get(last)).map_or(Instant::ZERO, |vote| vote.until)
-    }
-
-    /// Like [`Poll::until`], but only for the votes of `voters`, which are in ascending order.
-    pub fn until_among(&self, voters: &[NodeId], count: usize, only_informed: bool) -> Instant {
-        let counts =
-            |vote: &&ReceivedVote| (vote.is_informed || !only_informed) && voters.binary_search(&vote.voter).is_ok();
-        let last = count.checked_sub(1).and_then(|last| self.votes.iter().filter(counts).nth(last));
-        last.map_or(Instant::ZERO, |vote| vote.until)
+    /// Returns the votes, the one that expires last first.
+    pub fn votes(&self) -> &[ReceivedVote] {
+        &self.votes
     }
 }
 
@@ -104,12 +87,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_of_a_majority_decides() {
+    fn the_latest_votes_come_first() {
         let mut poll = Poll::new(3);
         let mut count = |voter, until| {
             let (voter, until) = (NodeId::from_u64(voter), Instant::from_nanos(until));
             poll.count_vote(ReceivedVote { voter, until, is_informed: true });
-            [1, 2, 3].map(|majority| poll.until(majority).as_nanos())
+            [0, 1, 2].map(|nth| poll.votes().get(nth).map_or(0, |vote| vote.until.as_nanos()))
         };
         assert_eq!(count(1, 50), [50, 0, 0]);
         assert_eq!(count(1, 40), [50, 0, 0], "a late answer to an earlier request");

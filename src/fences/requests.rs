@@ -5,8 +5,8 @@ use super::given::{Margin, Vote};
 use super::messages::seating::OwnSeating;
 use super::messages::vote::RawVote;
 use super::messages::vote_request::RawVoteRequest;
-use super::poll::ReceivedVote;
-use super::seating::SEATS_MAX;
+use super::seats::majority::ReceivedVote;
+use super::seats::seating::SEATS_MAX;
 use super::{Fences, Purpose};
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
@@ -53,13 +53,13 @@ impl Fences {
             // A voter that has just started may have no other way to learn the agreed list of voters.
             let voter = members.table.get(*slot);
             let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
-            if vote == Vote::Fence && !self.seating.is_void && may_lack_seats {
+            if vote == Vote::Fence && !self.seating().is_void && may_lack_seats {
                 cx.push(members.outgoing(*slot, OwnSeating { asks: false }.into()));
             }
             cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
         }
         if votes_itself {
-            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.is_informed };
+            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.agreement.is_informed() };
             self.count_vote(cx, members, subject, vote);
         }
         wait
@@ -90,7 +90,7 @@ impl Fences {
         if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
             cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
             // The voter may know a list of voters among which this node has no majority.
-            if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(&self.seating) {
+            if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(self.seating()) {
                 self.has_missed_a_vote = true;
                 return;
             }
@@ -110,11 +110,13 @@ impl Fences {
         if subject == cx.me.id {
             let is_first = !self.own_poll.has_vote(vote.voter, now) && vote.until > now;
             if is_first && cx.phase() == Phase::Joined && self.electorate.up().len() <= SEATS_MAX {
-                self.agreement.hurry(cx);
+                self.hurry(cx);
             }
             self.own_poll.count_vote(vote);
-            self.valid_until = self.valid_until.max(self.electorate.majority_until(&self.seating, &self.own_poll));
-            self.is_informed |= self.is_valid(cx);
+            self.valid_until = self.valid_until.max(self.electorate.majority_until(self.seating(), &self.own_poll));
+            if self.is_valid(cx) {
+                self.agreement.note_fence();
+            }
             self.notify_if_changed(cx);
         } else {
             self.count_release(cx, members, subject, vote);

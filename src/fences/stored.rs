@@ -9,7 +9,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use super::Fences;
 use super::messages::seating::{RawSeating, SeatingSection};
-use super::seating::SEATS_MAX;
+use super::seats::seating::SEATS_MAX;
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::NodeId;
@@ -42,13 +42,15 @@ impl Fences {
 
     pub(crate) const fn stored_mark(&self) -> StoredMark {
         let counted = (self.electorate.counted(), self.electorate.seen().known);
-        StoredMark { epoch: self.seating.epoch, digest: self.digests[0], counted }
+        StoredMark { epoch: self.seating().epoch, digest: self.digests[0], counted }
     }
 
     /// Appends the body of a section `seating`.
     pub(crate) fn store_seating(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(RawSeating::new(&self.seating, self.electorate.left_proposal(), false, false).as_bytes());
-        for id in self.seating.seats.iter().chain(&self.seating.proposal) {
+        out.extend_from_slice(
+            RawSeating::new(self.seating(), self.electorate.left_proposal(), false, false).as_bytes(),
+        );
+        for id in self.seating().seats.iter().chain(&self.seating().proposal) {
             out.extend_from_slice(&id.as_u64().to_le_bytes());
         }
     }
@@ -64,7 +66,8 @@ impl Fences {
     pub(crate) fn restore_seating(&mut self, cx: &mut Context, members: &Members, body: &[u8]) -> Option<()> {
         let section = SeatingSection::read(1, body).filter(SeatingSection::check)?;
         if self.knows_seats {
-            self.adopt(cx, members, section.seating());
+            let replaced = self.agreement.restore(&section.seating());
+            self.note_seating(cx, members, replaced);
             self.learn_departures(members, &section);
         }
         Some(())

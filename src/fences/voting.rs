@@ -28,13 +28,13 @@ impl Fences {
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = releases::is_up(members, subject);
         let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
-        let misleads = if self.seating.is_void {
+        let misleads = if self.seating().is_void {
             // The requester may not know the voters across a partition, and mistake its side for a majority.
             self.knows_seats && self.electorate.is_outnumbered()
         } else {
             // A requester of an older protocol version would count the vote even if this voter is not in the agreed
             // list yet.
-            asker_is_older && !self.seating.has(cx.me.id) && !self.seating.seats.is_full()
+            asker_is_older && !self.seating().has(cx.me.id) && !self.seating().seats.is_full()
         };
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
         let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
@@ -45,7 +45,7 @@ impl Fences {
                 self.given_votes.note_instance(subject, members.table.get(slot).boot);
             }
             cx.counters.votes_given += 1;
-            let answer = if self.knows_seats && self.is_informed && !asker_is_older {
+            let answer = if self.knows_seats && self.agreement.is_informed() && !asker_is_older {
                 RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
             } else {
                 request.answer(ttl).into()
@@ -61,14 +61,13 @@ impl Fences {
     /// Whether this voter sends the whole list of voters with each vote. It does so while it knows a valid list, but
     /// may not yet name it by its hash in votes (see `is_informed`).
     pub(super) const fn sends_seating_with_votes(&self) -> bool {
-        !self.is_informed && !self.seating.is_void
+        !self.agreement.is_informed() && !self.seating().is_void
     }
 
     /// Whether this kind of vote may be given now. Votes that release a dead member are withheld while a change of the
     /// voters is pending or imminent, because the change must wait until all such votes have expired.
     pub(super) fn may_give(&self, now: Instant, vote: Vote) -> bool {
-        let shrinks_soon = self.agreement.shrinks_at.is_some_and(|at| now < at + self.request_interval());
-        vote == Vote::Fence || !(self.seating.has_proposal() || shrinks_soon)
+        vote == Vote::Fence || self.agreement.may_release() && !self.pacing.shrinks_soon(now, self.request_interval())
     }
 
     /// Whether this voter has room for a vote about `subject`; see [`UNKNOWN_RELEASES_MAX`].

@@ -10,14 +10,14 @@
 //! ```
 //! The section's count is 1. Each list is in ascending order.
 
-pub use crate::fences::seating::{Seating, Seats};
+pub use crate::fences::seats::seating::{Seating, Seats};
 
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};
 
 use crate::context::{QueuedExtension, SendMode};
 use crate::fences::Fences;
-use crate::fences::seating::SEATS_MAX;
+use crate::fences::seats::seating::SEATS_MAX;
 use crate::types::{Instant, NodeId};
 use crate::wire::{Body, Writer};
 
@@ -155,7 +155,8 @@ impl Fences {
     /// Writes this node's list of voters and its Paxos state. With `asks`, the receiver answers with its own.
     pub(crate) fn write_seating(&self, now: Instant, asks: bool, writer: &mut Writer<'_>) {
         let left = self.electorate.left_proposal();
-        let written = SeatingSection::write(writer, self.seating(), left, asks, self.is_binding(now));
+        let written =
+            SeatingSection::write(writer, self.seating(), left, asks, self.agreement.is_binding(self.voting(now)));
         debug_assert!(written, "the datagram is still empty");
     }
 }

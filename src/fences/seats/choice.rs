@@ -1,4 +1,4 @@
-//! Chooses the voters for the next [`Seating`](super::Seating). The safety of fences does not depend on this choice.
+//! Chooses the voters for the next [`Seating`](super::seating::Seating). The safety of fences does not depend on this choice.
 
 use super::seating::{SEATS_MAX, Seats, majority_of};
 use crate::types::NodeId;
@@ -8,7 +8,7 @@ const SEATS_KEPT: usize = 3;
 
 /// How suitable a member is as a voter. The best comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fitness {
+pub(crate) enum Fitness {
     /// The member has the voters' tag, and votes.
     Votes,
     /// The member votes, but no longer has the voters' tag.
@@ -26,8 +26,9 @@ pub(super) enum Fitness {
 ///
 /// Every voter that votes gets a seat. The other holders keep theirs only to fill the `declared` number, so a departed
 /// voter loses its seat as soon as there is a successor. With `may_shrink`, there may be fewer seats than declared.
-pub(super) fn choose(
-    (declared, may_shrink): (usize, bool),
+pub(crate) fn choose(
+    declared: usize,
+    may_shrink: bool,
     holders: &[NodeId],
     others: impl Iterator<Item = NodeId>,
     fitness: impl Fn(NodeId) -> Fitness,
@@ -68,7 +69,7 @@ mod tests {
             'd' => Fitness::Down,
             _ => Fitness::Left,
         };
-        choose((declared, true), holders, others.iter().copied(), fitness).into_iter().map(letter).collect()
+        choose(declared, true, holders, others.iter().copied(), fitness).into_iter().map(letter).collect()
     }
 
     #[test]

@@ -17,13 +17,14 @@ pub const SEATS_MAX: usize = 32;
 pub type Seats = ArrayVec<NodeId, SEATS_MAX>;
 
 /// Returns how many of `count` are more than half.
-pub(super) const fn majority_of(count: usize) -> usize {
+pub(crate) const fn majority_of(count: usize) -> usize {
     count / 2 + 1
 }
 
 /// One member's copy of the agreed list of voters (the *seats*), with the state of the single-decree Paxos instance
 /// that decides the next list.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(test, derive(Hash))]
 pub struct Seating {
     /// The number of Paxos instances that have been decided so far. Each one replaces the list of voters.
     pub epoch: u64,
@@ -43,34 +44,40 @@ pub struct Seating {
 
 impl Seating {
     /// Returns the state of a node that knows of no agreement on the voters.
-    pub(super) fn none() -> Self {
+    pub(crate) fn none() -> Self {
         Self::new(0, true, Seats::new())
     }
 
     /// Returns an agreed list of voters, without any Paxos ballot for the next list.
-    pub(super) fn new(epoch: u64, is_void: bool, seats: Seats) -> Self {
+    pub(crate) fn new(epoch: u64, is_void: bool, seats: Seats) -> Self {
         Self { epoch, is_void, seats, promised: 0, proposed: 0, proposal: Seats::new() }
     }
 
     /// Whether the member is in the agreed list of voters, and that list is valid.
-    pub(super) fn has(&self, id: NodeId) -> bool {
+    pub(crate) fn has(&self, id: NodeId) -> bool {
         !self.is_void && self.seats.binary_search(&id).is_ok()
     }
 
-    pub(super) const fn has_proposal(&self) -> bool {
+    /// Whether a member is an acceptor in the Paxos instance for the next list of voters. `is_voter` tells whether it
+    /// counts towards a majority by number.
+    pub(crate) fn is_decider(&self, id: NodeId, is_voter: bool) -> bool {
+        if self.is_void { is_voter } else { self.has(id) }
+    }
+
+    pub(crate) const fn has_proposal(&self) -> bool {
         self.proposed > 0
     }
 
     /// Returns the sort key by which one list of voters supersedes another. Within an epoch, a list that is marked
     /// invalid wins, and the shorter of two such lists is the newer one. Valid lists of one epoch differ only between
     /// separately founded clusters: the larger wins.
-    pub(super) fn rank(&self) -> impl Ord + use<'_> {
+    pub(crate) fn rank(&self) -> impl Ord + use<'_> {
         let len = self.seats.len();
         (self.epoch, self.is_void, if self.is_void { SEATS_MAX - len } else { len }, &self.seats)
     }
 
     /// Merges two copies. The higher rank wins. With equal ranks, keeps the highest promise and the latest proposal.
-    pub(super) fn merged(&self, other: &Self) -> Self {
+    pub(crate) fn merged(&self, other: &Self) -> Self {
         let newer = |seating: &Self| (seating.proposed, seating.proposal.clone());
         match self.rank().cmp(&other.rank()) {
             Ordering::Less => other.clone(),
@@ -93,11 +100,8 @@ impl Seating {
 
 #[cfg(test)]
 mod tests {
+    use super::super::seats;
     use super::*;
-
-    fn seats(ids: &[u64]) -> Seats {
-        ids.iter().copied().map(NodeId::from_u64).collect()
-    }
 
     #[test]
     fn copies_merge_in_any_order() {

@@ -1,0 +1,98 @@
+//! Judges the members as voters: who should have a seat, and who should lead the ballot for that.
+
+use super::electorate::{Electorate, is_older};
+use super::poll::Poll;
+use super::seats::choice::{Fitness, choose};
+use super::seats::seating::{SEATS_MAX, Seating, Seats};
+use crate::bounded::MemberSlot;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::types::{Instant, NodeId};
+use crate::wire::State;
+
+/// A read-only view of all that this node knows about the voters at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct Candidates<'a> {
+    pub now: Instant,
+    pub members: &'a Members,
+    pub electorate: &'a Electorate,
+    pub seating: &'a Seating,
+    /// The votes for the fence of this node. `None` if it has no fence.
+    pub votes: Option<&'a Poll>,
+    /// Whether members without the tag of the voters may lose their seats.
+    pub may_retire: bool,
+}
+
+impl Candidates<'_> {
+    /// Returns the list of voters that this node would choose, or `None` if it would change nothing.
+    pub fn wanted(self, may_shrink: bool) -> Option<Seats> {
+        let Self { members, electorate, seating, .. } = self;
+        let declared = electorate.declared.count;
+        let id = |slot: MemberSlot| members.table.get(slot).id;
+        let fitness = |id| self.fitness(id);
+        let up = electorate.up().iter().copied().map(id);
+        if !seating.is_void {
+            let seats = choose(declared, may_shrink, &seating.seats, up, fitness);
+            return (seats != seating.seats).then_some(seats);
+        }
+        if electorate.counted() > SEATS_MAX {
+            return None;
+        }
+        // The first list must have all declared voters: voters that this node has never seen might form a majority
+        // elsewhere.
+        let voters = |have_left| {
+            electorate.voters(members).filter(move |slot| (members.table.get(*slot).state == State::Left) == have_left)
+        };
+        let known: Seats = voters(false).chain(voters(true)).map(id).take(SEATS_MAX).collect();
+        let seats = choose(declared, may_shrink, &known, up, fitness);
+        (known.len() >= declared && electorate.can_agree(members, &seats)).then_some(seats)
+    }
+
+    fn fitness(self, id: NodeId) -> Fitness {
+        let Some(slot) = self.members.table.find(id) else {
+            return if self.electorate.is_gone(id) { Fitness::Left } else { Fitness::Down };
+        };
+        let is_voter = self.electorate.is_voter(self.members, slot);
+        match self.members.shown_state(slot) {
+            State::Left => Fitness::Left,
+            State::Dead => Fitness::Down,
+            State::Alive | State::Suspect if !is_voter && !self.may_retire => Fitness::Votes,
+            State::Alive | State::Suspect if self.votes.is_some_and(|votes| !votes.has_vote(id, self.now)) => {
+                Fitness::Silent
+            }
+            State::Alive | State::Suspect if is_voter => Fitness::Votes,
+            State::Alive | State::Suspect => Fitness::Retiring,
+        }
+    }
+
+    /// Whether the member is an acceptor in the Paxos instance for the next list of voters.
+    pub fn is_decider(self, slot: MemberSlot) -> bool {
+        let counts = self.electorate.counts_by_number(self.members, slot);
+        self.seating.is_decider(self.members.table.get(slot).id, counts)
+    }
+
+    /// Whether no eligible voter has a lower id than `me`. If all led, voters with different views of the cluster would
+    /// undo each other's changes.
+    pub fn is_preferred_leader(self, me: NodeId) -> bool {
+        !self.peers().any(|slot| {
+            let id = self.members.table.get(slot).id;
+            id < me && self.votes.is_none_or(|votes| votes.has_informed_vote(id, self.now)) && self.is_decider(slot)
+        })
+    }
+
+    /// Whether a change justifies a ballot by another voter than the preferred leader. Each change of the voters delays
+    /// the votes that dead members hold no fence. Ballots that only undo each other would block those votes for ever.
+    pub fn is_urgent(self, wanted: Option<&Seats>) -> bool {
+        let is_lost = |id: &NodeId| {
+            wanted.is_some_and(|wanted| !wanted.contains(id))
+                && matches!(self.fitness(*id), Fitness::Down | Fitness::Left)
+        };
+        let seating = self.seating;
+        self.votes.is_none() || seating.is_void || seating.has_proposal() || seating.seats.iter().any(is_lost)
+    }
+
+    /// Returns the slots of the other voters that are up and support the agreement on the list of voters.
+    pub fn peers(self) -> impl Iterator<Item = MemberSlot> {
+        let up = self.electorate.up().iter().copied();
+        up.filter(move |slot| *slot != LOCAL_SLOT && !is_older(self.members.table.get(*slot)))
+    }
+}

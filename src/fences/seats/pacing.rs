@@ -1,0 +1,180 @@
+//! Decides when this node leads a ballot, asks for the seats, and tries again. Nothing is sent while no change is needed.
+
+use crate::types::{Instant, Span};
+
+/// How many times a new member asks a voter for the agreed list of voters, unless it learns a valid list earlier.
+const QUESTIONS_AT_START: u32 = 4;
+/// How long a voter waits for the preferred leader before it starts a ballot itself, in probe intervals. Without
+/// fences, this is also the timeout of a ballot.
+const PATIENCE_INTERVALS: u32 = 4;
+/// How long a member without the voters' tag stays in the list of voters after that list has changed. The unit is a
+/// vote's lifetime or, without fences, a probe interval. Each change delays the votes that dead members hold no fence,
+/// so this leaves time for them even while the voters disagree about the tag.
+const CALM_TIMES: u32 = 3;
+/// The maximum backoff between two retries, in probe intervals.
+const WAIT_INTERVALS_MAX: u32 = 32;
+
+/// The parameters from which all waits are derived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Intervals {
+    pub probe: Span,
+    pub gossip: Span,
+    /// The lifetime of a vote. `None` if this node has no fence.
+    pub ttl: Option<Span>,
+}
+
+/// The timers and the backoff of the agreement.
+#[derive(Debug, Default)]
+pub(crate) struct Pacing {
+    /// Since when this node has seen a need to change the list of voters.
+    unsettled_since: Option<Instant>,
+    /// When the voters that have left may be removed from the list, if there are any. Until then, they may restart.
+    shrinks_at: Option<Instant>,
+    /// The time from which members without the tag of the voters are removed from the list of voters.
+    retires_from: Instant,
+    /// The earliest start of this node's next ballot. This limits the traffic of duelling leaders.
+    leads_from: Instant,
+    questions_left: u32,
+    /// The time of the next retry. `wait` is the current backoff.
+    retry_at: Option<Instant>,
+    wait: Span,
+}
+
+impl Pacing {
+    /// Notes that this node has become a member, and so has to ask for the seats.
+    pub const fn begin(&mut self) {
+        self.questions_left = QUESTIONS_AT_START;
+    }
+
+    /// Resets the backoff, and makes the next retry due.
+    pub const fn hurry(&mut self, now: Instant) {
+        (self.retry_at, self.wait) = (Some(now), Span::ZERO);
+    }
+
+    pub const fn retry_at(&self) -> Option<Instant> {
+        self.retry_at
+    }
+
+    pub const fn cancel_retry(&mut self) {
+        self.retry_at = None;
+    }
+
+    /// Notes that the agreed list of voters has changed.
+    pub fn note_new_seats(&mut self, now: Instant, intervals: Intervals) {
+        self.retires_from = now + intervals.ttl.unwrap_or(intervals.probe) * CALM_TIMES;
+    }
+
+    /// Whether members without the tag of the voters may lose their seats.
+    pub fn may_retire(&self, now: Instant) -> bool {
+        now >= self.retires_from
+    }
+
+    /// Notes whether the list would be shorter without the voters that have left.
+    pub fn note_can_shrink(&mut self, now: Instant, intervals: Intervals, can_shrink: bool) {
+        let at = self.shrinks_at.unwrap_or(now + intervals.ttl.unwrap_or(intervals.probe * 2));
+        self.shrinks_at = can_shrink.then_some(at);
+    }
+
+    /// Whether the voters that have left may lose their seats without successors.
+    pub fn may_shrink(&self, now: Instant) -> bool {
+        self.shrinks_at.is_some_and(|at| at <= now)
+    }
+
+    /// Whether the list is about to shrink, or has been free to do so for less than `grace`.
+    pub fn shrinks_soon(&self, now: Instant, grace: Span) -> bool {
+        self.shrinks_at.is_some_and(|at| now < at + grace)
+    }
+
+    /// Notes whether the list of voters should change. Returns whether the preferred leader has had its time for that.
+    pub fn note_unsettled(&mut self, now: Instant, intervals: Intervals, is_unsettled: bool) -> bool {
+        let since = self.unsettled_since.unwrap_or(now);
+        self.unsettled_since = is_unsettled.then_some(since);
+        now >= since + intervals.probe * PATIENCE_INTERVALS
+    }
+
+    /// Returns the timeout for a ballot that begins now, or `None` if the last one is too recent.
+    pub fn begin_ballot(&mut self, now: Instant, intervals: Intervals) -> Option<Instant> {
+        if now < self.leads_from {
+            return None;
+        }
+        self.leads_from = now + intervals.gossip;
+        Some(now + intervals.ttl.unwrap_or(intervals.probe * PATIENCE_INTERVALS))
+    }
+
+    /// Whether this node is so new that it still asks for seats that it lacks.
+    pub const fn has_questions_left(&self) -> bool {
+        self.questions_left > 0
+    }
+
+    pub const fn note_question(&mut self) {
+        self.questions_left = self.questions_left.saturating_sub(1);
+    }
+
+    /// Schedules the next retry: after a longer backoff if this node has sent something, and else when a wait ends.
+    pub fn schedule(&mut self, now: Instant, intervals: Intervals, has_sent: bool) {
+        self.retry_at = if has_sent {
+            self.wait = (self.wait * 2).max(intervals.gossip).min(intervals.probe * WAIT_INTERVALS_MAX);
+            Some(now + self.wait)
+        } else {
+            self.shrinks_at.into_iter().chain([self.retires_from, self.leads_from]).filter(|at| now < *at).min()
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FENCED: Intervals = Intervals { probe: Span::millis(10), gossip: Span::millis(50), ttl: Some(Span::secs(1)) };
+
+    fn at(millis: u64) -> Instant {
+        Instant::ZERO + Span::millis(millis)
+    }
+
+    #[test]
+    fn retries_back_off_until_there_is_news() {
+        let mut pacing = Pacing::default();
+        let retry = |pacing: &mut Pacing, has_sent| {
+            pacing.schedule(at(0), FENCED, has_sent);
+            pacing.retry_at()
+        };
+        assert_eq!([true; 5].map(|sent| retry(&mut pacing, sent)), [50, 100, 200, 320, 320].map(|ms| Some(at(ms))));
+        pacing.hurry(at(0));
+        assert_eq!([true, false].map(|sent| retry(&mut pacing, sent)), [Some(at(50)), None]);
+        pacing.note_new_seats(at(0), FENCED);
+        assert_eq!(retry(&mut pacing, false), Some(at(3_000)), "a voter without the tag may be due");
+        assert_eq!([2_999, 3_000].map(|now| pacing.may_retire(at(now))), [false, true]);
+    }
+
+    #[test]
+    fn waits_begin_anew_when_their_cause_has_ended() {
+        let mut pacing = Pacing::default();
+        let cases = [
+            (0, true, (false, false), "a voter has left"),
+            (39, true, (false, false), "the preferred leader still has time"),
+            (40, true, (true, false), "others may step in"),
+            (999, true, (true, false), "the voter may still restart"),
+            (1_000, true, (true, true), "its seat may go"),
+            (1_001, false, (true, false), "it is back"),
+            (1_002, true, (false, false), "and has left again"),
+        ];
+        for (now, has_left, expected, why) in cases {
+            pacing.note_can_shrink(at(now), FENCED, has_left);
+            assert_eq!(
+                (pacing.note_unsettled(at(now), FENCED, has_left), pacing.may_shrink(at(now))),
+                expected,
+                "{why}"
+            );
+        }
+    }
+
+    #[test]
+    fn ballots_are_spaced_and_end_with_a_vote() {
+        let mut pacing = Pacing::default();
+        assert_eq!(
+            [0, 49, 50].map(|now| pacing.begin_ballot(at(now), FENCED)),
+            [Some(at(1_000)), None, Some(at(1_050))]
+        );
+        assert_eq!(pacing.begin_ballot(at(100), Intervals { ttl: None, ..FENCED }), Some(at(140)));
+    }
+}
