@@ -60,7 +60,8 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Str
         }
     }
     if let Some(name) = &args.released {
-        if client.ask::<FenceOfMember>(&Request::MayHoldFence { node: name.clone() })?.may_hold_fence {
+        let answer: FenceOfMember = client.ask(&Request::MayHoldFence { node: name.clone() })?;
+        if answer.may_hold_fence {
             return Ok(Some(format!("{} may still hold a fence", printable(name))));
         }
     }
