@@ -30,14 +30,6 @@ impl Aggregate {
         *counter += 1;
     }
 
-    /// Restores an aggregate from its counts and its sketch, which [`Sketch::encode`] has encoded.
-    #[cfg(feature = "net")]
-    pub(crate) fn from_parts(owners: u32, not_numbers: u32, encoded: &[u8]) -> Self {
-        let mut aggregate = Self { owners, not_numbers, ..Self::default() };
-        aggregate.sketch.merge_encoded(encoded);
-        aggregate
-    }
-
     /// Returns the number of members whose value of the key is a number, or a sketch of many numbers. Only these
     /// members contribute to the result.
     #[must_use]

@@ -4,7 +4,6 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::members::probes::nonce;
 use crate::members::probes::nonce::{Nonce, ProbeStep};
-use crate::types::DropReason;
 use crate::wire::RawNack;
 
 impl Members {
@@ -40,17 +39,5 @@ impl Members {
             Nonce::Fast => self.on_fast_nack(cx, nonce, reason),
             Nonce::Probe(_, ProbeStep::Direct(_)) | Nonce::Relay(_) | Nonce::PaddedPing(_) => {}
         }
-    }
-
-    /// Does the same as [`Self::take_ack`], and leaves the result in `fast_watch.is_in_datagram`.
-    pub(crate) fn on_ack(&mut self, cx: &mut Context, sender: Sender, nonce: u32) {
-        self.fast_watch.is_in_datagram |= self.take_ack(cx, sender, nonce);
-    }
-
-    /// Does the same as [`Self::take_ping`], and leaves the first result in `fast_watch.is_in_datagram`.
-    pub(crate) fn on_ping(&mut self, cx: &mut Context, sender: Sender, nonce: u32) -> Result<(), DropReason> {
-        let (is_fast, answered) = self.take_ping(cx, sender, nonce);
-        self.fast_watch.is_in_datagram |= is_fast;
-        answered
     }
 }

@@ -78,8 +78,6 @@ pub(crate) struct FastWatch {
     pings_at: Instant,
     /// The number in the nonce of the last [`Request`].
     number: u8,
-    /// Whether the current datagram is a fast ping or its ack.
-    pub is_in_datagram: bool,
 }
 
 impl FastWatch {

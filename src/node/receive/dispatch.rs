@@ -7,32 +7,43 @@ use crate::state::messages::state_piece::StatePiece;
 use crate::types::{DropReason, Phase};
 use crate::wire::{Datagram, Listing, RawClaim, Section, Sections};
 
+/// The findings from the earlier sections of a datagram.
+struct Seen {
+    /// How the updates in the datagram have reached this node. A page of the member list changes it, because the profiles
+    /// after it are copied from the sender's table.
+    via: UpdateSource,
+    /// Whether a ping or an ack belongs to fast suspicion.
+    is_fast: bool,
+}
+
 impl Node {
     /// Passes the sections of a datagram to the components, and reports if the state had no room for their content.
-    pub(super) fn dispatch(&mut self, datagram: &Datagram<'_>, sender: &mut Sender, sections: Sections<'_>) {
+    /// Returns whether the datagram belongs to fast suspicion.
+    pub(super) fn dispatch(&mut self, datagram: &Datagram<'_>, sender: &mut Sender, sections: Sections<'_>) -> bool {
         // Each event loop counts the sections that are addressed to it. The first one also counts those that it passes
         // on.
         let counts = !self.cx.division.only_rumors || datagram.event_loop() == self.cx.division.part.index();
         let refused_before = self.cx.counters.state_refused;
-        self.on_sections(*sender, sections, counts);
+        let is_fast = self.on_sections(*sender, sections, counts);
         if self.cx.counters.state_refused > refused_before {
             self.life().change_source(|source| source.has_refused_entry = true);
             self.states.report_full_state(&mut self.cx, &self.members, sender.id);
         }
         // A section may have removed the sender from the table, and a later one may have added it again.
         sender.slot = self.members.present_slot(sender);
+        is_fast
     }
 
     /// Passes each section to the function for its kind. A section that cannot be processed is counted as dropped, and
-    /// the others are still processed.
-    fn on_sections(&mut self, mut sender: Sender, sections: Sections<'_>, counts: bool) {
-        let mut via = UpdateSource::Gossip { from: sender.slot };
+    /// the others are still processed. Returns whether a section belongs to fast suspicion.
+    fn on_sections(&mut self, mut sender: Sender, sections: Sections<'_>, counts: bool) -> bool {
+        let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_fast: false };
         let mut has_extensions = false;
         for section in sections {
             if let Some(kind) = section.kind().filter(|_| counts) {
                 self.cx.counters.received_one(kind);
             }
-            let processed = self.on_section(&sender, &section, &mut via);
+            let processed = self.on_section(&sender, &section, &mut seen);
             self.report_changes();
             sender.slot = self.members.present_slot(&sender);
             match processed {
@@ -42,7 +53,7 @@ impl Node {
             if self.cx.phase() == Phase::Left {
                 // This datagram contained the last ack that the node needed to leave. The sections after it must not
                 // start anything.
-                return;
+                return seen.is_fast;
             }
         }
         if has_extensions {
@@ -56,11 +67,12 @@ impl Node {
             self.states.continue_fetching(&mut self.cx, &self.members);
             self.tell_loops(&sender);
         }
+        seen.is_fast
     }
 
-    /// Passes a section of a datagram to its component. `via` says how the updates in the datagram have reached this
-    /// node. A page of the member list changes `via`, because the profiles after it are copied from the sender's table.
-    fn on_section(&mut self, sender: &Sender, section: &Section<'_>, via: &mut UpdateSource) -> Result<(), DropReason> {
+    /// Passes a section of a datagram to its component.
+    fn on_section(&mut self, sender: &Sender, section: &Section<'_>, seen: &mut Seen) -> Result<(), DropReason> {
+        let Seen { via, is_fast } = seen;
         let only_rumors = self.cx.division.only_rumors;
         let is_data = matches!(section, Section::Rumors(_) | Section::RumorDigests(_) | Section::StatePage(_));
         if sender.slot.is_none() {
@@ -80,7 +92,9 @@ impl Node {
             _ if only_rumors => {}
             Section::Ping(raw) => {
                 self.members.reachability.note_ping(self.cx.now());
-                self.members.on_ping(&mut self.cx, *sender, raw.nonce.get())?;
+                let (is_fast_ping, answered) = self.members.take_ping(&mut self.cx, *sender, raw.nonce.get());
+                *is_fast |= is_fast_ping;
+                answered?;
                 if sender.slot.is_none() {
                     self.members.tell_if_refused(&mut self.cx, *sender);
                 }
@@ -94,7 +108,7 @@ impl Node {
                 return self.states.on_state_walk(&mut self.cx, &self.members, *sender, raw);
             }
             Section::Ack(acks) => {
-                acks.iter().for_each(|ack| self.members.on_ack(&mut self.cx, *sender, ack.nonce.get()))
+                acks.iter().for_each(|ack| *is_fast |= self.members.take_ack(&mut self.cx, *sender, ack.nonce.get()))
             }
             Section::Nack(raw) => self.members.on_nack(&mut self.cx, *sender, raw),
             Section::Claims(claims) => self.apply_claims(claims, *via),

@@ -51,9 +51,9 @@ impl Node {
         let opened = self.members.open(&mut self.cx, &datagram, (&sender, counter, &binding), room, check_one)?;
         let Some(sections) = opened else { return Ok(()) };
         self.members.admit_sender(&mut self.cx, &datagram, (&sender, counter), sections)?;
-        self.dispatch(&datagram, &mut sender, sections);
+        let is_fast = self.dispatch(&datagram, &mut sender, sections);
         // Repairs and probes are paced for a few datagrams a second from a neighbour, so fast pings take no part in them.
-        if !core::mem::take(&mut self.members.fast_watch.is_in_datagram) {
+        if !is_fast {
             self.compare(&sender, counter, sections.begin_with(Kind::Ack), &datagram.header);
         }
         Ok(())

@@ -33,8 +33,6 @@ mod voting;
 
 pub(crate) use removed::EVERY_MISSING_MEMBER;
 
-use core::hash::{Hash, Hasher};
-
 use super::States;
 use super::disk::Ticket;
 use super::shared::values::Held;
@@ -107,13 +105,6 @@ impl Folds {
     /// Returns this node's pledges, the oldest first.
     pub(super) fn pledges(&self) -> &[votes::Pledge] {
         self.votes.pledges()
-    }
-}
-
-/// The votes derive `Hash` for the model checker.
-impl Hash for LogId {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (self.owner, self.generation).hash(hasher);
     }
 }
 

@@ -22,7 +22,7 @@ const CHECKPOINTS: u32 = TOTALS + HASHED_GENERATIONS;
 const HASHED_GENERATIONS: u32 = 1 << 13;
 
 /// The id of a log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId {
     pub owner: NodeId,
     pub generation: u32,
