@@ -114,7 +114,10 @@ impl Fences {
             }
             self.own_poll.count_vote(vote);
             self.valid_until = self.valid_until.max(self.electorate.majority_until(self.seating(), &self.own_poll));
-            if self.is_valid(cx) {
+            // Until the wait after the start is over, a ballot may still count an answer of the former process. Votes
+            // that were requested before then need not show its result.
+            let requested_at = self.valid_until - self.ttl.unwrap_or_default();
+            if self.is_valid(cx) && self.given_votes.may_vote(requested_at) {
                 self.agreement.note_fence();
             }
             self.notify_if_changed(cx);

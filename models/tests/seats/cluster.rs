@@ -46,6 +46,8 @@ pub enum Flaw {
     SameDraws,
     /// A restarted process is informed at once.
     InformedAtStart,
+    /// A process is informed by votes from before the end of its wait.
+    InformedDuringWait,
     /// Each host takes itself for the only voter.
     CountsOneVoter,
     /// A vote counts whichever seating it names.
@@ -209,7 +211,7 @@ impl Design {
                 cluster.network.iter().filter(|message| self.has_folders && [me, NOBODY].contains(&message.from));
             stored.for_each(|message| add(Step::Restart { folder: Some(message.seating) }));
         }
-        if !agreement.is_informed() {
+        if !agreement.is_informed() && (host.may_vote() || self.flaw == Some(Flaw::InformedDuringWait)) {
             cluster
                 .those(|voter| self.vote_counts(voter, seating))
                 .iter()

@@ -132,9 +132,11 @@ fn plain_votes_are_unsafe_with_fewer_seats_than_voters() {
     refute(search_after_restart(design, &[A], &[B, B]), QUORUMS_MEET);
 }
 
-/// A fault of the engine: B is informed while the ballot that counts on its former process is still open.
+/// B must not be informed while a ballot counts on its former process. That takes a majority without B and the leader, so
+/// three hosts cannot show it.
 #[test]
-fn a_fence_during_the_wait_informs_too_early() {
-    let design = Design { hosts: 5, ballots: 1, ..RESTART };
-    refute(search_after_restart(design, &[A, C], &[B, C, B]), QUORUMS_MEET);
+fn five_voters_need_a_fence_from_after_the_wait() {
+    let five = |flaw| Design { hosts: 5, ballots: 1, flaw, ..RESTART };
+    prove(search_after_restart(five(None), &[A, C], &[B, C, B]));
+    refute(search_after_restart(five(Some(Flaw::InformedDuringWait)), &[A, C], &[B, C, B]), QUORUMS_MEET);
 }

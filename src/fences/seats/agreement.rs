@@ -89,12 +89,12 @@ impl Agreement {
         self.ballot.is_some()
     }
 
-    /// Whether this process has held a fence. If so, it has seen the list of voters of a majority since its start.
+    /// Whether [`Agreement::note_fence`] was called. If so, this process has seen the list of voters of a majority.
     pub const fn is_informed(&self) -> bool {
         self.is_informed
     }
 
-    /// Notes that this process holds a fence.
+    /// Notes that this process holds a fence by votes that it has requested after the wait that follows its start.
     pub const fn note_fence(&mut self) {
         self.is_informed = true;
     }
