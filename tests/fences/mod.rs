@@ -4,9 +4,11 @@
 //! the time nodes are paused, leave or are started again, datagrams are delayed, and the clocks are as fast or
 //! as slow as Linux permits. These are 9,364 histories in a release build, and every 47th of them in a debug build.
 //!
+//! - `ballots`: a restart of a voter in the middle of a ballot.
 //! - `changes`: the same graphs while the voters change.
 //! - `resizing`: the procedures of the manual, in which nobody may lose a fence.
 
+mod ballots;
 mod changes;
 mod checker;
 mod resizing;
