@@ -32,7 +32,6 @@ impl Node {
     pub(super) fn begin_getting_ready(&mut self) {
         let (now, interval, margin) = (self.cx.now(), self.cx.params.revive_interval, self.cx.params.gossip_interval);
         self.states.end_peer_check();
-        self.states.folds.has_caught_up = false;
         let has_witness = self.cx.life.source().witness.is_some();
         self.states.begin_checking_ages(&mut self.cx, has_witness);
         let arrival = Arrival {
@@ -55,11 +54,8 @@ impl Node {
             Some(Next::Wait(until)) => self.cx.arm(Timer::StateCheck, until),
             Some(Next::CompareFrom(since)) => self.cx.arm_earlier(Timer::StateCheck, since),
             Some(Next::Compare { since }) => self.catch_up(since),
-            Some(Next::Ready) => {
-                self.states.folds.has_caught_up = true;
-                // Others may now hand their keys to this node, and rely on it to report those that a fold drops.
-                self.states.folds.has_handed_over = false;
-            }
+            // Others may now hand their keys to this node, and rely on it to report those that a fold drops.
+            Some(Next::Ready) => self.states.folds.has_handed_over = false,
             None => {}
         }
     }

@@ -73,8 +73,6 @@ pub(crate) struct Folds {
     pub has_handed_over: bool,
     /// Whether this node has started from a snapshot.
     pub is_restored: bool,
-    /// Whether this node is [ready](crate::Node::is_ready), and so has the results of all folds before its join.
-    pub has_caught_up: bool,
     /// The last time at which this node saw half of its cluster or less, so that the others could fold without it.
     pub in_minority_at: Option<Instant>,
 }
@@ -91,7 +89,6 @@ impl Folds {
             dropped: dropped::Dropped::new(limits),
             has_handed_over: false,
             is_restored: false,
-            has_caught_up: false,
             in_minority_at: None,
         }
     }
@@ -185,7 +182,7 @@ impl States {
     /// as a leader asks for a vote that it cannot give.
     pub(super) fn is_behind_fold(&self, cx: &Context, members: &Members) -> bool {
         let (folds, has_pledged) = (&self.folds, self.open_proposals().next().is_some());
-        if !folds.has_caught_up {
+        if !cx.life.has_caught_up() {
             return has_pledged || self.writers.ended_era > folds.installed.id().map_or(0, LogId::era);
         }
         has_pledged && folds.votes.lacks_input(cx.now(), members.settle_time())

@@ -170,7 +170,7 @@ impl States {
             }
         }
         // A member that meets another cluster is ready already, but lacks the input of that cluster's fold.
-        if self.folds.has_caught_up && self.open_proposals().last() != last {
+        if cx.life.has_caught_up() && self.open_proposals().last() != last {
             self.folds.votes.note_asked(cx.now());
         }
     }

@@ -71,7 +71,7 @@ impl States {
                 let has_begun = begin_round(&mut self.estimates, &mut cx.rng, members, is_stranded);
                 cx.arm(Timer::AgeCheck, now + if has_begun { poll } else { pause });
             }
-            None if is_stranded || !self.folds.has_caught_up || members.absent_before(cx, self.joined_at).is_some() => {
+            None if is_stranded || !cx.life.has_caught_up() || members.absent_before(cx, self.joined_at).is_some() => {
                 cx.arm(Timer::AgeCheck, now + pause);
             }
             None => self.accept_estimates(cx),
