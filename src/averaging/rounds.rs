@@ -164,7 +164,7 @@ impl Averaging {
             return;
         }
         self.drop_lost_neighbours(members);
-        self.averages.count_round(members.up_count());
+        self.averages.count_round(members.roster.up_count());
         if self.averages.is_off() {
             (0..LINKS).for_each(|at| self.averages.drop_link(at));
             return;
@@ -190,7 +190,7 @@ impl Averaging {
         }
         let mut drawn = [MemberSlot::NONE];
         if members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_reachable(slot)) > 0 {
-            cx.push(members.outgoing(drawn[0], Message::AveragesNotice));
+            cx.push(members.table.outgoing(drawn[0], Message::AveragesNotice));
         }
     }
 
@@ -253,7 +253,7 @@ impl Averaging {
         if self.averages.is_off() || slot == LOCAL_SLOT {
             return;
         }
-        let nth = cx.rng.below(members.up_count()) as usize;
+        let nth = cx.rng.below(members.roster.up_count()) as usize;
         let averages = &mut self.averages;
         if nth >= PICKS || averages.links().any(|(_, link)| link.slot == slot) {
             return;
@@ -291,7 +291,7 @@ impl Averaging {
         });
         match neighbour {
             Some(slot) => {
-                cx.push(members.outgoing(slot, Message::Averages { answer: false }));
+                cx.push(members.table.outgoing(slot, Message::Averages { answer: false }));
                 cx.arm(Timer::Averages, next.max(now + Span::nanos(1)));
             }
             // This node has no neighbour.
@@ -319,7 +319,7 @@ impl Averaging {
         writer: &mut Writer<'_>,
     ) {
         let averages = &self.averages;
-        let (slot, boot) = members.resolve(outgoing.receiver);
+        let (slot, boot) = members.table.resolve(outgoing.receiver);
         let Some(link) = slot.zip(boot).and_then(|(slot, boot)| averages.link_to(slot, boot)) else { return };
         // The last average may have ended while the message waited. A section without any would be malformed.
         if averages.numbers(answer).next().is_none() {

@@ -88,7 +88,7 @@ impl Fences {
         self.release_poll.clear();
         cx.arm(Timer::Release, now);
         if let Some(slot) = members.table.find(subject).filter(|slot| !members.shown_state(*slot).is_up()) {
-            cx.notify(Notice::Released(members.member_ref(cx, slot)));
+            cx.notify(Notice::Released(members.table.member_ref(cx, slot)));
         }
     }
 

@@ -54,9 +54,9 @@ impl Fences {
             let voter = members.table.get(*slot);
             let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
             if vote == Vote::Fence && !self.seating().is_void && may_lack_seats {
-                cx.push(members.outgoing(*slot, OwnSeating { asks: false }.into()));
+                cx.push(members.table.outgoing(*slot, OwnSeating { asks: false }.into()));
             }
-            cx.push(members.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
+            cx.push(members.table.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
         }
         if votes_itself {
             let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.agreement.is_informed() };
@@ -88,7 +88,7 @@ impl Fences {
             return;
         }
         if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
-            cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
+            cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
             // The voter may know a list of voters among which this node has no majority.
             if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(self.seating()) {
                 self.has_missed_a_vote = true;

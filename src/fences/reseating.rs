@@ -123,7 +123,7 @@ impl Fences {
         let candidates = self.candidates(cx.now(), members);
         let peers = |have_seats| candidates.peers().filter(move |slot| candidates.is_decider(*slot) == have_seats);
         for slot in peers(true).chain(peers(false)).take(TOLD_MAX) {
-            cx.push(members.outgoing(slot, OwnSeating { asks }.into()));
+            cx.push(members.table.outgoing(slot, OwnSeating { asks }.into()));
         }
     }
 
@@ -131,7 +131,7 @@ impl Fences {
         let candidates = self.candidates(cx.now(), members);
         let nth = cx.rng.below(candidates.peers().count().max(1) as u32);
         if let Some(slot) = candidates.peers().nth(nth as usize) {
-            cx.push(members.outgoing(slot, OwnSeating { asks: true }.into()));
+            cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
         }
     }
 

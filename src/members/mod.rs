@@ -14,7 +14,6 @@
 //! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
 //! - Members are *near* or *far*, depending on their [zones](zones::table).
 
-mod forwards;
 pub(crate) mod join;
 pub(crate) mod leave;
 pub(crate) mod messages;
@@ -38,7 +37,7 @@ pub use zones::zone::ZoneTraffic;
 use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
-use crate::types::{Instant, Phase, Span};
+use crate::types::{Instant, Phase, Rng, Span};
 use join::admission::Admission;
 use join::applicants::Refusals;
 use join::progress::Joining;
@@ -73,7 +72,6 @@ use zones::topology::Topology;
 
 #[cfg(feature = "sim")]
 use crate::context::Timer;
-#[cfg(feature = "sim")]
 use crate::wire::State;
 
 /// Each member sends a new member's full profile this many times, or `fanout` times if that is more. By then nearly all
@@ -84,7 +82,7 @@ const PROFILE_SENDS_MIN: u32 = 3;
 #[derive(Debug)]
 pub(crate) struct Members {
     pub fingerprint: Fingerprint,
-    absences: Absences,
+    pub absences: Absences,
     /// The members that are not up, but still count towards the size of the cluster.
     pub missing: MissingMembers,
     /// Probe rounds begin at multiples of this duration, or at any time if it is zero. The nodes of one event loop can
@@ -93,9 +91,9 @@ pub(crate) struct Members {
     pub probe_phase: ProbePhase,
     ping_margin: PingMargin,
     pub health: Health,
-    push: PendingPush,
+    pub push: PendingPush,
     reconnect: Reconnect,
-    pauses: Pauses,
+    pub pauses: Pauses,
     /// The time at which the last authentic datagram from any member arrived.
     pub heard_anybody_at: Instant,
     pub admission: Admission,
@@ -116,7 +114,7 @@ pub(crate) struct Members {
     /// The length of the longest datagram that is known to reach each member.
     pub paths: Paths,
     repair: Repair,
-    exchange: ProfileExchange,
+    pub exchange: ProfileExchange,
     pub join: Joining,
     unopened: Unopened,
     pub reachability: ReachabilityChecks,
@@ -278,6 +276,29 @@ impl Members {
     /// Notes that the embedder should read the member at a slot again.
     pub(crate) fn note_changed(&mut self, slot: MemberSlot) {
         self.changed.insert(slot);
+    }
+}
+
+/// Shorthands for the methods of [`Topology`] that other components call most.
+impl Members {
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
+        self.topology().ack_timeout(cx, slot)
+    }
+
+    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: MemberSlot) -> Option<MemberSlot> {
+        self.topology().random_in_zone_of(rng, slot)
+    }
+
+    pub(crate) fn shown_state(&self, slot: MemberSlot) -> State {
+        self.topology().shown_state(slot)
+    }
+
+    pub(crate) fn is_reachable(&self, slot: MemberSlot) -> bool {
+        self.topology().is_reachable(slot)
+    }
+
+    pub(crate) fn reachable_count(&self) -> u32 {
+        self.topology().reachable_count()
     }
 }
 

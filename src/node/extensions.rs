@@ -124,7 +124,7 @@ extensions! {
     /// Asks whether the receiver holds the writes of several owners, or has them on disk.
     SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) = (survey_of_logs::QUESTION_CODE, "survey_of_logs")
         => node.states.on_survey_of_logs(&mut node.cx, sender, &body),
-        survey_of_logs::Question => node.states.write_survey_of_logs(content.nonce, writer);
+        survey_of_logs::Question => node.states.survey.write_question_of_logs(content.nonce, writer);
     /// Says whether the sender holds the writes of several owners, in answer to a survey of logs.
     LogsSurveyed(&'a survey_of_logs::RawLogsSurveyed) = (survey_of_logs::ANSWER_CODE, "logs_surveyed")
         => node.states.on_logs_surveyed(&mut node.cx, sender, body),
@@ -245,7 +245,7 @@ impl Node {
                 Some(_) => {}
                 None => self.cx.counters.unknown_sections += u64::from(!self.cx.division.only_rumors),
             }
-            self.cx.report_implausible(sender.addr, || self.members.named(sender.id));
+            self.cx.report_implausible(sender.addr, || self.members.table.named(sender.id));
         }
     }
 }

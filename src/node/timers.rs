@@ -146,11 +146,11 @@ impl Node {
         }
         let mut room = (cx.params.limits.events / EVENTS_PART).min(EVENTS_AT_ONCE_MAX);
         for slot in members.table.used_slots(MemberSlot::FIRST) {
-            if members.is_unreachable(slot) == members.zones.is_in_unreachable_zone(slot) {
+            if members.zones.is_unreachable(slot) == members.zones.is_in_unreachable_zone(slot) {
                 continue;
             }
             let awaited = members.zones.get(slot).and_then(|zone| zone.awaited_newcomer(cx.now()));
-            if let Some((_, until)) = awaited.filter(|_| !members.is_unreachable(slot)) {
+            if let Some((_, until)) = awaited.filter(|_| !members.zones.is_unreachable(slot)) {
                 cx.arm_earlier(Timer::Zones, until);
                 continue;
             }

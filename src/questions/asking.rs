@@ -22,7 +22,7 @@ const FLOOR_PART: u32 = 5;
 /// Returns the time that a response of a member may take, if a round trip to it or to its zone has been measured.
 fn measured_wait(params: &Params, members: &Members, slot: MemberSlot) -> Option<Span> {
     let own = members.table.contact(slot).rtt.timeout(params.ack_floor / FLOOR_PART, Span::ZERO, params.ack_ceiling);
-    Some(own.max(members.far_timeout(slot))).filter(|wait| *wait > Span::ZERO)
+    Some(own.max(members.zones.far_timeout(slot))).filter(|wait| *wait > Span::ZERO)
 }
 
 impl Lane {
@@ -37,7 +37,7 @@ impl Lane {
         let payload = self.sent_questions.store(question.payload).ok_or(QuestionError::NoRoom)?;
         let (number, deadline) = (self.new_number(nth as u32), env.cx.now() + question.timeout);
         // In a large cluster, a node has pinged few members. It expects the others of its zone to be like these.
-        let near = selection.rest(env.members).filter(|slot| !env.members.is_far(*slot));
+        let near = selection.rest(env.members).filter(|slot| !env.members.zones.is_far(*slot));
         self.questions.resize(self.questions.len().max(nth + 1), None);
         self.questions[nth] = Some(OwnQuestion {
             number,
@@ -78,7 +78,7 @@ impl Lane {
         let (params, members, question) = (&env.cx.params, env.members, self.question_mut(nth));
         (question.open, question.undelivered) = (question.open + 1, question.undelivered + 1);
         let OwnQuestion { payload, unsent, near_wait, is_over, .. } = *question;
-        let wait = measured_wait(params, members, slot).or(near_wait.filter(|_| !members.is_far(slot)));
+        let wait = measured_wait(params, members, slot).or(near_wait.filter(|_| !members.zones.is_far(slot)));
         let repeat_ms = wait.unwrap_or(params.ack_prior).as_millis().clamp(1, u16::MAX.into()) as u16;
         let peer = Peer::at(members, slot);
         let index =

@@ -61,7 +61,7 @@ impl Selection {
         if !members.table.at(slot).is_some_and(|member| self.is_by_name || member.state != State::Left) {
             return false;
         }
-        let member = members.entry(slot);
+        let member = members.table.entry(slot);
         self.zone.is_none_or(|zone| zone == xxh3_64(member.zone.as_bytes()))
             && self.tags[..self.tag_count.into()].iter().all(|wanted| member.tags().any(|tag| hash_of(tag) == *wanted))
     }

@@ -52,9 +52,9 @@ impl Questions {
     /// Returns a section as a message to a peer, or handles it if the peer is this node.
     fn address(&mut self, cx: &mut Context, members: &Members, peer: Peer, section: Section) -> Option<Outgoing> {
         match (section, peer.slot == LOCAL_SLOT) {
-            (Section::Offer(offer), false) => return Some(members.outgoing(peer.slot, Message::from(offer))),
-            (Section::Piece(piece), false) => return Some(members.outgoing(peer.slot, Message::from(piece))),
-            (Section::Status(status), false) => return Some(members.outgoing(peer.slot, Message::from(status))),
+            (Section::Offer(offer), false) => return Some(members.table.outgoing(peer.slot, Message::from(offer))),
+            (Section::Piece(piece), false) => return Some(members.table.outgoing(peer.slot, Message::from(piece))),
+            (Section::Status(status), false) => return Some(members.table.outgoing(peer.slot, Message::from(status))),
             (Section::Offer(offer), true) => self.take_offer(cx, members, peer, &offer),
             (Section::Status(status), true) => self.take_status(cx, members, peer, &status),
             (Section::Piece(piece), true) => {

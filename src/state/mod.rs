@@ -21,7 +21,6 @@ mod checkpoints;
 mod cleanup;
 pub(crate) mod disk;
 pub(crate) mod encoding;
-mod forwards;
 pub(crate) mod join;
 mod keys;
 pub(crate) mod messages;
@@ -87,8 +86,8 @@ pub(crate) struct States {
     writers: WriterLogs,
     pub folds: Folds,
     scrub: Scrub,
-    gossip: Gossip,
-    sync: SyncStatus,
+    pub gossip: Gossip,
+    pub sync: SyncStatus,
     session: Session,
     pub store: Store,
     first_copy: FirstCopy,
@@ -99,8 +98,8 @@ pub(crate) struct States {
     /// `None` if this node keeps no snapshots.
     kept: Option<Box<Kept>>,
     /// The entries whose age rests on a wall clock.
-    estimates: Estimates,
-    peer_check: PeerCheck,
+    pub estimates: Estimates,
+    pub peer_check: PeerCheck,
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub watches: Watches,
@@ -120,7 +119,7 @@ pub(crate) struct States {
     /// Scratch bit sets, indexed by log slot and by entry slot.
     log_marks: Marks<LogSlot>,
     slot_marks: Marks<EntrySlot>,
-    survey: Survey,
+    pub survey: Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
     /// The reassembly buffer for an entry that is too long for one datagram.

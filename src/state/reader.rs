@@ -19,10 +19,10 @@ pub(super) trait Folded {
 
 /// The store, with all that decides which of its entries count.
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     pub store: &'a Store,
     pub estimates: &'a Estimates,
-    pub folds: &'a dyn Folded,
+    pub(super) folds: &'a dyn Folded,
 }
 
 impl Reader<'_> {
@@ -40,7 +40,7 @@ impl Reader<'_> {
 }
 
 impl States {
-    pub(super) fn reader(&self) -> Reader<'_> {
+    pub(crate) fn reader(&self) -> Reader<'_> {
         Reader { store: &self.store, estimates: &self.estimates, folds: self }
     }
 }

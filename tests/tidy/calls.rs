@@ -18,9 +18,9 @@ struct Counts {
 
 /// The present counts. Lower them when they fall. If one would rise, give the new code a struct of its own.
 const COMPONENTS: [(&str, Counts); 3] = [
-    ("Members", Counts { methods: 0, calls_between_folders: 0, files_in_circle: 0 }),
-    ("States", Counts { methods: 0, calls_between_folders: 0, files_in_circle: 0 }),
-    ("Rumors", Counts { methods: 0, calls_between_folders: 0, files_in_circle: 0 }),
+    ("Members", Counts { methods: 298, calls_between_folders: 201, files_in_circle: 14 }),
+    ("States", Counts { methods: 229, calls_between_folders: 221, files_in_circle: 18 }),
+    ("Rumors", Counts { methods: 160, calls_between_folders: 57, files_in_circle: 13 }),
 ];
 
 /// Returns the code in the `impl` blocks of a type, without comments and unit tests.

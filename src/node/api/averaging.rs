@@ -21,7 +21,7 @@ impl Node {
     pub fn aggregate(&self, now: Instant, key: &[u8], zone: Option<&str>) -> Aggregate {
         let mut aggregate = Aggregate::default();
         for slot in core::iter::once(LOCAL_SLOT).chain(self.members.roster.up().iter().copied()) {
-            if self.members.is_unreachable(slot) {
+            if self.members.zones.is_unreachable(slot) {
                 continue;
             }
             if zone.is_some_and(|zone| self.members.table.texts(slot).1 != zone) {

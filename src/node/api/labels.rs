@@ -19,7 +19,7 @@ impl Node {
         (me.cluster, me.also_accepted) = (cluster, also_accepted);
         if self.cx.phase() == Phase::Joining {
             self.members.join.targets.iter_mut().for_each(|target| target.other_cluster = false);
-            self.members.send_hellos_soon(&mut self.cx);
+            self.members.join.send_hellos_soon(&mut self.cx);
         }
     }
 

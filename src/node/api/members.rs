@@ -102,9 +102,9 @@ impl Node {
         let slot = self.members.changed.pop()?;
         let members = &self.members;
         let entry = members.table.at(slot).map(|member| MemberEntry {
-            member: members.entry(slot),
+            member: members.table.entry(slot),
             counter: member.counter,
-            is_unreachable: members.is_unreachable(slot),
+            is_unreachable: members.zones.is_unreachable(slot),
             protocol: member.protocol.1,
         });
         Some((slot.number(), entry))
@@ -141,7 +141,7 @@ impl Node {
     #[must_use]
     pub fn is_unreachable(&self, id: NodeId) -> bool {
         let slot = self.members.table.find(id);
-        slot.is_some_and(|slot| self.members.is_unreachable(slot))
+        slot.is_some_and(|slot| self.members.zones.is_unreachable(slot))
     }
 
     /// Removes a dead member on the operator's command. This works even if the member table has forgotten it, as long

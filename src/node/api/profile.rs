@@ -18,7 +18,7 @@ impl Node {
     /// earlier will never answer.
     pub fn forget_silent_seeds(&mut self, now: Instant) {
         self.set_now(now);
-        self.members.forget_silent_seeds(&mut self.cx);
+        self.members.join.forget_silent_seeds(&mut self.cx);
     }
 
     /// Stops treating these addresses as seeds, for example because a host name no longer resolves to them. A node
@@ -71,7 +71,7 @@ impl Node {
             return Err(TagsError::TableFull { got: text_len, left });
         }
         self.members.table.set_own_tags(&tags);
-        self.members.warn_when_texts_fill(&mut self.cx, used_before);
+        self.members.table.warn_when_texts_fill(&mut self.cx, used_before);
         self.members.note_changed(LOCAL_SLOT);
         if self.cx.phase() == Phase::Joined {
             self.announce_next_generation();
@@ -113,7 +113,7 @@ impl Node {
         match self.cx.phase() {
             Phase::Joined => self.announce_next_generation(),
             // The network may have become available just now, so try to join soon.
-            Phase::Joining => self.members.send_hellos_soon(&mut self.cx),
+            Phase::Joining => self.members.join.send_hellos_soon(&mut self.cx),
             Phase::Idle | Phase::Leaving | Phase::Left => {}
         }
         self.cx.notify(Notice::AddressChanged { from, to: addr });

@@ -72,7 +72,7 @@ impl Node {
     /// overwritten, removed or have expired do not count as missing.
     #[must_use]
     pub fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
-        self.states.watermark(owner, generation)
+        self.states.reader().watermark(owner, generation)
     }
 
     /// Returns the number of entries that are held (keys and tombstones), the number of their logs (one for each
@@ -125,19 +125,19 @@ impl Node {
     /// Returns the contributions of all writers to a shared key, in no particular order. Contributions that do not
     /// count any more are included until they are removed.
     pub fn shared_contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.states.shown_contributions(key)
+        self.states.reader().shown_contributions(key)
     }
 
     /// Returns the value of a shared key and its merge rule, or `None` if nothing is held of the key.
     #[must_use]
     pub fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
-        self.states.shared(key)
+        self.states.reader().shared(key)
     }
 
     /// Returns the elements of a set, in no particular order. An element that several members have added may occur
     /// repeatedly.
     pub fn shared_elements<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
-        self.states.elements(key).map(|found| found.element)
+        self.states.reader().elements(key).map(|found| found.element)
     }
 
     /// Returns the status of *folding*, the compaction of shared keys.

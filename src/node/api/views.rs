@@ -71,7 +71,7 @@ impl Node {
 
     /// Returns the last time at which a member had the same fingerprint of the state as this node.
     pub(crate) const fn state_agreed_at(&self) -> Instant {
-        self.states.agreed_at()
+        self.states.sync.agreed_at()
     }
 
     /// Returns the time in which an update reaches all members.

@@ -13,7 +13,7 @@ impl Node {
     /// Handles a request for pages of the member list. Records the joiner, so that the [compaction of shared
     /// keys](Node::folding) waits for it: it may be partitioned before any member hears of it, and then write.
     pub(in crate::node) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
-        self.members.on_page_request(&mut self.cx, sender, raw)?;
+        self.members.join.on_page_request(&mut self.cx, sender, raw)?;
         // A node whose name is taken may retry for ever, so do not record it. If it gets the name, the compaction of
         // shared keys waits for the name's former holder.
         let is_taken =
@@ -34,7 +34,7 @@ impl Node {
     ) {
         let has_absent =
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
-        let is_needed = || self.states.ended_era() > 0 || self.states.has_estimates() || has_absent();
+        let is_needed = || self.states.ended_era() > 0 || self.states.estimates.has_any() || has_absent();
         let has_notes = page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && is_needed();
         self.members.write_page(&mut self.cx, outgoing, page, has_notes, writer);
         if has_notes {
@@ -65,7 +65,7 @@ impl Node {
             }
         }
         if notes.has_estimates(sender.id) {
-            self.states.inherit_doubt();
+            self.states.estimates.note_source();
         }
     }
 }

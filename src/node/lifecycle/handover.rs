@@ -33,7 +33,7 @@ impl Node {
         let handing = Handing::new(now, within, has_keys, self.cx.counters.state_written, self.rumors.last_own());
         self.life().handover = Some(handing);
         if has_keys {
-            self.states.end_peer_check();
+            self.states.peer_check.end();
             self.members.greet_all(&mut self.cx);
             self.on_state_check_timer();
         }
@@ -72,7 +72,7 @@ impl Node {
     pub(super) fn continue_handover(&mut self) -> bool {
         let now = self.cx.now();
         let Some(mut keys) = self.key_handover().cloned() else { return false };
-        if let Some(holder) = self.states.take_agreed_peer() {
+        if let Some(holder) = self.states.peer_check.take_agreed() {
             keys.note_holder(now, holder);
         }
         let goes_on = self.cx.phase() == Phase::Joined && now < keys.until() && self.ask_for_holders(&mut keys);
@@ -80,7 +80,7 @@ impl Node {
             self.cx.arm(Timer::StateCheck, keys.until().min(now + self.cx.params.hello_interval / 2));
         } else {
             keys.end();
-            self.states.end_peer_check();
+            self.states.peer_check.end();
         }
         if let Some(handing) = &mut self.life().handover {
             handing.keys = keys;
@@ -92,7 +92,7 @@ impl Node {
     fn ask_for_holders(&mut self, keys: &mut KeyHandover) -> bool {
         let (now, prior, ceiling) = (self.cx.now(), self.cx.params.ack_prior, self.cx.params.ack_ceiling);
         let (answers, mut peer) = self.answers_since(keys);
-        if !keys.progresses(now, ceiling * 2, answers, self.states.peer_answered_at()) {
+        if !keys.progresses(now, ceiling * 2, answers, self.states.peer_check.answered_at()) {
             return false;
         }
         if peer.is_none() && !keys.has_holder() {

@@ -27,7 +27,7 @@ impl Node {
     /// Founds a cluster if this is permitted at once, and otherwise sends the first hellos.
     fn start_joining(&mut self) {
         self.members.begin_joining(&mut self.cx);
-        if self.members.may_found(&self.cx) {
+        if self.members.join.may_found(&self.cx) {
             self.found_cluster();
         } else {
             self.send_hellos();
@@ -43,7 +43,7 @@ impl Node {
             return;
         }
         if self.cx.phase() == Phase::Joined {
-            self.members.send_hellos_to_wanted(&mut self.cx);
+            self.members.join.send_hellos_to_wanted(&mut self.cx);
             return;
         }
         if self.cx.phase() != Phase::Joining || self.states.walks_state() {
@@ -52,7 +52,7 @@ impl Node {
         match self.members.join.step {
             JoinStep::CheckNamesake { until } if now >= until => self.become_member(),
             JoinStep::CheckNamesake { until } => {
-                self.members.send_hello_to_namesake(&mut self.cx);
+                self.members.join.send_hello_to_namesake(&mut self.cx);
                 self.cx.arm(Timer::Join, until.min(now + self.cx.params.hello_interval));
             }
             JoinStep::Hellos { .. } | JoinStep::Walk(_) => self.send_hellos(),
@@ -61,8 +61,8 @@ impl Node {
 
     /// Founds a cluster if this is permitted, and otherwise sends hellos to the join targets.
     fn send_hellos(&mut self) {
-        self.members.review_join_targets(&self.cx);
-        if self.members.may_found(&self.cx) {
+        self.members.join.review_join_targets(&self.cx);
+        if self.members.join.may_found(&self.cx) {
             self.found_cluster();
             return;
         }
@@ -124,9 +124,9 @@ impl Node {
             }
             SeedStatus::Full if self.cx.phase() == Phase::Joining => {
                 self.cx.emit(Event::JoinRefused { reason: JoinRefusal::Full, by: sender.addr });
-                self.members.send_hellos_rarely(&mut self.cx);
+                self.members.join.send_hellos_rarely(&mut self.cx);
             }
-            SeedStatus::Joining => self.members.note_other_joiner(&mut self.cx),
+            SeedStatus::Joining => self.members.join.note_other_joiner(&mut self.cx),
             SeedStatus::Full | SeedStatus::Taken => {}
         }
     }
@@ -161,7 +161,7 @@ impl Node {
         self.members.introduce_to_seeds(&mut self.cx);
         self.members.restart_recall(&mut self.cx);
         self.begin_getting_ready();
-        self.cx.emit(Event::Joined { members: self.members.up_count() });
+        self.cx.emit(Event::Joined { members: self.members.roster.up_count() });
     }
 
     /// Begins to fetch the member list from a member: to join the cluster, or to merge after a partition.
@@ -169,9 +169,9 @@ impl Node {
         // A member needs the list only from the other side of a partition. A sender that is up in this node's table is
         // on this side. If the sender is down there and few others are, it has returned alone, and announces that
         // itself.
-        let is_known = sender
-            .slot
-            .is_some_and(|slot| self.members.table.get(slot).state.is_up() || !self.members.may_be_half_of_a_cluster());
+        let is_known = sender.slot.is_some_and(|slot| {
+            self.members.table.get(slot).state.is_up() || !self.members.roster.may_be_half_of_a_cluster()
+        });
         let is_wanted = match self.cx.phase() {
             Phase::Joining => matches!(self.members.join.step, JoinStep::Hellos { .. }) && !self.states.walks_state(),
             // The member list is useless if the table has no room for any further member.
@@ -191,7 +191,7 @@ impl Node {
             self.note_uptime_of_seed(cookie.uptime_ms);
         }
         walk.note_request();
-        self.members.request_pages(&mut self.cx, walk);
+        self.members.join.request_pages(&mut self.cx, walk);
     }
 
     /// Takes the last step of joining, after the member list and the replicated state are copied. If the list shows
@@ -202,7 +202,7 @@ impl Node {
         if self.members.roster.up_len() == 0 {
             // No member fitted into the table, usually because this node's limits are too low. Back off for long,
             // because fetching the member list again is expensive.
-            self.members.send_hellos_rarely(&mut self.cx);
+            self.members.join.send_hellos_rarely(&mut self.cx);
             self.cx.arm(Timer::Join, now + self.cx.params.hello_interval * NO_ROOM_WAIT);
             return;
         }
@@ -248,7 +248,7 @@ impl Node {
                     self.members.introduce_unless_acked(&mut self.cx, slot);
                 }
                 if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.1) {
-                    self.members.want_again(walk.peer.2);
+                    self.members.join.want_again(walk.peer.2);
                 }
                 // Schedule the next hellos to the seeds at which no member is known yet.
                 self.cx.arm(Timer::Join, now + self.cx.params.hello_interval);

@@ -31,7 +31,7 @@ impl Node {
     /// Decides what a new member waits for before it counts as holding the cluster's state.
     pub(super) fn begin_getting_ready(&mut self) {
         let (now, interval, margin) = (self.cx.now(), self.cx.params.revive_interval, self.cx.params.gossip_interval);
-        self.states.end_peer_check();
+        self.states.peer_check.end();
         let has_witness = self.cx.life.source().witness.is_some();
         self.states.begin_checking_ages(&mut self.cx, has_witness);
         let arrival = Arrival {
@@ -125,15 +125,15 @@ impl Node {
     /// fingerprint.
     fn catch_up(&mut self, since: Instant) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
-        let (waited, stalled) = (now.since(since), now.since(since.max(self.states.repaired_at())));
+        let (waited, stalled) = (now.since(since), now.since(since.max(self.states.sync.repaired_at())));
         // If this node has founded the cluster and all joiners have gone again, no state can be missing.
-        let is_left_alone = self.cx.life.source().witness.is_none() && self.members.up_count() == 1;
-        let is_complete = self.states.take_agreed_peer().is_some() || is_left_alone;
+        let is_left_alone = self.cx.life.source().witness.is_none() && self.members.roster.up_count() == 1;
+        let is_complete = self.states.peer_check.take_agreed().is_some() || is_left_alone;
         if is_complete || self.readiness().is_some_and(|readiness| readiness.gives_up(interval, waited, stalled)) {
             if !is_complete {
                 self.cx.notify(Notice::StateIncomplete { waited });
             }
-            self.states.end_peer_check();
+            self.states.peer_check.end();
             let next = self.readiness().map(Readiness::finish);
             return self.get_ready(next);
         }
@@ -141,8 +141,9 @@ impl Node {
         // for this node, others are asked.
         let is_fruitless = self.states.is_peer_fruitless(now, interval);
         let silence = if is_fruitless { Span::ZERO } else { self.cx.params.ack_ceiling * 2 };
-        let is_asked = |slot: &MemberSlot| self.states.checked_peer().is_none_or(|checked| checked == *slot);
-        let witness = self.witness_slot().filter(|slot| is_asked(slot) && !self.states.is_peer_silent(now, silence));
+        let is_asked = |slot: &MemberSlot| self.states.peer_check.peer().is_none_or(|checked| checked == *slot);
+        let witness =
+            self.witness_slot().filter(|slot| is_asked(slot) && !self.states.peer_check.is_silent(now, silence));
         if let Some(slot) = witness.or_else(|| self.states.peer_to_check(&mut self.cx, &self.members, silence)) {
             self.states.check_peer(&mut self.cx, &self.members, slot, Scope::Settled);
         }

@@ -19,7 +19,7 @@ impl Node {
         if hello.is_search() {
             return None;
         }
-        let uptime_ms = self.members.rank_against(&self.cx, sender.boot);
+        let uptime_ms = self.members.join.rank_against(&self.cx, sender.boot);
         let own = Hello { uptime_ms, joined: self.cx.phase() == Phase::Joined, ..*hello };
         let keeps_name = own.outranks(self.cx.me.boot.as_u64(), hello, sender.boot.as_u64());
         let status = match self.cx.phase() {
@@ -65,7 +65,7 @@ impl Node {
             return;
         }
         // A node that has replaced the other one loses only if it was replaced in turn.
-        let is_replaced = is_newer || self.members.rank_against(&self.cx, sender.boot) >= SUCCESSOR_RANK;
+        let is_replaced = is_newer || self.members.join.rank_against(&self.cx, sender.boot) >= SUCCESSOR_RANK;
         if is_replaced && self.cx.phase() == Phase::Joined {
             self.cx.notify(Notice::Replaced { by: sender.addr });
         }
@@ -97,7 +97,7 @@ impl Node {
         if is_first || was_member {
             self.cx.emit(Event::JoinRefused { reason: JoinRefusal::NameTaken, by });
         }
-        self.members.send_hellos_rarely(&mut self.cx);
+        self.members.join.send_hellos_rarely(&mut self.cx);
     }
 
     /// Removes all other members from the table, and resets this node's incarnation, so that it can join again.
@@ -133,7 +133,7 @@ impl Node {
 
     /// Forgets the cluster that this node has left because there was no slot for it, and begins to join again.
     fn rejoin_after_refusal(&mut self) {
-        let Some(by) = self.members.end_refused_membership(&mut self.cx) else { return };
+        let Some(by) = self.members.admission.end_refused_membership(&mut self.cx) else { return };
         self.forget_all_members();
         self.members.join_after_refusal(&mut self.cx, by);
     }

@@ -30,7 +30,7 @@ impl Node {
             self.states.report_full_state(&mut self.cx, &self.members, sender.id);
         }
         // A section may have removed the sender from the table, and a later one may have added it again.
-        sender.slot = self.members.present_slot(sender);
+        sender.slot = self.members.table.present_slot(sender);
         is_fast
     }
 
@@ -45,7 +45,7 @@ impl Node {
             }
             let processed = self.on_section(&sender, &section, &mut seen);
             self.report_changes();
-            sender.slot = self.members.present_slot(&sender);
+            sender.slot = self.members.table.present_slot(&sender);
             match processed {
                 Ok(()) => has_extensions |= matches!(section, Section::Unknown(_)),
                 Err(reason) => self.cx.counters.count_drop(reason),
@@ -149,7 +149,7 @@ impl Node {
             // sections.
             Section::Unknown(_) => {}
         }
-        self.cx.report_implausible(sender.addr, || self.members.named(sender.id));
+        self.cx.report_implausible(sender.addr, || self.members.table.named(sender.id));
         Ok(())
     }
 
@@ -168,7 +168,7 @@ impl Node {
     /// the update about its join. If the program may refuse members, none are, and anti-entropy fetches them later. A
     /// joining node knows no members yet, and accepts all.
     fn admit_data(&mut self, sender: &Sender) -> Result<(), DropReason> {
-        if self.cx.phase() != Phase::Joined || self.members.is_member(sender) {
+        if self.cx.phase() != Phase::Joined || self.members.table.is_member(sender) {
             return Ok(());
         }
         if self.cx.params.admit.is_some() {
@@ -188,7 +188,7 @@ impl Node {
         for part in claims.chunks(u64::BITS as usize) {
             let mut new_claims = 0_u64;
             for (at, raw) in part.iter().enumerate() {
-                new_claims |= u64::from(!self.members.equals_entry(raw)) << at;
+                new_claims |= u64::from(!self.members.table.equals_entry(raw)) << at;
             }
             self.cx.counters.claims_known += part.len() as u64 - u64::from(new_claims.count_ones());
             if self.members.gossip.has_round_updates() {
@@ -208,7 +208,7 @@ impl Node {
     /// (profiles) that this node lacks, and sends those that the peer lacks.
     fn on_listing(&mut self, sender: Sender, listing: &Listing<'_>) {
         let Some(slot) = sender.slot.filter(|_| self.cx.phase() == Phase::Joined) else { return };
-        self.members.begin_listing(&mut self.cx);
+        self.members.exchange.begin_listing(&mut self.cx);
         let source = UpdateSource::TableCopy { holder: sender.id, spread: true };
         for claim in listing.claims.iter().filter_map(crate::wire::RawClaim::get) {
             self.members.apply_listed_claim(&mut self.cx, claim, source);

@@ -244,7 +244,7 @@ impl Node {
         (snapshots.stage, snapshots.stored_facts) = (Stage::Idle, None);
         snapshots.urgent_at = now + PAUSE_MIN;
         snapshots.next_at = now + PAUSE_MIN * (1 << snapshots.failures.min(DOUBLINGS_MAX));
-        self.states.abandon_copy();
+        self.states.store.stop_copy();
         self.report_failure(os_error);
     }
 

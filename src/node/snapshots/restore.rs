@@ -78,7 +78,7 @@ impl Node {
         self.restore_tags(&frame)?;
         self.restore_own(&frame.own);
         self.restore_majority(snapshot)?;
-        self.members.begin_recall(&self.cx);
+        self.members.join.begin_recall(&self.cx);
         // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
         self.members.set_phase(&mut self.cx, Phase::Joining);
@@ -155,7 +155,7 @@ impl Node {
                     if known.id != self.cx.me.id {
                         self.members.recall(known);
                         if known.presence == Presence::Up {
-                            self.states.add_witness_of_ages(known.id, known.boot);
+                            self.states.estimates.add_witness(known.id, known.boot);
                         }
                         if known.presence.is_awaited() {
                             self.members.note_absence(&self.cx, known.id, self.cx.now(), None);

@@ -97,7 +97,7 @@ impl Node {
         };
         let mut len = 0;
         let is_last = loop {
-            if writing.step != Step::Ended && self.states.is_copy_spoiled() {
+            if writing.step != Step::Ended && self.states.store.is_copy_spoiled() {
                 writing = self.begin_snapshot(&mut snapshots, writing.began_at, writing.discarded + writing.len);
                 len = 0;
             }

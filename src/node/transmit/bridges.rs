@@ -44,7 +44,7 @@ impl Node {
     /// Sends the writes that `want` selects to the given members, which relay them into their zones.
     fn send_writes(&mut self, bridges: &[MemberSlot], want: StateWant) {
         for slot in bridges.iter().copied() {
-            self.cx.push(self.members.outgoing(slot, Message::StateReply { want }));
+            self.cx.push(self.members.table.outgoing(slot, Message::StateReply { want }));
             self.members.check_bridge(&mut self.cx, slot);
         }
     }
@@ -57,7 +57,7 @@ impl Node {
             return;
         }
         for slot in bridges.iter().copied() {
-            self.cx.push(self.members.outgoing(slot, Message::OwnDigest));
+            self.cx.push(self.members.table.outgoing(slot, Message::OwnDigest));
         }
         // A relay behind a slow link is often silent because the link is full, and more copies would add to the load.
         // If the relay has died, the zone's other relay or anti-entropy delivers the writes.

@@ -32,10 +32,10 @@ impl Node {
         // and has most of what this node could add.
         let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
         // Rumors and state reach another zone only through the members chosen to relay them there (see `bridges.rs`).
-        let is_near = !self.members.is_far(receiver);
+        let is_near = !self.members.zones.is_far(receiver);
         let content = Content {
             rumors: !only_updates && is_near && self.rumors.has_rumors_to_send(),
-            state: !only_updates && is_near && self.states.may_add_state_to(&self.cx, message),
+            state: !only_updates && is_near && self.states.gossip.may_add_to(&self.cx, message),
             updates: !self.members.gossip.is_empty() || self.members.needs_own_claim(&self.cx, receiver),
         };
         if content.updates || content.rumors || content.state {

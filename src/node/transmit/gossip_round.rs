@@ -21,8 +21,8 @@ impl Node {
         }
         self.rumors.begin_round(&mut self.cx, &self.members);
         let is_alone = self.members.roster.up_len() + self.members.roster.down_len() == 0;
-        let has_data = self.rumors.has_rumors_to_send() || self.states.has_state_to_send(&self.cx);
-        let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.pulls_state(&self.cx));
+        let has_data = self.rumors.has_rumors_to_send() || self.states.gossip.has_any(&self.cx);
+        let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.gossip.pulls(&self.cx));
         if idle && !asks || is_alone || !self.cx.is_member() {
             return;
         }
@@ -32,13 +32,13 @@ impl Node {
         let wanted = self.cx.params.fanout;
         let found = self.members.roster.sample(&mut self.cx.rng, &mut peers[..wanted], |_| true);
         if asks {
-            self.states.pull_state_from(&mut self.cx, &self.members, &peers[..found]);
+            self.states.gossip.pull_from(&mut self.cx, &self.members, &peers[..found]);
         }
         for slot in &peers[..found] {
             let datagrams = if idle { 0 } else { self.datagrams_needed(*slot) };
             for nth in 0..datagrams {
                 if has_data || self.members.spend_on_updates(&mut self.cx) {
-                    self.cx.push(self.members.outgoing(*slot, Message::Gossip { continues: nth > 0 }));
+                    self.cx.push(self.members.table.outgoing(*slot, Message::Gossip { continues: nth > 0 }));
                 }
             }
         }
@@ -48,7 +48,7 @@ impl Node {
         if down > 0 && self.cx.rng.below(up + down) < down {
             let next_down = self.members.roster.next_down();
             if let Some(dead) = next_down.filter(|slot| self.members.table.get(*slot).state == State::Dead) {
-                self.cx.push(self.members.outgoing(dead, Message::Gossip { continues: false }));
+                self.cx.push(self.members.table.outgoing(dead, Message::Gossip { continues: false }));
             }
         }
     }

@@ -19,7 +19,7 @@ impl Node {
                 self.cx.put(writer, Kind::Ack, &RawAck { nonce: nonce.into() })
             }
             Message::PingRequest { target, nonce, budget } => {
-                self.members.write_ping_request(&mut self.cx, (target, nonce, budget), writer)
+                self.members.table.write_ping_request(&mut self.cx, (target, nonce, budget), writer)
             }
             Message::Nack { nonce, reason } => self.cx.put(writer, Kind::Nack, &RawNack::new(nonce, reason)),
             Message::FastClaims => self.members.write_fast_claims(&mut self.cx, writer),
@@ -39,7 +39,7 @@ impl Node {
             }
             Message::Cookie { nonce, asker, status } => self.members.write_cookie(
                 &mut self.cx,
-                || self.states.last_generation_of(asker),
+                || self.states.store.last_generation_of(asker),
                 outgoing,
                 (nonce, asker, status),
                 writer,
@@ -54,16 +54,16 @@ impl Node {
             Message::Introduction => self.members.write_own_profile(&mut self.cx, writer),
             Message::HeldProfile { slot } => self.members.write_held_profile(&mut self.cx, slot, writer),
             Message::DeathNotice { subject, at } => {
-                self.members.write_death_notice(&mut self.cx, outgoing, subject, at, writer)
+                self.members.table.write_death_notice(&mut self.cx, outgoing, subject, at, writer)
             }
             Message::Sums => self.cx.put(writer, Kind::Sums, &self.members.sums()),
             Message::Listing { first, last } => {
                 self.members.write_listing(&mut self.cx, outgoing, (first, last), writer)
             }
-            Message::Want => self.members.write_wants(&mut self.cx, writer),
+            Message::Want => self.members.exchange.write_wants(&mut self.cx, writer),
             Message::ProfileReply => self.members.write_profile_reply(&mut self.cx, outgoing, writer),
             Message::Rumors => {
-                if let (Some(slot), _) = self.members.resolve(outgoing.receiver) {
+                if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
                     self.rumors.write_push(&mut self.cx, &self.members, slot, writer);
                 }
             }
@@ -77,7 +77,7 @@ impl Node {
                 self.rumors.write_rumor_ids(&mut self.cx, Kind::RumorFeedback, outgoing, writer)
             }
             Message::StreamTails => {
-                if let (Some(slot), _) = self.members.resolve(outgoing.receiver) {
+                if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
                     self.rumors.write_tails(&mut self.cx, &self.members, slot, writer);
                 }
             }
@@ -92,7 +92,7 @@ impl Node {
                 self.rumors.write_rumor_page(&mut self.cx, &self.members, nonce, from, writer)
             }
             Message::UrgentState => {
-                if let (Some(slot), _) = self.members.resolve(outgoing.receiver) {
+                if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
                     self.states.write_urgent_state(&mut self.cx, &self.members, slot, writer);
                 }
             }

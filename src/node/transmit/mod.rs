@@ -31,9 +31,9 @@ impl Node {
             // Reset the burst even if a rate limit then blocks this datagram, because the next one may continue it.
             self.members.gossip.begin_burst();
             self.rumors.begin_rumor_burst();
-            self.states.begin_state_burst();
+            self.states.gossip.begin_burst();
         }
-        let (slot, boot) = self.members.resolve(outgoing.receiver);
+        let (slot, boot) = self.members.table.resolve(outgoing.receiver);
         if !self.is_permitted(message, slot) {
             self.cx.counters.budget_held += 1;
             self.members.withdraw_padded_ping(outgoing);
@@ -139,8 +139,9 @@ impl Node {
     /// has already got everything.
     fn is_useless(&self, message: Message) -> bool {
         if let Message::Gossip { continues } = message {
-            let has_more =
-                self.members.gossip.has_more() || self.rumors.has_more_rumors() || self.states.has_more_state(&self.cx);
+            let has_more = self.members.gossip.has_more()
+                || self.rumors.has_more_rumors()
+                || self.states.gossip.has_more(&self.cx);
             return continues && !has_more;
         }
         if let Message::Ping { nonce } | Message::PingRequest { nonce, .. } = message {
@@ -157,7 +158,7 @@ impl Node {
     pub(super) fn has_nothing_to_send(&self) -> bool {
         self.cx.outbox.is_empty()
             && self.rumors.collects()
-            && !self.members.has_updates_to_push()
+            && !self.members.push.is_waiting()
             && !self.states.has_state_to_push()
             && !self.questions.may_send()
     }
@@ -171,7 +172,7 @@ impl Node {
     /// Writes the next datagram: first new rumors, then the messages in the outbox, then questions and answers.
     pub(super) fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.is_congested() {
-            if self.members.has_updates_to_push() || self.states.has_state_to_push() {
+            if self.members.push.is_waiting() || self.states.has_state_to_push() {
                 self.push_updates_and_state();
             }
             if let Some(transmit) = self.push_rumors(buf) {
@@ -186,7 +187,7 @@ impl Node {
         }
         while let Some(outgoing) = &self.questions.next_outgoing(&mut self.cx, &self.members) {
             let transmit = self.write_datagram(outgoing, buf);
-            if let (Some(_), (Some(slot), _)) = (transmit, self.members.resolve(outgoing.receiver)) {
+            if let (Some(_), (Some(slot), _)) = (transmit, self.members.table.resolve(outgoing.receiver)) {
                 self.members.zones.note_overhead(self.cx.now(), slot);
             }
             if transmit.is_some() {

@@ -21,9 +21,9 @@ impl Node {
             }
             let ControlFlow::Break(peer) = self.rumors.next_push(&mut self.cx, &self.members) else { continue };
             let (peer, before) = (peer?, self.rumors.push_progress());
-            if let Some(transmit) = self.write_datagram(&self.members.outgoing(peer, Message::Rumors), buf) {
+            if let Some(transmit) = self.write_datagram(&self.members.table.outgoing(peer, Message::Rumors), buf) {
                 self.rumors.budgets.bytes.take(self.cx.now(), transmit.len as u32);
-                if self.members.is_far(peer) {
+                if self.members.zones.is_far(peer) {
                     self.members.check_bridge(&mut self.cx, peer);
                 }
                 return Some(transmit);

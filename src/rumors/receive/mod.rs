@@ -59,7 +59,7 @@ impl Rumors {
             return;
         }
         debug_assert!(self.next_checks.first().is_none() || cx.is_armed(Timer::Rumors), "no deadline is missed");
-        let travel_time = sender.slot.and_then(|slot| members.travel_time(slot));
+        let travel_time = sender.slot.and_then(|slot| members.table.travel_time(slot));
         if travel_time.is_none() {
             self.unmeasured = sender.slot;
         }
@@ -107,9 +107,10 @@ impl Rumors {
             let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
             cx.counters.budget_held += u64::from(!queued);
             let parent = self.origins.get_mut(origin).links.take_parent_to_graft();
-            if let Some(parent) = parent.filter(|slot| members.is_other_up(*slot) && !members.is_far(*slot)) {
+            if let Some(parent) = parent.filter(|slot| members.table.is_other_up(*slot) && !members.zones.is_far(*slot))
+            {
                 // A graft is a request, so it must name a rumor.
-                cx.push(members.outgoing(parent, Message::StreamWants { origin, base, which: 1 }));
+                cx.push(members.table.outgoing(parent, Message::StreamWants { origin, base, which: 1 }));
             }
         }
     }
@@ -244,7 +245,7 @@ impl Rumors {
             self.deliver_held(cx, origin, sequence, complete);
         }
         self.note_origin_change(cx, members, origin);
-        cx.report_too_small(Setting::RumorPayload, members.named(id), len as u64);
+        cx.report_too_small(Setting::RumorPayload, members.table.named(id), len as u64);
     }
 
     /// Whether an origin is this instance of this node.

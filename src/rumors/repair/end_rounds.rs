@@ -60,7 +60,7 @@ impl EndRounds {
         let reads_ends = |slot| members.table.get(slot).protocol.1 >= ENDS_VERSION;
         if cx.phase() == Phase::Joined && members.roster.sample_all(&mut cx.rng, &mut drawn, reads_ends) > 0 {
             // If the outbox is full, a later round makes up for this one.
-            let _queued = cx.try_push(members.outgoing(drawn[0], NextEnds.into()));
+            let _queued = cx.try_push(members.table.outgoing(drawn[0], NextEnds.into()));
         }
         self.note_round(now, members.settle_time(), cx.params.rumor_retention);
     }

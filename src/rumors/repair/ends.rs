@@ -41,7 +41,7 @@ impl Rumors {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
         // Ages are too low in a datagram that waited in the socket while this process was paused.
-        if cx.phase() != Phase::Joined || self.starting || members.reads_old_datagrams(cx) {
+        if cx.phase() != Phase::Joined || self.starting || members.pauses.reads_old_datagrams(cx) {
             return;
         }
         for end in ends {

@@ -90,7 +90,7 @@ impl Streams<'_> {
     /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
     fn round_trip(&self, cx: &Context, origin: OriginSlot, slot: MemberSlot) -> Span {
         let parent = self.origins.get(origin).links.parent().filter(|slot| can_ask(self.members, *slot));
-        let travel_time = self.members.travel_time(slot).or_else(|| self.members.travel_time(parent?));
+        let travel_time = self.members.table.travel_time(slot).or_else(|| self.members.table.travel_time(parent?));
         travel_time.map_or(cx.params.gossip_interval / UNKNOWN_ROUND_TRIP_PART, |time| time * 2)
     }
 
@@ -230,7 +230,7 @@ impl Holes {
         let parent = record.links.parent().filter(|slot| can_ask(streams.members, *slot));
         let slot = if requests % 2 == 1 { parent.unwrap_or(witness) } else { witness };
         for (base, which) in groups {
-            cx.push(streams.members.outgoing(slot, Message::StreamWants { origin, base, which }));
+            cx.push(streams.members.table.outgoing(slot, Message::StreamWants { origin, base, which }));
         }
         self.budget.take(cx.counters.rumors_new, missing);
         cx.counters.rumors_asked += 1;
@@ -240,7 +240,7 @@ impl Holes {
 
 /// Whether the slot holds another member that is up and not [far](Members::is_far).
 fn can_ask(members: &Members, slot: MemberSlot) -> bool {
-    members.is_other_up(slot) && !members.is_far(slot)
+    members.table.is_other_up(slot) && !members.zones.is_far(slot)
 }
 
 #[cfg(test)]

@@ -22,8 +22,8 @@ pub(super) fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
     let round_trip = slot.map_or(Span::ZERO, |slot| {
         // An event loop that handles only rumors sends no pings, and never learns the round-trip time to a zone.
-        let prior = match members.far_timeout(slot) {
-            Span::ZERO if members.is_far(slot) => cx.params.ack_ceiling,
+        let prior = match members.zones.far_timeout(slot) {
+            Span::ZERO if members.zones.is_far(slot) => cx.params.ack_ceiling,
             of_zone => of_zone,
         };
         members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)

@@ -51,7 +51,7 @@ impl Rumors {
         let Some(slot) = self.origins.add(id, boot, window, long_ago) else {
             cx.counters.origins_refused += 1;
             let (used, max) = (self.origins.len(), cx.params.limits.origins);
-            cx.report_full(members.named(id), Capacity::Origins, (used, max));
+            cx.report_full(members.table.named(id), Capacity::Origins, (used, max));
             return None;
         };
         if window.complete() > 0 {
@@ -139,7 +139,8 @@ impl Rumors {
             if !has_first_missing {
                 self.note_refusal(cx, members, origin, sender.slot);
             }
-        } else if can_help && record.requests.may_take_offer(now) && cx.has_budget() && members.is_member(&sender) {
+        } else if can_help && record.requests.may_take_offer(now) && cx.has_budget() && members.table.is_member(&sender)
+        {
             let message = Message::RumorWants { origin };
             if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
                 // The next digest or the next check of the origin causes another request.
@@ -451,7 +452,7 @@ impl Rumors {
         }
         let slot = selected.or(*drawn);
         if let Some(slot) = slot {
-            if !cx.try_push(members.outgoing(slot, Message::RumorWants { origin })) {
+            if !cx.try_push(members.table.outgoing(slot, Message::RumorWants { origin })) {
                 return try_again_at;
             }
             cx.counters.rumors_asked += 1;
@@ -470,12 +471,13 @@ impl Rumors {
 /// is from the origin's zone. Returns `None` if the origin is up and not [far](Members::is_far).
 fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<MemberSlot> {
     if is_up {
-        let slot = members.table.find(id).filter(|slot| members.is_far(*slot))?;
+        let slot = members.table.find(id).filter(|slot| members.zones.is_far(*slot))?;
         return members.random_in_zone_of(&mut cx.rng, slot);
     }
     let mut drawn = [MemberSlot::NONE; 1];
-    let found =
-        members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_far(slot) && members.is_reachable(slot));
+    let found = members
+        .roster
+        .sample_all(&mut cx.rng, &mut drawn, |slot| members.zones.is_far(slot) && members.is_reachable(slot));
     drawn[..found].first().copied()
 }
 

@@ -22,7 +22,7 @@ impl Rumors {
         }
         if header.rumors == Header::part(self.root(), header.counter) {
             self.walks.on_same_fingerprint();
-            cx.differences.forget(FingerprintKind::Rumors, || members.peer_at(slot));
+            cx.differences.forget(FingerprintKind::Rumors, || members.table.peer_at(slot));
         } else {
             self.on_other_fingerprint(cx, members, slot, header);
         }
@@ -67,7 +67,7 @@ impl Rumors {
             self.end_walk(cx, members, false);
             return;
         }
-        cx.push(members.outgoing(peer, Message::RumorSync));
+        cx.push(members.table.outgoing(peer, Message::RumorSync));
         let wait = members.ack_timeout(cx, peer);
         cx.arm(Timer::RumorWalk, cx.now() + wait);
     }
@@ -103,7 +103,7 @@ impl Rumors {
         sender: Sender,
         raw: &RawRumorSync,
     ) -> Result<(), DropReason> {
-        if !members.is_member(&sender) {
+        if !members.table.is_member(&sender) {
             return Err(DropReason::UnknownSender);
         }
         if !cx.handles(NodeId::from_u64(raw.from.get())) {

@@ -54,7 +54,7 @@ impl Rumors {
         sender: Sender,
         wants: &[RawRumorIds],
     ) {
-        if !members.is_member(&sender) {
+        if !members.table.is_member(&sender) {
             // Prevent amplification: the answer is larger than the request, whose source address may be forged.
             return;
         }

@@ -101,7 +101,7 @@ impl Walks {
         is_restless: bool,
     ) -> bool {
         let (now, peer, settle, is_far) =
-            (cx.now(), members.peer_at(slot), members.settle_time(), members.is_far(slot));
+            (cx.now(), members.table.peer_at(slot), members.settle_time(), members.zones.is_far(slot));
         let pause = settle * RESTLESS_PAUSE + cx.params.gossip_interval * (origins / ORIGINS_PER_INTERVAL);
         let pause = pause.min(cx.params.rumor_retention / WALKS_IN_RETENTION).max(settle);
         let is_overdue = self.note_difference(now, is_far, pause);

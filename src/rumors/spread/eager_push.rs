@@ -109,7 +109,7 @@ impl Rumors {
 
     /// Returns the [`PushPeer`] for the member at `slot`.
     fn push_peer(&self, cx: &Context, members: &Members, slot: MemberSlot) -> PushPeer {
-        let (member, is_far) = (members.table.get(slot), members.is_far(slot));
+        let (member, is_far) = (members.table.get(slot), members.zones.is_far(slot));
         let part = self.push_queue.event_loop().map(|event_loop| {
             let loops = self.peer_loops.get(member.boot).max(event_loop + 1);
             Part::new(member.id, event_loop, loops)
@@ -181,7 +181,7 @@ impl Rumors {
     /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
     fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
         let Some((_, batch)) = self.push_queue.next() else { return };
-        let up = members.is_other_up(peer);
+        let up = members.table.is_other_up(peer);
         let peer = self.push_peer(cx, members, peer);
         let skipped = batch.iter().take_while(|index| !up || !self.needs(cx, **index, &peer)).count();
         self.push_queue.advance(skipped);
@@ -301,7 +301,7 @@ impl Rumors {
             // This peer needs no more of the rumors that are being forwarded.
             return ControlFlow::Continue(());
         }
-        if members.is_far(peer) && !members.zones.has_budget(cx.now(), peer) {
+        if members.zones.is_far(peer) && !members.zones.has_budget(cx.now(), peer) {
             // This node's share of the link to the other zone is used up. That zone notices later that it misses these
             // rumors, and requests them.
             cx.counters.rumors_held_back += 1;

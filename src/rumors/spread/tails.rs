@@ -60,7 +60,7 @@ impl Tails {
 /// Whether this node pushes a stream to the member at `slot`, which does not send it the stream itself.
 fn is_child(members: &Members, record: &Origin, slot: MemberSlot) -> bool {
     let is_below = record.links.is_eager(slot) && record.links.parent() != Some(slot);
-    is_below && members.is_other_up(slot) && members.table.get(slot).id != record.id
+    is_below && members.table.is_other_up(slot) && members.table.get(slot).id != record.id
 }
 
 impl Rumors {
@@ -98,7 +98,7 @@ impl Rumors {
         for slot in peers {
             // While a rate limit delays the push, a digest would overtake the rumors that it shows.
             let is_idle = !cx.is_armed(Timer::RumorPush) && cx.has_budget() && budgets.datagrams.covers(now, reserve);
-            if is_idle && cx.try_push(members.outgoing(slot, Message::StreamTails)) {
+            if is_idle && cx.try_push(members.table.outgoing(slot, Message::StreamTails)) {
                 budgets.datagrams.take(now, 1);
             }
         }

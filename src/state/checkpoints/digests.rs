@@ -46,7 +46,7 @@ impl Digests<'_> {
             if id.kind() == LogKind::Named {
                 let totals = store
                     .entries_after(log, 0)
-                    .filter(|slot| self.keys.held_at(*slot).is_some_and(|held| is_total(&held)));
+                    .filter(|slot| self.keys.reader().held_at(*slot).is_some_and(|held| is_total(&held)));
                 digest = totals.map(|slot| store.get(slot).check).fold(digest, u64::wrapping_add);
             } else if id.kind().is_of_writer() && id.era() <= era {
                 store.first_after(log, complete).is_none().then_some(())?;
@@ -94,13 +94,13 @@ impl View for Digests<'_> {
         };
         let logs =
             store.logs().filter(|log| matches!(store.log(*log).id().kind(), LogKind::Totals | LogKind::Checkpoint));
-        let held = logs.flat_map(|log| store.entries_after(log, 0)).filter_map(|slot| self.keys.held_at(slot));
+        let held = logs.flat_map(|log| store.entries_after(log, 0)).filter_map(|slot| self.keys.reader().held_at(slot));
         let is_empty = |log: &LogSlot| {
             let record = store.log(*log);
             record.id().kind() == LogKind::Values
                 && record.id().era() <= era
                 && record.complete > 0
-                && store.entries_after(*log, 0).all(|slot| self.keys.held_at(slot).is_none())
+                && store.entries_after(*log, 0).all(|slot| self.keys.reader().held_at(slot).is_none())
         };
         let empty = store.logs().filter(is_empty).map(|log| hash(&store.log(log).id().at(0).to_bytes()));
         held.filter(matters).map(|held| store.get(held.slot).check).chain(empty).fold(0, u64::wrapping_add)

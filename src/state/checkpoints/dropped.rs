@@ -76,7 +76,7 @@ impl States {
 
     /// Reports the write in a slot as dropped.
     fn report(&mut self, cx: &mut Context, slot: EntrySlot) {
-        let writer = self.writer_of(self.stamp_of(slot).log()).map(|writer| writer.id);
+        let writer = self.store.writer_of(self.store.stamp_of(slot).log()).map(|writer| writer.id);
         self.folds.dropped.push(self.store.key(slot), writer);
         cx.counters.state_writes_dropped += 1;
     }
@@ -89,8 +89,9 @@ impl States {
             next = self.store.next_in_log(slot);
             let entry = self.store.get(slot);
             // The removals in a set count even after an unset.
-            let is_overwritten = self.held_at(slot).is_some_and(|held| !is_set(&held) && self.is_superseded(&held));
-            if entry.is_shared() && !entry.is_tombstone() && !self.is_held_back(slot) && !is_overwritten {
+            let is_overwritten =
+                self.reader().held_at(slot).is_some_and(|held| !is_set(&held) && self.reader().is_superseded(&held));
+            if entry.is_shared() && !entry.is_tombstone() && !self.store.is_held_back(slot) && !is_overwritten {
                 self.report(cx, slot);
             }
         }
@@ -109,7 +110,7 @@ impl States {
             from = log.next();
             let id = self.store.log(log).id();
             let line = new.line_of(&self.store, id);
-            let is_own = self.writer_of(id).is_some_and(|writer| writer.boot == cx.me.boot);
+            let is_own = self.store.writer_of(id).is_some_and(|writer| writer.boot == cx.me.boot);
             if id.kind().is_of_writer() && replaces(new, &self.store, id) && (line.is_some() || !trusts || is_own) {
                 self.report_after(cx, log, line.map_or(0, |line| line.upto.version));
             }
@@ -134,14 +135,14 @@ impl States {
     ///   The removal of that element may be gone too.
     /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
     pub(in crate::state) fn report_if_late(&mut self, cx: &mut Context, slot: EntrySlot) {
-        let Some((installed, held)) = self.folds.installed.get().zip(self.held_at(slot)) else { return };
+        let Some((installed, held)) = self.folds.installed.get().zip(self.reader().held_at(slot)) else { return };
         let (id, record) = (held.stamp.log(), self.store.log(self.store.get(slot).log()));
         let is_unknown = || held.stamp.version > installed.version_of(&self.store, id);
         let is_late = match id.kind() {
             LogKind::Totals => {
                 held.named_stamps().any(|named| self.is_folded(&named))
                     && held.named_stamps().all(|named| named.log() != installed.id)
-                    && self.contribution_in(installed.id, held.key).is_some()
+                    && self.reader().contribution_in(installed.id, held.key).is_some()
                     && is_unknown()
             }
             LogKind::Values => {

@@ -45,9 +45,11 @@ impl States {
     /// Drops the entries of sets in [closed](super) logs that have no effect any more.
     fn sweep_closed_sets(&mut self, cx: &mut Context, members: &Members) {
         let mut from = EntrySlot::FIRST;
-        while let Some(first) = self.next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log())) {
+        while let Some(first) =
+            self.reader().next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log()))
+        {
             from = first.slot.next();
-            let has_several_writers = self.others(&first).next().is_some();
+            let has_several_writers = self.reader().others(&first).next().is_some();
             if let (Some(key), true) = (Key::new(first.key), has_several_writers) {
                 self.drop_spent_sets(cx, members, key.as_bytes());
             }
@@ -71,7 +73,7 @@ impl States {
             let (upto, mut next) = (new.version_of(&self.store, id), self.store.first_after(log, 0));
             while let Some(slot) = next {
                 next = self.store.next_in_log(slot);
-                let Some(held) = self.held_at(slot) else { continue };
+                let Some(held) = self.reader().held_at(slot) else { continue };
                 let is_folded = held.stamp.version <= upto;
                 if is_named && !(is_folded && is_total(&held)) {
                     continue;
@@ -118,7 +120,7 @@ impl States {
     fn review_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
         for slot in self.store.used_slots() {
             let entry = *self.store.get(slot);
-            let Some(held) = entry.is_held().then(|| self.held_at(slot)).flatten() else { continue };
+            let Some(held) = entry.is_held().then(|| self.reader().held_at(slot)).flatten() else { continue };
             let is_unset = held.stamp.log().kind() == LogKind::Totals && held.has_stamps();
             self.report_if_late(cx, slot);
             if entry.log() == new.log && !is_expected {

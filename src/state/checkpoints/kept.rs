@@ -17,12 +17,13 @@ pub(super) fn totals_to_keep(keys: &States, era: u32, kept: &mut Marks<LogSlot>)
     let store = &keys.store;
     let is_candidate = |held: &Held<'_>| is_total(held) && is_covered(&held.stamp, era);
     let mut from = EntrySlot::FIRST;
-    while let Some(first) = keys.next_key_with(from, is_candidate) {
+    while let Some(first) = keys.reader().next_key_with(from, is_candidate) {
         from = first.slot.next();
-        if keys.contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule) {
+        if keys.reader().contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule)
+        {
             continue;
         }
-        let all = || keys.counting(first.key).filter(is_candidate);
+        let all = || keys.reader().counting(first.key).filter(is_candidate);
         let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
         let rule = all().min_by_key(rank).map(|held| held.head.rule);
         all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(store.get(held.slot).log()));
@@ -36,13 +37,15 @@ pub(super) fn totals_to_keep(keys: &States, era: u32, kept: &mut Marks<LogSlot>)
                     target.log().era() > era
                         || store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
                 }
-                LogKind::Named | LogKind::Values => target.log().era() > era || keys.may_count(held.key, &target),
+                LogKind::Named | LogKind::Values => {
+                    target.log().era() > era || keys.reader().may_count(held.key, &target)
+                }
             })
         };
         let mut is_last = true;
         for log in store.logs() {
             let id = store.log(log).id();
-            let mut held = store.entries_after(log, 0).filter_map(|slot| keys.held_at(slot));
+            let mut held = store.entries_after(log, 0).filter_map(|slot| keys.reader().held_at(slot));
             let may_go = id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(log);
             if may_go && held.any(|held| has_target(held, kept)) {
                 kept.insert(log);

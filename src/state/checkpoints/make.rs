@@ -28,7 +28,7 @@ const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: fals
 impl States {
     /// Writes the checkpoint, and installs it. If there is no room for it, leaves everything as it was.
     pub(super) fn make_checkpoint(&mut self, cx: &mut Context, members: &Members, id: LogId) {
-        if !self.is_unused(id) {
+        if !self.store.is_unused(id) {
             // Another process has written under this id, so the next proposal takes another one.
             return self.note_need(cx, members, Change::Other);
         }
@@ -69,7 +69,7 @@ impl States {
         let mut keys = core::mem::take(&mut self.slot_marks);
         keys.clear();
         let mut from = EntrySlot::FIRST;
-        while let Some(first) = self.next_key_with(from, |held| is_folded(&self.store, held)) {
+        while let Some(first) = self.reader().next_key_with(from, |held| is_folded(&self.store, held)) {
             keys.insert(first.slot);
             from = first.slot.next();
         }
@@ -77,12 +77,13 @@ impl States {
         let written =
             self.store.used_slots().take(from.index()).filter(|slot| keys.contains(*slot)).try_for_each(|slot| {
                 let Some(key) = Key::new(self.store.key(slot)) else { return Ok(()) };
-                let mut totals = self.counting(key.as_bytes()).filter(|held| is_folded(&self.store, held));
+                let mut totals = self.reader().counting(key.as_bytes()).filter(|held| is_folded(&self.store, held));
                 let Some(first) = totals.next() else { return Ok(()) };
                 let rule = first.head.rule;
                 let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
                 let writer = if rule == MergeRule::Counter {
-                    let sum = core::iter::once(first).chain(totals).map(|held| self.counted_amount(&held)).sum();
+                    let sum =
+                        core::iter::once(first).chain(totals).map(|held| self.reader().counted_amount(&held)).sum();
                     ContributionWriter::with(&head, &mut scratch, &clamped(sum).to_le_bytes())
                 } else {
                     ContributionWriter::with(
@@ -165,7 +166,7 @@ impl States {
 /// Returns the record of a log for a checkpoint's list of source logs, or `None` if the log is not listed.
 fn line_about(keys: &States, log: LogSlot, era: u32, kept: &Marks<LogSlot>) -> Option<Line> {
     let record = keys.store.log(log);
-    let (id, mut held) = (record.id(), keys.store.entries_after(log, 0).filter_map(|slot| keys.held_at(slot)));
+    let (id, mut held) = (record.id(), keys.store.entries_after(log, 0).filter_map(|slot| keys.reader().held_at(slot)));
     let (version, is_kept) = match id.kind() {
         LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
         LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),

@@ -169,7 +169,7 @@ impl States {
             self.store.find_log(id.owner, id.generation).into_iter().flat_map(|log| self.store.entries_after(log, 0));
         let is_covered =
             |held: &Held<'_>| self.is_pending(checkpoint) && held.named_stamps().any(|named| named.log() == checkpoint);
-        if entries.filter_map(|slot| self.held_at(slot)).any(|held| held.has_stamps() && !is_covered(&held)) {
+        if entries.filter_map(|slot| self.reader().held_at(slot)).any(|held| held.has_stamps() && !is_covered(&held)) {
             self.writers.finish(id);
         }
     }

@@ -144,10 +144,11 @@ fn count_gains(keys: &States, members: &Members, gains: &mut Vec<u32>, kept: &mu
     totals_to_keep(keys, u32::MAX, kept);
     gains.clear();
     let store = &keys.store;
-    let is_finished =
-        |log: LogSlot| store.log(log).id().era() <= keys.writers.ended_era || keys.writer_slot(members, log).is_none();
+    let is_finished = |log: LogSlot| {
+        store.log(log).id().era() <= keys.writers.ended_era || keys.reader().writer_slot(members, log).is_none()
+    };
     for log in store.logs() {
-        let held = || store.entries_after(log, 0).filter_map(|slot| keys.held_at(slot));
+        let held = || store.entries_after(log, 0).filter_map(|slot| keys.reader().held_at(slot));
         let gain = match store.log(log).id().kind() {
             LogKind::Named => held().filter(is_total).count(),
             LogKind::Totals if !kept.contains(log) && is_finished(log) => held().count() + 1,
@@ -162,11 +163,12 @@ fn count_gains(keys: &States, members: &Members, gains: &mut Vec<u32>, kept: &mu
     let log_of = |held: &Held<'_>| store.get(held.slot).log();
     let may_go = |held: &Held<'_>| is_set(held) && !keys.is_closed(held.stamp.log()) && is_finished(log_of(held));
     let mut from = EntrySlot::FIRST;
-    while let Some(first) = keys.next_key_with(from, may_go) {
+    while let Some(first) = keys.reader().next_key_with(from, may_go) {
         from = first.slot.next();
-        keys.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
+        keys.reader().counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
         let mut last = None;
-        for found in keys.elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
+        for found in
+            keys.reader().elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
         {
             gains[log_of(&found.holder).index()] -= u32::from(may_go(&found.holder));
         }

@@ -19,7 +19,8 @@ impl States {
         let store = &self.store;
         let is_covered =
             |log: &LogSlot| store.log(*log).id().kind().is_of_writer() && store.log(*log).id().era() <= id.era();
-        let has_contributions = |log: LogSlot| store.entries_after(log, 0).any(|slot| self.held_at(slot).is_some());
+        let has_contributions =
+            |log: LogSlot| store.entries_after(log, 0).any(|slot| self.reader().held_at(slot).is_some());
         let covered = store.logs().filter(is_covered);
         let Some(log) = covered.min_by_key(|log| (has_contributions(*log), store.log(*log).id().era())) else {
             return false;
@@ -31,7 +32,7 @@ impl States {
         let mut next = self.store.first_after(log, 0);
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
-            if self.held_at(slot).is_some() {
+            if self.reader().held_at(slot).is_some() {
                 self.emit_changed(cx, slot, true);
             }
         }

@@ -82,14 +82,14 @@ impl States {
         if !cx.is_member() {
             return self.folds.votes.resign();
         }
-        if !has_majority || self.older_member(members).is_some() {
+        if !has_majority || self.writers.older_member(members).is_some() {
             self.folds.votes.resign();
             return self.report_obstacle(cx, members);
         }
         let needed = if self.folds.votes.is_leading() { None } else { self.era_to_fold(cx, members) };
         // The input borrows the context, so the step draws from a copy of its generator.
         let mut rng = cx.rng.clone();
-        let new_id = |era| LogId::of_checkpoint(era, members.up_count(), rng.next_u32());
+        let new_id = |era| LogId::of_checkpoint(era, members.roster.up_count(), rng.next_u32());
         let output = self.step_votes(cx, members, |votes, input| votes.on_timer(input, needed, new_id));
         cx.rng = rng;
         if let Some(id) = output.make {
@@ -108,7 +108,10 @@ impl States {
         let obstacle = self.era_to_fold(cx, members).and_then(|_| {
             // With voters, the return of a missing member need not help.
             let missing = if cx.params.voters.is_none() { members.missing.named().next() } else { None };
-            self.older_member(members).or(members.absent_before(cx, cx.now())).or(missing.map(|missing| missing.id))
+            self.writers
+                .older_member(members)
+                .or(members.absent_before(cx, cx.now()))
+                .or(missing.map(|missing| missing.id))
         });
         self.step_votes(cx, members, |votes, _| Output { notice: votes.note_obstacle(obstacle), ..Output::default() });
     }
@@ -140,7 +143,7 @@ impl States {
             waits_for,
         };
         let (from, can_fold) =
-            (Process { id: sender.id, boot: sender.boot.tag() }, self.older_member(members).is_none());
+            (Process { id: sender.id, boot: sender.boot.tag() }, self.writers.older_member(members).is_none());
         let output = self.step_votes(cx, members, |votes, input| votes.on_request(input, from, &request, can_fold));
         let Some(vote) = output.vote else { return };
         if let Err(reason) = cx.answer(sender, RawFoldVote::new(vote.proposal, vote.waits_for).into()) {
@@ -184,7 +187,7 @@ fn ask(cx: &mut Context, members: &Members, votes: &Votes, first: MemberSlot) ->
     let rest = slots.find(|(nth, slot)| {
         let has_budget =
             *nth < ASKED_PER_INTERVAL && cx.has_budget() && cx.budgets.datagrams.covers(cx.now(), *nth as u32 + 1);
-        !has_budget || !cx.try_push(members.outgoing(*slot, Asking.into()))
+        !has_budget || !cx.try_push(members.table.outgoing(*slot, Asking.into()))
     });
     rest.map(|(_, slot)| slot)
 }

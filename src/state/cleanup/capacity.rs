@@ -185,7 +185,7 @@ impl States {
         } else {
             (Setting::StateBytes, limits.state_bytes)
         };
-        cx.report_too_small(setting, members.named(sender), u64::from(ours) + 1);
+        cx.report_too_small(setting, members.table.named(sender), u64::from(ours) + 1);
     }
 }
 

@@ -232,7 +232,7 @@ fn lifetime(store: &Store, cx: &Context, slot: EntrySlot, entry: &Entry) -> Opti
 fn is_stranded(store: &Store, gaps: &mut Gaps, cx: &Context, members: &Members, slot: EntrySlot) -> bool {
     let log = store.log(store.get(slot).log());
     let (owner, generation) = (log.owner, log.generation);
-    let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.is_unreachable(owner));
+    let is_unreachable = || members.table.find(owner).is_some_and(|owner| members.zones.is_unreachable(owner));
     let is_away = !log.owner_is_up || is_unreachable();
     store.is_after_gap(cx.me.id, slot) && is_away && gaps.find(owner, generation).is_none()
 }

@@ -60,7 +60,7 @@ impl States {
             }
             self.estimates.end_round(now + pause);
         }
-        let next_round_at = if self.estimates.recount(&self.store) && members.up_count() > 1 {
+        let next_round_at = if self.estimates.recount(&self.store) && members.roster.up_count() > 1 {
             self.estimates.next_round_at()
         } else {
             None
@@ -144,12 +144,12 @@ fn begin_round(estimates: &mut Estimates, rng: &mut Rng, members: &Members, is_s
     };
     let witnesses = estimates.witnesses().iter().filter_map(|(id, _)| members.table.find(*id));
     let usable = witnesses.filter(|slot| members.roster.is_up(*slot) && is_witness(*slot));
-    let near = usable.clone().filter(|slot| !members.is_far(*slot));
+    let near = usable.clone().filter(|slot| !members.zones.is_far(*slot));
     let mut peer = [MemberSlot::NONE];
     if let Some(slot) = near.chain(usable).find(|slot| members.is_reachable(*slot)) {
-        estimates.begin_round(members.peer_at(slot), true);
+        estimates.begin_round(members.table.peer_at(slot), true);
     } else if members.roster.sample(rng, &mut peer, |slot| members.is_reachable(slot)) == 1 {
-        estimates.begin_round(members.peer_at(peer[0]), false);
+        estimates.begin_round(members.table.peer_at(peer[0]), false);
     }
     estimates.asked_member().is_some()
 }

@@ -26,7 +26,7 @@ const WITNESSES_MAX: usize = 16;
 
 /// The entries whose age is an estimate, and the progress of asking members for theirs.
 #[derive(Debug)]
-pub(in crate::state) struct Estimates {
+pub(crate) struct Estimates {
     estimated: Marks<EntrySlot>,
     lapsed: Marks<EntrySlot>,
     doubt: Option<Doubt>,

@@ -20,6 +20,23 @@ use snapshot_pages::Copier;
 pub(crate) struct Ticket(u64);
 
 impl States {
+    /// Whether the snapshot with this ticket is on disk.
+    pub(in crate::state) fn is_stored(&self, ticket: Ticket) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.is_stored(ticket))
+    }
+
+    /// Whether a member or a vote waits for the next snapshot.
+    pub(crate) fn is_snapshot_awaited(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.is_awaited())
+    }
+
+    /// Notes that a snapshot could not be written.
+    pub(crate) fn note_not_stored(&mut self) {
+        if let Some(kept) = &mut self.kept {
+            kept.note_failure();
+        }
+    }
+
     /// Allocates the memory for snapshots.
     pub(crate) fn keep_snapshots(&mut self, limits: &Limits) {
         self.store.track(limits);
@@ -38,7 +55,7 @@ impl States {
 
     /// Whether the store differs from the last stored snapshot.
     pub(crate) fn has_unstored(&self) -> bool {
-        let watermark = |log: &Stamp| self.watermark(log.owner, log.life);
+        let watermark = |log: &Stamp| self.reader().watermark(log.owner, log.life);
         self.kept.as_ref().is_some_and(|kept| kept.has_unstored(self.store.durable_changes(), watermark))
     }
 

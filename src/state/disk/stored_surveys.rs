@@ -15,7 +15,7 @@ impl States {
         if sender.slot.is_none() || cx.phase() != Phase::Joined {
             return;
         }
-        let mut held = survey.logs().map(|log| (self.watermark(log.owner, log.life), log.version)).peekable();
+        let mut held = survey.logs().map(|log| (self.reader().watermark(log.owner, log.life), log.version)).peekable();
         let complete = RawSequence::new(held.peek().map_or(0, |(complete, _)| *complete));
         let lacking = (0..).zip(held).find(|(_, (complete, version))| complete < version);
         let mut reply = Answer {

@@ -18,6 +18,16 @@ use bootstrap::{Arrival, FirstCopy, Walk};
 use peer_check::{Finding, Scope};
 
 impl States {
+    /// Whether this node is making its first copy of the state.
+    pub(crate) const fn walks_state(&self) -> bool {
+        matches!(self.first_copy, FirstCopy::Walking(_))
+    }
+
+    /// Begins the comparison with a member anew.
+    pub(in crate::state) fn restart_peer_check(&mut self, cx: &Context) {
+        self.peer_check.restart(&self.store, cx.me.id);
+    }
+
     /// Begins to copy all entries that a member holds.
     pub(crate) fn begin_state_walk(&mut self, cx: &mut Context, peer: (BootId, SocketAddr), cookie: u64) {
         debug_assert_eq!(cx.phase(), Phase::Joining, "only a joining node copies all state");
@@ -98,7 +108,8 @@ impl States {
     /// Sends the member at a slot the next question, and begins a check with it if none is in progress. Call this until
     /// [`Self::take_agreed_peer`] returns the member. [`Timer::StateCheck`] fires when the check succeeds.
     pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, scope: Scope) {
-        let nonce = self.peer_check.begin(cx.now(), &mut cx.rng, (&self.store, cx.me.id), members.peer_at(slot), scope);
+        let nonce =
+            self.peer_check.begin(cx.now(), &mut cx.rng, (&self.store, cx.me.id), members.table.peer_at(slot), scope);
         if self.peer_check.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some()) {
             // The member is fetching pages, so it is alive. A question and the resulting repair would only take budget
             // from these pages.
@@ -108,7 +119,7 @@ impl States {
                 // A node that stops cannot wait for its next probe of the member.
                 members.repeat_introduction(cx, slot);
             }
-            cx.push(members.outgoing(slot, Message::Survey { nonce }));
+            cx.push(members.table.outgoing(slot, Message::Survey { nonce }));
         }
     }
 
@@ -122,9 +133,9 @@ impl States {
         }
         let mut found = [MemberSlot::NONE];
         let is_other = |slot: MemberSlot| is_alive(slot) && Some(slot) != present;
-        let is_found = members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !members.is_far(slot))
-            == 1
-            || members.roster.sample(&mut cx.rng, &mut found, is_other) == 1;
+        let is_found =
+            members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !members.zones.is_far(slot)) == 1
+                || members.roster.sample(&mut cx.rng, &mut found, is_other) == 1;
         is_found.then_some(found[0]).or(present)
     }
 
@@ -146,7 +157,7 @@ impl States {
         let (Some(finding), Some(slot)) = (finding, sender.slot) else { return false };
         match finding {
             Finding::Lacks(want) => answer(cx, sender, Message::StateReply { want }),
-            Finding::HoldsLog { nonce } => cx.push(members.outgoing(slot, Message::Survey { nonce })),
+            Finding::HoldsLog { nonce } => cx.push(members.table.outgoing(slot, Message::Survey { nonce })),
             Finding::Agrees => cx.arm(Timer::StateCheck, now),
             Finding::Differs if self.session.is_idle() && cx.budgets.repair.spend(now, 1) => {
                 self.begin_comparison(cx, members, slot);

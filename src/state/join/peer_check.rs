@@ -25,7 +25,7 @@ pub(crate) enum Scope {
 
 /// The check of one member, if there is one.
 #[derive(Debug, Default)]
-pub(in crate::state) struct PeerCheck(Option<Check>);
+pub(crate) struct PeerCheck(Option<Check>);
 
 /// A check that is in progress, or has succeeded.
 #[derive(Clone, Copy, Debug)]

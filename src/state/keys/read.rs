@@ -64,7 +64,7 @@ impl States {
         let is_held = entry.is_held() && self.reader().is_shown(slot);
         let is_own = log.owner == cx.me.id && log.generation == members.table.get(LOCAL_SLOT).incarnation.generation();
         let is_unreachable = members.zones.unreachable_len() > 0
-            && members.table.find(log.owner).is_some_and(|owner| members.is_unreachable(owner));
+            && members.table.find(log.owner).is_some_and(|owner| members.zones.is_unreachable(owner));
         let counts = log.owner_is_up && !is_unreachable || is_own || !entry.is_ephemeral();
         if !is_held || entry.is_tombstone() || !counts {
             return None;
@@ -128,6 +128,6 @@ impl States {
     /// Returns the log and the version of the last write of this node.
     pub(crate) fn last_write(&self, cx: &Context, members: &Members) -> (NodeId, u32, u64) {
         let LogId { owner, generation } = self.writers.last.unwrap_or(named_log(cx, members));
-        (owner, generation, self.watermark(owner, generation))
+        (owner, generation, self.reader().watermark(owner, generation))
     }
 }

@@ -125,10 +125,10 @@ impl States {
             age_ms: age_ms(now, since),
             stands_for_more: stands_for_more.into(),
         };
-        let has_more = absent().nth(NAMED_MAX).is_some() || members.has_unlisted_absences(cx);
+        let has_more = absent().nth(NAMED_MAX).is_some() || members.absences.has_unlisted(cx);
         let latest = absent().max_by_key(|(_, since)| *since).filter(|_| has_more);
         // A section needs at least one record, so list this node. The joiner never regards it as absent.
-        let own = RawAbsence { age_ms: u32::from(self.has_estimates()).into(), ..raw((cx.me.id, now), false) };
+        let own = RawAbsence { age_ms: u32::from(self.estimates.has_any()).into(), ..raw((cx.me.id, now), false) };
         let named = core::iter::once(own).chain(absent().take(NAMED_MAX).map(|named| raw(named, false)));
         let records = latest.map(|latest| raw(latest, true)).into_iter().chain(named);
         let _written = writer.push_extension(CODE, &RawFoldNotes::of(self, now), records);

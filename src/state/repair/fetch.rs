@@ -225,7 +225,7 @@ impl Fetching {
         if let Some(request) = self.request.filter(|request| request.outstanding == request.requested) {
             // The supplier has not answered, and may lack the versions before an urgent write too. An owner in another
             // zone is not asked.
-            let may_ask = |slot: &MemberSlot| can_supply(members, *slot) && !members.is_far(*slot);
+            let may_ask = |slot: &MemberSlot| can_supply(members, *slot) && !members.zones.is_far(*slot);
             gaps.ask_owners(request.supplier, |owner| members.table.find(store.member_behind(owner)).filter(may_ask));
         }
         let is_up =
@@ -262,13 +262,13 @@ impl Fetching {
                     cx.disarm(Timer::StateFetch);
                     return true;
                 };
-                Request::none(now, members.peer_at(supplier), gaps.fills())
+                Request::none(now, members.table.peer_at(supplier), gaps.fills())
             }
         };
         let request = self.next_request(now, &mut cx.rng, gaps, last);
         cx.counters.state_fetches += 1;
-        cx.push(members.outgoing(request.supplier, MissingState.into()));
-        let wait = request.timeout(cx, members).max(members.far_timeout(request.supplier));
+        cx.push(members.table.outgoing(request.supplier, MissingState.into()));
+        let wait = request.timeout(cx, members).max(members.zones.far_timeout(request.supplier));
         let longest = wait.max(cx.params.gossip_interval / 8);
         cx.arm(Timer::StateFetch, now + (wait * (1 << request.fruitless.min(8))).min(longest));
         false

@@ -32,6 +32,11 @@ use sync_session::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout
 const SAVED_PART: u32 = 10;
 
 impl States {
+    /// Writes the request for the versions that this node lacks.
+    pub(crate) fn write_state_fetch(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
+        self.fetching.write(cx, members, &mut self.gaps, writer);
+    }
+
     /// Compares the fingerprint in a peer's header with this node's, and begins a comparison if a difference lasts. An
     /// ack (`is_ack`) does not lead to a comparison. Otherwise both nodes would begin one at the same time.
     pub(crate) fn compare_state(
@@ -54,7 +59,7 @@ impl States {
                 self.session.on_differing_ack(slot, || has_budget_for_pages(cx) && cx.budgets.repair.spend(now, 1));
             self.act(cx, members, action);
         }
-        let (peer, settle) = (members.peer_at(slot), members.settle_time());
+        let (peer, settle) = (members.table.peer_at(slot), members.settle_time());
         let prints = FingerprintPair::from_16_bits(self.root(), header.state, header.counter);
         if !self.sync.on_different(now, position, settle, cx.params.probe_interval)
             || !cx.differences.check_due(now, FingerprintKind::State, peer, &prints)
@@ -77,7 +82,7 @@ impl States {
 
     fn on_equal_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, position: Position) {
         let (now, pause) = (cx.now(), cx.params.probe_interval);
-        cx.differences.forget(FingerprintKind::State, || members.peer_at(slot));
+        cx.differences.forget(FingerprintKind::State, || members.table.peer_at(slot));
         self.sync.on_equal(now, slot, position);
         self.gossip.end_pulling();
         let action = self.session.on_equal_fingerprint(slot);
@@ -91,7 +96,7 @@ impl States {
 
     /// Begins a comparison: sends a peer the sums of all [buckets](crate::state), and waits for its listing.
     pub(in crate::state) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
-        let peer = members.peer_at(slot);
+        let peer = members.table.peer_at(slot);
         let action = self.session.begin(peer, cx.differences.fruitless_comparisons(FingerprintKind::State, peer));
         self.act(cx, members, action);
     }
@@ -102,17 +107,17 @@ impl States {
         let peer = match action {
             Action::SendSums(peer) => {
                 cx.counters.state_repairs += 1;
-                cx.push(members.outgoing(peer, Message::StateSums));
+                cx.push(members.table.outgoing(peer, Message::StateSums));
                 peer
             }
             Action::Ping(peer) => {
-                cx.push(members.outgoing(peer, Message::PingForUpdates));
+                cx.push(members.table.outgoing(peer, Message::PingForUpdates));
                 peer
             }
             Action::Resend(peer, pages) => {
                 pages
                     .into_iter()
-                    .for_each(|want| push_answer(cx, members.outgoing(peer, Message::StateReply { want })));
+                    .for_each(|want| push_answer(cx, members.table.outgoing(peer, Message::StateReply { want })));
                 peer
             }
             Action::Wait(peer) => peer,
@@ -161,7 +166,7 @@ impl States {
     /// whose sums differ.
     pub(crate) fn on_state_sums(&mut self, cx: &mut Context, members: &Members, sender: Sender, raw: &RawStateSums) {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
-        cx.differences.note_comparison_by_peer(cx.now(), FingerprintKind::State, members.peer_at(slot));
+        cx.differences.note_comparison_by_peer(cx.now(), FingerprintKind::State, members.table.peer_at(slot));
         self.on_comparison_with(cx.now(), members, sender.id, slot);
         let salt = raw.salt.get();
         let differs = |bucket: &usize| raw.marks[*bucket].get() != salted(self.store.bucket_sum(*bucket), salt);
@@ -285,7 +290,7 @@ impl States {
 }
 
 fn position_of(members: &Members, slot: MemberSlot) -> Position {
-    Position { is_predecessor: members.probe_phase.is_predecessor(slot), is_far: members.is_far(slot) }
+    Position { is_predecessor: members.probe_phase.is_predecessor(slot), is_far: members.zones.is_far(slot) }
 }
 
 /// Whether the repair budget has the part that a listing must leave for the pages after it: half of the burst size.

@@ -15,7 +15,7 @@ const DOUBLINGS_MAX: u32 = 6;
 
 /// The differences between this node's state and that of its peers, and the time of the next comparison.
 #[derive(Debug)]
-pub(in crate::state) struct SyncStatus {
+pub(crate) struct SyncStatus {
     /// The time since which the fingerprints of all peers have differed from this node's. `None` if the last
     /// fingerprint that arrived was equal.
     differs_since: Option<Instant>,

@@ -302,7 +302,7 @@ pub(in crate::state) fn answer_timeout(cx: &Context, members: &Members, peer: Me
     let interval = cx.params.gossip_interval;
     let rtt = members.table.contact(peer).rtt;
     let timeout = rtt.timeout(Span::ZERO, interval / UNKNOWN_RTT_PART, cx.params.ack_ceiling);
-    timeout.max(members.far_timeout(peer)) + interval / GRAIN_PART
+    timeout.max(members.zones.far_timeout(peer)) + interval / GRAIN_PART
 }
 
 #[cfg(test)]

@@ -299,7 +299,7 @@ impl States {
 /// writes that it has overwritten must stay: their removal would travel, and leave the key without any value.
 fn may_be_cut_off(in_minority_at: Option<Instant>, cx: &Context, members: &Members, age: Span) -> bool {
     let (now, patience) = (cx.now(), members.settle_time() * CUT_NOTICED_SETTLE_TIMES);
-    let has_others = members.up_count() > 1 || members.missing.count() > 0;
+    let has_others = members.roster.up_count() > 1 || members.missing.count() > 0;
     let is_unheard = has_others && now.since(members.heard_anybody_at) > age;
     let may_learn_it = age < patience && (members.suspicions.len() > 0 || members.zones.is_any_unreachable());
     // The checkpoint of the other side arrives only some time after the partition has healed.

@@ -28,6 +28,11 @@ enum Occasion {
 }
 
 impl States {
+    /// Returns the number of bytes of state that wait to be sent.
+    pub(crate) fn state_bytes_to_send(&self, cx: &Context) -> usize {
+        self.gossip.bytes_to_send(cx, &self.store)
+    }
+
     /// Adds changes to a datagram, the most urgent classes first, until at most `room_left` bytes of room remain.
     pub(crate) fn fill_state(
         &mut self,

@@ -33,7 +33,7 @@ const LOGS_IN_A_DATAGRAM: usize = MAX_MAX_DATAGRAM / size_of::<RawStatePage>();
 
 /// The changes that wait for gossip rounds or for the eager push.
 #[derive(Debug)]
-pub(in crate::state) struct Gossip {
+pub(crate) struct Gossip {
     /// The logs with entries that gossip rounds still have to send. Each log waits in the urgency class of the most
     /// urgent entry that was added since it began to wait.
     pub(super) queue: TransmitQueue<{ Class::ALL.len() }, LogSlot>,
@@ -128,7 +128,7 @@ impl Gossip {
         self.pull_rounds_left = self.pull_rounds_left.saturating_sub(1);
         for slot in peers {
             cx.counters.state_asks += 1;
-            cx.push(members.outgoing(*slot, Message::PingForUpdates));
+            cx.push(members.table.outgoing(*slot, Message::PingForUpdates));
         }
     }
 
@@ -173,7 +173,7 @@ impl Gossip {
             }
             if cx.budgets.eager.spend(now, 1) {
                 cx.counters.state_pushed += 1;
-                cx.push(members.outgoing(slot, Message::UrgentState));
+                cx.push(members.table.outgoing(slot, Message::UrgentState));
             } else {
                 cx.counters.eager_held += 1;
             }

@@ -33,7 +33,7 @@ pub(crate) use log_id::{LogId, LogKind};
 pub(crate) use pages::{MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
 pub use stamp::Stamp;
 pub(crate) use tracking::CopiedLog;
-pub(crate) use writers::{HEADER_KEY, LogWriter};
+pub(crate) use writers::HEADER_KEY;
 
 use crate::bounded::{Arena, EntrySlot, Index, LogSlot, SlotSet, boxed_slice};
 use crate::config::Limits;

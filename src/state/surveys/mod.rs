@@ -32,7 +32,7 @@ impl States {
         // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
         // it.
         let mut logs: Logs = self.store.writes_shown_as(write).take(LOGS_MAX / 2).collect();
-        if logs.is_empty() || self.watermark(write.owner, write.life) >= write.version {
+        if logs.is_empty() || self.reader().watermark(write.owner, write.life) >= write.version {
             logs.insert(0, write);
         }
         let first = logs[0].log();
@@ -60,7 +60,7 @@ impl States {
             self.survey.store_own_copy(|| Some(self.kept.as_mut()?.request_entries(self.store.durable_changes())));
         }
         let knows_logs = |slot| is_surveyed(members, slot).then(|| answers_about_logs(members, slot));
-        let send = |slot, question| cx.try_push(members.outgoing(slot, question));
+        let send = |slot, question| cx.try_push(members.table.outgoing(slot, question));
         if self.survey.ask_round(members.table.end() as usize, knows_logs, send) {
             cx.arm(Timer::Survey, cx.now() + cx.params.gossip_interval);
         } else {
@@ -69,7 +69,7 @@ impl States {
     }
 
     fn holds_surveyed_logs(&self) -> bool {
-        self.survey.logs().iter().all(|log| self.watermark(log.owner, log.life) >= log.version)
+        self.survey.logs().iter().all(|log| self.reader().watermark(log.owner, log.life) >= log.version)
     }
 
     /// Returns the status with which this node would answer its own survey.
@@ -86,7 +86,7 @@ impl States {
     /// Answers the survey of another member.
     pub(crate) fn on_survey_request(&mut self, cx: &mut Context, sender: Sender, raw: &RawSurvey) {
         if sender.slot.is_some() && cx.phase() == Phase::Joined {
-            let complete = self.watermark(NodeId::from_u64(raw.owner.get()), raw.life.get());
+            let complete = self.reader().watermark(NodeId::from_u64(raw.owner.get()), raw.life.get());
             answer(cx, sender, Message::Surveyed { nonce: raw.nonce.get(), complete });
         }
     }
@@ -107,7 +107,7 @@ impl States {
     pub(crate) fn own_progress(&self, members: &Members, rumors: u64) -> Progress {
         let progress = Progress { complete: 0, membership: members.fingerprint.root(), rumors, state: self.root() };
         let Some(write) = self.survey.logs().first() else { return progress };
-        let complete = self.watermark(write.owner, write.life);
+        let complete = self.reader().watermark(write.owner, write.life);
         as_confirmed(Progress { complete, ..progress }, write.version, self.own_status())
     }
 

@@ -42,7 +42,7 @@ pub enum Inability {
 
 /// The last survey, and the answers of the members.
 #[derive(Debug)]
-pub(in crate::state) struct Survey {
+pub(crate) struct Survey {
     request: Option<SurveyRequest>,
     /// The logs that the members should hold. The first one is that of the request.
     logs: Logs,

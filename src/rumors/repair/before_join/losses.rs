@@ -154,7 +154,7 @@ impl BeforeJoin {
             let receiver = if asks_origin { slot } else { random_witness(cx, members).or(slot) };
             let is_sent = receiver.is_some_and(|receiver| {
                 let request = StartRequest { origin, receiver, supplied_after: None };
-                cx.has_budget() && cx.try_push(members.outgoing(receiver, request.into()))
+                cx.has_budget() && cx.try_push(members.table.outgoing(receiver, request.into()))
             });
             inquiry.note_retry(slot.is_some(), is_sent);
             index += 1;

@@ -29,14 +29,14 @@ pub fn ask_for_start(
     let supplied_after = if digest.kept > 0 { digest.complete.checked_sub(u64::from(digest.kept)) } else { None };
     let request = StartRequest { origin, receiver: slot, supplied_after: supplied_after.and_then(NonZeroU64::new) };
     // If the outbox is full, the next digest causes another request.
-    let _queued = cx.try_push(members.outgoing(slot, request.into()));
+    let _queued = cx.try_push(members.table.outgoing(slot, request.into()));
     if !record.is_up(cx, members) {
         return;
     }
     let of_origin = members.table.find(record.id).filter(|other| *other != slot && *other != LOCAL_SLOT);
     if let Some(receiver) = of_origin {
         let request = StartRequest { origin, receiver, supplied_after: None };
-        let _queued = cx.try_push(members.outgoing(receiver, request.into()));
+        let _queued = cx.try_push(members.table.outgoing(receiver, request.into()));
     }
 }
 
@@ -61,7 +61,7 @@ impl BeforeJoin {
         let slot = request.receiver;
         let patience = members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip);
         let patience = patience * (1 + u32::from(self.deferred.questions(request.origin) / QUESTIONS_PER_PATIENCE));
-        let lead = members.travel_time(slot).unwrap_or_default()
+        let lead = members.table.travel_time(slot).unwrap_or_default()
             + patience.saturating_sub(tolerated_delay(cx.params.gossip_interval));
         let ago = joined.elapsed(cx.now()) + lead;
         let written = RawRumorStartRequest::new(record.id, record.boot, ago).write(writer);
