@@ -24,10 +24,12 @@ use handover::Handing;
 use readiness::{Readiness, Source};
 use stranding::Stranding;
 
-/// The stage of a node, and its last handover.
+/// The stage of a node, and the two things that outlast a stage.
 #[derive(Debug, Default)]
 pub(crate) struct Life {
     stage: Stage,
+    /// The program must learn that the node is stranded no more, also if it has to join again.
+    pub stranding: Stranding,
     /// A handover can be asked for in any stage, and its result is still read when the node has left.
     pub handover: Option<Handing>,
 }
@@ -40,17 +42,10 @@ enum Stage {
     Idle,
     /// The node looks for a member, and copies the list of members and the keys from it.
     Joining(Source),
-    Member(Member),
+    Member(Readiness),
     /// The node tells the others that it leaves. It may join again, if they had no room for it.
-    Leaving(Member),
+    Leaving(Readiness),
     Left,
-}
-
-/// The data of a node that is a member.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Member {
-    pub readiness: Readiness,
-    pub stranding: Stranding,
 }
 
 impl Life {
@@ -70,9 +65,9 @@ impl Life {
         let source = match self.stage {
             Stage::Idle | Stage::Left => Source::NONE,
             Stage::Joining(source) => source,
-            Stage::Member(member) | Stage::Leaving(member) => member.readiness.source.for_next_join(),
+            Stage::Member(member) | Stage::Leaving(member) => member.source.for_next_join(),
         };
-        let new = Member { readiness: Readiness::new(source), stranding: Stranding::NEW };
+        let new = Readiness::new(source);
         debug_assert!(!matches!(self.stage, Stage::Left) || matches!(phase, Phase::Left), "no node returns");
         self.stage = match (phase, self.stage) {
             (Phase::Idle, _) => Stage::Idle,
@@ -87,11 +82,11 @@ impl Life {
 
     /// Whether the node is a member, or a leaving one, that has stopped waiting for the keys of its cluster.
     pub const fn has_caught_up(&self) -> bool {
-        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.readiness.is_ready())
+        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.is_ready())
     }
 
-    /// Returns the data of a member that is not leaving.
-    pub const fn member(&mut self) -> Option<&mut Member> {
+    /// Returns the progress of a member that is not leaving.
+    pub const fn readiness(&mut self) -> Option<&mut Readiness> {
         if let Stage::Member(member) = &mut self.stage { Some(member) } else { None }
     }
 
@@ -99,7 +94,7 @@ impl Life {
     pub const fn source(&self) -> &Source {
         match &self.stage {
             Stage::Joining(source) => source,
-            Stage::Member(member) | Stage::Leaving(member) => &member.readiness.source,
+            Stage::Member(member) | Stage::Leaving(member) => &member.source,
             Stage::Idle | Stage::Left => &Source::NONE,
         }
     }
@@ -108,7 +103,7 @@ impl Life {
     pub fn change_source(&mut self, change: impl FnOnce(&mut Source)) {
         match &mut self.stage {
             Stage::Joining(source) => change(source),
-            Stage::Member(member) => change(&mut member.readiness.source),
+            Stage::Member(member) => change(&mut member.source),
             Stage::Idle | Stage::Leaving(_) | Stage::Left => {}
         }
     }
@@ -125,9 +120,9 @@ mod tests {
         life.change_source(|source| source.has_refused_entry = true);
         life.enter(Phase::Joined);
         assert!(life.source().has_refused_entry && !life.has_caught_up());
-        life.member().expect("a member").readiness.finish();
+        life.readiness().expect("a member").finish();
         life.enter(Phase::Leaving);
-        assert!(life.has_caught_up() && life.member().is_none());
+        assert!(life.has_caught_up() && life.readiness().is_none());
         life.enter(Phase::Joining);
         life.enter(Phase::Joined);
         assert!(!life.source().has_refused_entry && !life.has_caught_up());

@@ -10,7 +10,7 @@ const REPORTED_EVERY: u32 = 600;
 const TOLD_EVERY: u32 = 32;
 
 /// Records what a member has told its program and other members about being stranded.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Stranding {
     /// The number of probe intervals for which the node has been stranded.
     rounds: u32,
@@ -35,8 +35,6 @@ pub(crate) struct Review {
 }
 
 impl Stranding {
-    pub(super) const NEW: Self = Self { rounds: 0, calm_rounds: 0, changes: 0, greets_from: Instant::ZERO };
-
     /// Counts a probe interval. `changes` is a number that changes with the set of missing members.
     pub fn review(&mut self, is_stranded: bool, changes: u64) -> Review {
         let (rounds_before, has_changed) = (self.rounds, self.changes != changes);
@@ -68,7 +66,7 @@ mod tests {
 
     #[test]
     fn reports_come_late_and_ever_more_rarely() {
-        let mut stranding = Stranding::NEW;
+        let mut stranding = Stranding::default();
         let reviews: Vec<Review> = (0..603).map(|_| stranding.review(true, 7)).collect();
         let rounds =
             |is: fn(&Review) -> bool| (1..).zip(&reviews).filter(move |(_, it)| is(it)).map(|(round, _)| round);

@@ -141,7 +141,8 @@ impl Handle {
     ///
     /// The answer is `true` for a member that is up, and while this node has no valid fence itself. For any other name,
     /// the call asks the voters and waits up to a second for them. After their confirmation, that name gets no new fence
-    /// for 1.25 times the fence's time to live.
+    /// for 1.25 times the fence's time to live. In that time they confirm at most 64 names that they do not know. The name
+    /// must be exact: a misspelt one holds no fence.
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.

@@ -25,7 +25,7 @@ impl Node {
 
     /// Returns the progress of a member towards being ready.
     fn readiness(&mut self) -> Option<&mut Readiness> {
-        self.life().member().map(|member| &mut member.readiness)
+        self.life().readiness()
     }
 
     /// Decides what a new member waits for before it counts as holding the cluster's state.
@@ -43,8 +43,8 @@ impl Node {
         let mut slots =
             core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
         let holds_older = |age: Span| slots.any(|slot| store.get(slot).born.age(now) > age + margin);
-        let member = self.cx.life.get_mut(&self.access).member();
-        let next = member.map(|member| member.readiness.begin(now, interval, arrival, holds_older));
+        let readiness = self.cx.life.get_mut(&self.access).readiness();
+        let next = readiness.map(|readiness| readiness.begin(now, interval, arrival, holds_older));
         self.get_ready(next);
     }
 

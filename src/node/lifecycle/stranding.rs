@@ -78,8 +78,7 @@ impl Node {
             self.states.folds.in_minority_at = Some(self.cx.now());
         }
         let (stranded, changes) = (self.stranded(), self.members.missing.changes());
-        let Some(member) = self.life().member() else { return };
-        let review = member.stranding.review(stranded.is_some(), changes);
+        let review = self.life().stranding.review(stranded.is_some(), changes);
         match stranded {
             Some(stranded) if review.reports_begin => self.cx.notify(Notice::Stranded(stranded)),
             None if review.has_ended && self.minority().is_none() => self.cx.notify(Notice::StrandingEnded),
@@ -99,7 +98,7 @@ impl Node {
     /// Tells a member that has come up which members are missing. It may be the only one left after the next restart.
     pub(in crate::node) fn tell_if_stranded(&mut self, slot: MemberSlot) {
         let (now, pause) = (self.cx.now(), self.cx.params.gossip_interval);
-        if self.spreads_missing() && self.life().member().is_some_and(|member| member.stranding.greets(now, pause)) {
+        if self.spreads_missing() && self.life().stranding.greets(now, pause) {
             self.members.send_missing(&mut self.cx, slot);
         }
     }

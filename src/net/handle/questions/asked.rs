@@ -35,7 +35,7 @@ impl Questions {
     }
 
     /// Sets the number of questions that the program handles at once. Further ones wait in their order, and their askers
-    /// get [`Unanswered::Busy`](crate::Unanswered::Busy) if none becomes free in time. Without this call, they wait in this
+    /// get [`Unanswered::Busy`](crate::Unanswered::Busy) if no handler becomes free in time. Without this call, they wait in this
     /// reader, and their askers cannot tell whether they were handled. A message counts only until it is read.
     pub fn set_at_once(&self, questions: u16) {
         // This fails only if the node has ended.
