@@ -113,6 +113,8 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     resolved.warnings.extend(resolved.unusable_seeds.iter().cloned());
     resolved.warnings.extend(ignored_zone(&resolved.settings.zone));
     resolved.warnings.extend(resolved.settings.tags.iter().filter_map(|(key, value)| joined_tags(key, value)));
+    let voter_tag = resolved.settings.voter_tag.as_deref().and_then(|tag| tag.split_once('='));
+    resolved.warnings.extend(voter_tag.and_then(|(key, value)| joined_tags(key, value)));
     resolved.warnings.iter_mut().for_each(|warning| *warning = hidden(warning));
     Ok(resolved)
 }

@@ -365,7 +365,8 @@ fn unreachable(path: &Path, error: &std::io::Error) -> Failure {
         }
         _ => "check that the agent is running",
     };
-    Failure::new(Code::Unreachable, format_args!("cannot reach an agent at {}: {error}", path.display())).advise(advice)
+    let path = bruit_terminal::secrets::hidden(&path.display().to_string());
+    Failure::new(Code::Unreachable, format_args!("cannot reach an agent at {path}: {error}")).advise(advice)
 }
 
 /// Returns the failure for a socket of another user in a folder where every user can create one. That user may be

@@ -91,9 +91,8 @@ fn head(fields: &Fields<'_>, format: &RawValue) -> Result<Line, String> {
 }
 
 fn content(fields: &Fields<'_>, set_bytes_max: usize) -> Result<Content, String> {
-    let unknown =
-        |name: &str| format!("there is no rule `{}`; use conflict, latest, max, min, counter or set", shortened(name));
-    let rule = fields.text("rule")?.map(|name| rule_named(&name).ok_or_else(|| unknown(&name))).transpose()?;
+    let unknown = "there is no such rule; use conflict, latest, max, min, counter or set";
+    let rule = fields.text("rule")?.map(|name| rule_named(&name).ok_or(unknown)).transpose()?;
     let given: Vec<&str> =
         ["value", "value_hex", "values", "elements"].into_iter().filter(|name| fields.get(name).is_some()).collect();
     let [given] = given[..] else {
@@ -257,18 +256,12 @@ impl<'a> Fields<'a> {
     fn expiry(&self) -> Result<Expiry, String> {
         match (self.text("expires")?, self.text("ttl")?) {
             (Some(_), Some(_)) => Err("\"expires\" or \"ttl\" is expected, not both".to_owned()),
-            (Some(text), None) => time(&text).map(Expiry::At).ok_or_else(|| {
-                format!(
-                    "\"expires\" is a time with its zone, like \"2031-05-17T08:30:00Z\", and not `{}`",
-                    shortened(&text)
-                )
-            }),
+            (Some(text), None) => time(&text)
+                .map(Expiry::At)
+                .ok_or_else(|| "\"expires\" is a time with its zone, like \"2031-05-17T08:30:00Z\"".to_owned()),
             (None, Some(text)) => match humantime::parse_duration(text.trim()).map(millis) {
                 Ok(ms @ 1..=TTL_MAX_MS) => Ok(Expiry::After(ms)),
-                _ => Err(format!(
-                    "\"ttl\" is a duration like \"10m\", from 1ms to 49 days, and not `{}`",
-                    shortened(&text)
-                )),
+                _ => Err("\"ttl\" is a duration like \"10m\", from 1ms to 49 days".to_owned()),
             },
             (None, None) => Ok(Expiry::Never),
         }

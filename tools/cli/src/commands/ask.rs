@@ -6,7 +6,6 @@ use bruit::Unanswered;
 use bruit_agent::protocol::questions::{Answered, Answers, Ask, Missing, Outcome, check_length};
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::{Client, Control, Next, Request, hex, parse};
-use bruit_config::key_value;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, DOUBTFUL, Paint};
 
@@ -36,7 +35,7 @@ pub struct Args {
     #[arg(long, value_name = "NAME")]
     to: Option<String>,
     /// Ask only members with this tag; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = super::tags::tag)]
     tag: Vec<(String, String)>,
     /// Ask only members of this zone
     #[arg(long)]

@@ -1,6 +1,7 @@
 //! `bruit keys`: lists all keys that an agent holds.
 
 use std::io::{Read, Write};
+use std::sync::mpsc::channel;
 
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, micros};
@@ -41,29 +42,39 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let (prefix, prefix_hex) = args.prefix.fields();
     let asked = asked::Keys { prefix, prefix_hex, of: args.of, shared: args.shared };
-    let mut answer = client.ask_for_stream(&Request::Keys(asked))?;
-    if !args.json {
-        return print_table(answer, Paint::stdout());
-    }
+    let answer = client.ask_for_stream(&Request::Keys(asked))?;
+    // The agent does not wait long for its client. So the text waits here if the output is slow, as a pager is.
+    let (parts, waiting) = channel::<Vec<u8>>();
+    let printer = std::thread::Builder::new().spawn(move || {
+        let mut out = std::io::stdout().lock();
+        waiting.into_iter().try_for_each(|part| out.write_all(&part)).and_then(|()| out.flush())
+    })?;
+    let print = move |part: &[u8]| parts.send(part.to_vec()).map_err(|_| Failure::because("the output is closed"));
+    let read = if args.json { copy(answer, print) } else { print_table(answer, Paint::stdout(), print) };
+    printer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+    read
+}
+
+fn copy(mut answer: impl Read, print: impl Fn(&[u8]) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut piece = [0; 16 << 10];
     loop {
         match answer.read(&mut piece).map_err(|error| Failure::new(Code::Unreachable, error))? {
-            0 => return Ok(std::io::stdout().flush()?),
-            len => std::io::stdout().write_all(&piece[..len])?,
+            0 => return Ok(()),
+            len => print(&piece[..len])?,
         }
     }
 }
 
-fn print_table(answer: impl Read, paint: Paint) -> Result<(), Failure> {
+fn print_table(answer: impl Read, paint: Paint, print: impl Fn(&[u8]) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut table = Table::new(&["key", "value", "owner", "kind", ">version", ">age", ">left"]);
     let (mut keys, mut shared) = (0, 0);
     let own = read_keys(answer, |_, key| {
         table.row(row(&key));
         (keys, shared) = (keys + 1, shared + usize::from(key.shared));
-        if keys % ROWS_AT_ONCE == 0 { output::print(&table.take_part(paint)) } else { Ok(()) }
+        if keys % ROWS_AT_ONCE == 0 { print(table.take_part(paint).as_bytes()) } else { Ok(()) }
     })?;
     let foot = format!("{}, {shared} of them shared, as {own} holds them", output::count(keys, "key"));
-    output::print(&format!("{}{}\n", table.render(paint), paint.paint(DIM, &foot)))
+    print(format!("{}{}\n", table.render(paint), paint.paint(DIM, &foot)).as_bytes())
 }
 
 fn row(key: &Key) -> Vec<Cell> {

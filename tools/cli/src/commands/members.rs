@@ -3,7 +3,6 @@
 use bruit::wire::State;
 use bruit_agent::protocol::view::{Counts, Member, Members};
 use bruit_agent::protocol::{Request, parse};
-use bruit_config::key_value;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, BOLD, Cell, DIM, Paint, Table, micros};
 use clap::builder::PossibleValuesParser;
@@ -30,7 +29,7 @@ struct Filter {
     #[arg(long)]
     zone: Option<String>,
     /// List only members with this tag; may be repeated, and then all must match
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = super::tags::tag)]
     tag: Vec<(String, String)>,
     /// List only members in this state; may be repeated, and then any may match
     #[arg(long, value_parser = states())]

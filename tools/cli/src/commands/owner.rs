@@ -23,7 +23,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     count: u32,
     /// Choose among the members with this tag; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = super::tags::tag)]
     tag: Vec<(String, String)>,
     /// Choose among the members with this attribute; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]

@@ -15,7 +15,7 @@ pub struct Args {
     #[command(flatten)]
     control: Control,
     /// Add a tag, or change its value; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = tag)]
     set: Vec<(String, String)>,
     /// Remove a tag; may be repeated
     #[arg(long, value_name = "KEY")]
@@ -28,13 +28,19 @@ pub struct Args {
 /// Sends the request and prints the tags that the agent has now.
 pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
-    for warning in args.set.iter().filter_map(|(key, value)| bruit_config::joined_tags(key, value)) {
-        eprintln!("warning: {warning}");
-    }
     let request = Request::Tags { set: args.set.into_iter().collect(), unset: args.unset };
     let tags: Tags = client.ask(&request)?;
     if args.json {
         return output::print_json(&tags);
     }
     output::print(&tags.tags.iter().map(|(key, value)| format!("{key}={value}\n")).collect::<String>())
+}
+
+/// Parses the value of a flag that names one tag. Warns if it looks like a list of tags.
+pub fn tag(text: &str) -> Result<(String, String), String> {
+    let (key, value) = key_value(text)?;
+    if let Some(warning) = bruit_config::joined_tags(&key, &value) {
+        eprintln!("warning: {}", bruit_terminal::secrets::hidden(&warning));
+    }
+    Ok((key, value))
 }

@@ -165,7 +165,7 @@ fn a_mistake_in_any_line_writes_nothing() {
         (r#"{"key":"k","value":{"a":1}}"#, "line 2: \"value\" is a list or an object"),
         (r#"{"key":"first","value":2}"#, "line 2: the key `first` is in line 1 too"),
         (r#"{"key":"hits","value":"x"}"#, "line 2: `hits` has the rule counter in the cluster"),
-        (r#"{"key":"k","rule":"sum","value":1}"#, "line 2: there is no rule `sum`"),
+        (r#"{"key":"k","rule":"sum","value":1}"#, "line 2: there is no such rule"),
         (r#"{"key":"k","rule":"counter","value":9223372036854775808}"#, "line 2: a counter is a whole number"),
         (r#"{"key":"k","rule":"max","value":1,"ttl":"1s"}"#, "line 2: only keys with the rule conflict or latest"),
         (r#"{"key":"k","value":1,"expires":"2031-05-17 08:30:00"}"#, "line 2: \"expires\" is a time with its zone"),
@@ -247,4 +247,18 @@ fn a_long_file_is_refused_at_the_limits_of_the_agent() {
         let out = import(&agent, &text, &[]);
         assert!(out.code == 1 && out.stderr.contains(cause) && out.stderr.lines().count() == 2, "{}", out.stderr);
     }
+}
+
+#[test]
+fn a_listing_waits_for_a_slow_reader() {
+    let agent = with_limits(&scratch("keys-slow"), "state_keys = 4096\nstate_bytes = 4194304");
+    let long = "x".repeat(900);
+    imported(&agent, &(0..1_000).map(|n| format!("{{\"key\":\"{n}\",\"value\":\"{long}\"}}\n")).collect::<String>());
+    let mut listing = crate::support::command(&["keys", "--json", "--control", &agent.control]);
+    let listing = listing.stdout(std::process::Stdio::piped()).spawn().expect("the binary runs");
+    // The agent gives up on a client that reads nothing for 10 s.
+    std::thread::sleep(std::time::Duration::from_secs(12));
+    let out = listing.wait_with_output().expect("it ends");
+    let doc: serde_json::Value = serde_json::from_slice(&out.stdout).expect("a whole document");
+    assert_eq!((out.status.code(), doc["keys"].as_array().map(Vec::len)), (Some(0), Some(1_000)));
 }

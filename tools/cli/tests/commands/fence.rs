@@ -33,6 +33,10 @@ fn fences_end_with_contact_to_the_majority() {
         while agent.log("released")["name"] != "b" {}
     }
     ["b", "never-seen"].iter().for_each(|name| c.wait(&["--released", name]));
+    let id = c.ask(&["info", "--json"]).json()["id"].as_str().expect("an id").to_owned();
+    for slip in ["C", "c ", "c\r", "", &id] {
+        assert_eq!(c.ask(&["wait", "--released", slip]).code, 2, "{slip:?}");
+    }
     let waited = c.ask(&["wait", "--released", "c", "--fence", "--timeout", "100ms"]);
     assert_eq!(waited.code, 4, "{waited:?}");
     a.signal("KILL");

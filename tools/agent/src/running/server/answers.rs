@@ -262,6 +262,20 @@ pub fn fence_of(shared: &Shared, name: &str) -> Result<FenceOfMember, Failure> {
         let cause = format!("{} has no fence, so it cannot ask the voters", shared.cx.handle.name());
         return Err(Failure::new(Code::Failed, cause).advise("start it with --voters and --fence-ttl"));
     }
+    // Any name that nobody has holds no fence, so a slip must not pass for another name.
+    let members = shared.cx.handle.members();
+    let is_meant = |member: &&bruit::net::Member| {
+        member.name.as_str().eq_ignore_ascii_case(name.trim()) || member.id.to_string() == name.trim()
+    };
+    if !members.iter().any(|member| member.name == name) {
+        if let Some(member) = members.iter().find(is_meant) {
+            let cause = format!("no member has the name {name:?}, but there is {:?}", member.name.as_str());
+            return Err(Failure::new(Code::Usage, cause).advise("give the exact name, and not the id"));
+        } else if bruit::Name::new(name).is_none() {
+            let cause = "the name is empty or too long, or has a control character";
+            return Err(Failure::new(Code::Usage, cause).advise("give the exact name of the member"));
+        }
+    }
     let may_hold_fence = shared.cx.handle.may_hold_fence(name).map_err(refused)?;
     Ok(FenceOfMember { schema: 1, may_hold_fence })
 }
