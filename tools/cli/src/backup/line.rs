@@ -152,7 +152,9 @@ fn elements(fields: &Fields<'_>, bytes_max: usize) -> Result<Content, String> {
         if len > ELEMENT_MAX {
             return Err(format!("element {nth} has {len} bytes; it can have up to {ELEMENT_MAX}"));
         }
-        bytes += if elements.insert(element) { PER_ELEMENT + len } else { 0 };
+        // A repeated element counts too, so that the time for a list is bounded by the store.
+        bytes += PER_ELEMENT + len;
+        elements.insert(element);
         if bytes > bytes_max {
             return Err(format!("the set does not fit: limits.state_bytes is {bytes_max}; raise it at every agent"));
         }
