@@ -101,8 +101,8 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 pub struct Node {
     /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
     streamed: Mutex<Option<NextItem>>,
-    /// Is locked while a write of this clone is under way.
-    writing: Arc<tokio::sync::Mutex<()>>,
+    /// Is locked while a write of this clone is under way. It guards no data that a panic could spoil.
+    writing: std::panic::AssertUnwindSafe<Arc<tokio::sync::Mutex<()>>>,
     signal: Arc<Signal>,
     handle: Handle,
 }
@@ -126,7 +126,7 @@ impl fmt::Debug for Node {
 enum Signal {
     #[cfg(unix)]
     /// The helper is started if the runtime that watches the pipe ends before the node.
-    Pipe(pipe::Pipe, std::sync::OnceLock<io::Result<Helper>>),
+    Pipe(pipe::Pipe, std::sync::OnceLock<Option<Helper>>),
     Helper(Helper),
 }
 
@@ -138,7 +138,7 @@ impl Signal {
             #[cfg(unix)]
             Self::Pipe(pipe, helper) => match pipe.next(handle).await {
                 None if handle.wait_stopped(Duration::ZERO) => handle.try_next(),
-                None => helper.get_or_init(|| Helper::new(handle)).as_ref().ok()?.next(handle).await,
+                None => helper.get_or_init(|| Helper::new(handle).ok()).as_ref()?.next(handle).await,
                 incoming => incoming,
             },
             Self::Helper(helper) => helper.next(handle).await,
@@ -177,7 +177,7 @@ impl Node {
     }
 
     fn with_signal(handle: Handle, signal: Arc<Signal>) -> Self {
-        Self { streamed: Mutex::new(None), writing: Arc::default(), signal, handle }
+        Self { streamed: Mutex::new(None), writing: Default::default(), signal, handle }
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -286,7 +286,7 @@ impl Node {
     /// Like [`Node::call`], but begins only when the previous such call has ended. A call goes on if its future is
     /// dropped, and must not overtake the next one then.
     async fn call_in_order<T: Send + 'static>(&self, write: impl FnOnce(&Handle) -> T + Send + 'static) -> T {
-        let turn = Arc::clone(&self.writing).lock_owned().await;
+        let turn = Arc::clone(&self.writing.0).lock_owned().await;
         self.call(move |node| {
             let _turn = turn;
             write(node)
