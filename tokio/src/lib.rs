@@ -101,8 +101,8 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 pub struct Node {
     /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
     streamed: Mutex<Option<NextItem>>,
-    /// Is locked while a write of this clone is under way. It guards no data that a panic could spoil.
-    writing: std::panic::AssertUnwindSafe<Arc<tokio::sync::Mutex<()>>>,
+    /// Is disconnected when the last write of this clone has ended.
+    writing: Mutex<Option<std::sync::mpsc::Receiver<()>>>,
     signal: Arc<Signal>,
     handle: Handle,
 }
@@ -177,7 +177,7 @@ impl Node {
     }
 
     fn with_signal(handle: Handle, signal: Arc<Signal>) -> Self {
-        Self { streamed: Mutex::new(None), writing: Default::default(), signal, handle }
+        Self { streamed: Mutex::new(None), writing: Mutex::new(None), signal, handle }
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -286,9 +286,14 @@ impl Node {
     /// Like [`Node::call`], but begins only when the previous such call has ended. A call goes on if its future is
     /// dropped, and must not overtake the next one then.
     async fn call_in_order<T: Send + 'static>(&self, write: impl FnOnce(&Handle) -> T + Send + 'static) -> T {
-        let turn = Arc::clone(&self.writing.0).lock_owned().await;
+        let (turn, ended) = std::sync::mpsc::channel();
+        let previous = self.writing.lock().unwrap_or_else(PoisonError::into_inner).replace(ended);
         self.call(move |node| {
             let _turn = turn;
+            if let Some(previous) = previous {
+                // Nothing is ever sent, so this returns when the previous call has ended.
+                let _ = previous.recv();
+            }
             write(node)
         })
         .await

@@ -471,7 +471,7 @@ fn a_node_outlives_its_first_runtime() {
 async fn a_cancelled_write_does_not_overtake_the_next_one() {
     let [node, _other] = two(Node::new).await;
     for round in 0..200 {
-        drop(cancelled(pin!(node.set_attribute("key", "cancelled"))).await);
+        let _ = cancelled(pin!(node.set_attribute("key", "cancelled"))).await;
         node.set_attribute("key", round.to_string()).await.expect("room");
         let held = node.handle().value(node.handle().id(), b"key").expect("it runs").expect("a value");
         assert_eq!(held.value, round.to_string().as_bytes());
