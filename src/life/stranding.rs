@@ -19,6 +19,8 @@ pub(crate) struct Stranding {
     changes: u64,
     /// The earliest time at which another member that comes up is told at once.
     greets_from: Instant,
+    /// The last time at which this node saw half of its cluster or less, so that the others could fold without it.
+    in_minority_at: Option<Instant>,
 }
 
 /// The things to do after a probe interval.
@@ -47,6 +49,16 @@ impl Stranding {
             affects_folds: rounds_before > 0 && (has_changed || !is_stranded),
             tells_member: self.calm_rounds.is_power_of_two() || self.calm_rounds % TOLD_EVERY == 0,
         }
+    }
+
+    /// Notes that this node sees half of its cluster or less.
+    pub const fn note_minority(&mut self, now: Instant) {
+        self.in_minority_at = Some(now);
+    }
+
+    /// Whether this node has seen half of its cluster or less in the last `within`.
+    pub fn was_in_minority(&self, now: Instant, within: Span) -> bool {
+        self.in_minority_at.is_some_and(|at| now.since(at) < within)
     }
 
     /// Notes that a member has come up. Returns whether to tell it at once, which happens only once in each `pause`.

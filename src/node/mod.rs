@@ -309,7 +309,7 @@ impl Node {
     /// Returns the next unread notice.
     #[must_use]
     pub fn poll_notice(&mut self) -> Option<Notice> {
-        self.cx.notices.pop().or_else(|| self.states.poll_dropped_write())
+        self.cx.notices.pop().or_else(|| self.states.folds.dropped.pop())
     }
 
     /// Like [`Node::poll_notice`], but leaves the notices about dropped writes in the node. There may be many of these,

@@ -21,6 +21,7 @@ mod checkpoints;
 mod cleanup;
 pub(crate) mod disk;
 pub(crate) mod encoding;
+mod installed;
 pub(crate) mod join;
 mod keys;
 pub(crate) mod messages;
@@ -63,9 +64,11 @@ use checkpoints::Folds;
 use cleanup::expiry::Scrub;
 use disk::estimates::Estimates;
 use disk::kept::Kept;
+use installed::Installed;
 use join::bootstrap::FirstCopy;
 use join::peer_check::PeerCheck;
 use keys::watch::Watches;
+use reader::Reader;
 use repair::fetch::Fetching;
 use repair::forgotten_gaps::GapSearch;
 use repair::missing_versions::Gaps;
@@ -84,6 +87,7 @@ pub(crate) struct States {
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
     pub own_writes: OwnWrites,
     writers: WriterLogs,
+    installed: Installed,
     pub folds: Folds,
     scrub: Scrub,
     pub gossip: Gossip,
@@ -151,6 +155,7 @@ impl States {
             writes_groups: false,
             own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now },
             writers: WriterLogs::default(),
+            installed: Installed::default(),
             folds: Folds::new(limits, now),
             joined_at: now,
             sync: SyncStatus::new(now),
@@ -192,6 +197,15 @@ impl States {
             + Folds::memory_bytes(limits)
             + Store::entry_len_max(limits)
             + Histogram::memory_bytes()
+    }
+
+    pub(crate) const fn reader(&self) -> Reader<'_> {
+        Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed }
+    }
+
+    /// Returns the mechanism of folds, with the entries that it reads.
+    const fn folds_and_keys(&mut self) -> (&mut Folds, Reader<'_>) {
+        (&mut self.folds, Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed })
     }
 
     /// Returns the [fingerprint](self) of the state.

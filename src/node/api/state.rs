@@ -147,7 +147,7 @@ impl Node {
     /// [`down_retention`](crate::Config::down_retention), and writes are refused if the store fills up meanwhile.
     #[must_use]
     pub const fn folding(&self) -> Folding {
-        self.states.folds.status
+        self.states.folds.status()
     }
 
     /// Returns the members that cannot write the data of the last [`Node::survey_stored`] to disk. This node may be one

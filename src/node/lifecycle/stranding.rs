@@ -75,7 +75,8 @@ impl Node {
     pub(in crate::node) fn review_stranding(&mut self) {
         self.members.call_roll(&self.cx);
         if self.minority().is_some() {
-            self.states.folds.in_minority_at = Some(self.cx.now());
+            let now = self.cx.now();
+            self.life().stranding.note_minority(now);
         }
         let (stranded, changes) = (self.stranded(), self.members.missing.changes());
         let review = self.life().stranding.review(stranded.is_some(), changes);

@@ -4,8 +4,8 @@ use super::votes::View;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::encoding::Checkpoint;
+use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
 use crate::state::store::{LogId, LogKind, Stamp};
@@ -25,15 +25,14 @@ pub(super) fn is_covered(write: &Stamp, era: u32) -> bool {
 pub(super) struct Digests<'a> {
     pub cx: &'a Context,
     pub members: &'a Members,
-    pub keys: &'a States,
+    pub keys: Reader<'a>,
 }
 
 impl Digests<'_> {
     fn digest_with(&self, era: u32, version_of: impl Fn(LogSlot) -> u64) -> Option<u64> {
-        let store = &self.keys.store;
+        let store = self.keys.store;
         if self
             .keys
-            .folds
             .installed
             .get()
             .is_some_and(|installed| Checkpoint::in_log(store, installed.log) != Some(installed))
@@ -44,10 +43,8 @@ impl Digests<'_> {
         for log in store.logs() {
             let (id, complete) = (store.log(log).id(), store.log(log).complete);
             if id.kind() == LogKind::Named {
-                let totals = store
-                    .entries_after(log, 0)
-                    .filter(|slot| self.keys.reader().held_at(*slot).is_some_and(|held| is_total(&held)));
-                digest = totals.map(|slot| store.get(slot).check).fold(digest, u64::wrapping_add);
+                let totals = self.keys.held_in(log).filter(is_total);
+                digest = totals.map(|held| store.get(held.slot).check).fold(digest, u64::wrapping_add);
             } else if id.kind().is_of_writer() && id.era() <= era {
                 store.first_after(log, complete).is_none().then_some(())?;
                 digest = digest.wrapping_add(if complete > 0 { hash(&id.at(version_of(log)).to_bytes()) } else { 0 });
@@ -81,12 +78,12 @@ impl View for Digests<'_> {
     }
 
     fn logs_digest(&self, era: u32) -> Option<u64> {
-        let store = &self.keys.store;
+        let store = self.keys.store;
         self.digest_with(era, |log| store.entries_after(log, 0).last().map_or(0, |slot| store.get(slot).version()))
     }
 
     fn totals_digest(&self, proposal: LogId) -> u64 {
-        let (store, era) = (&self.keys.store, proposal.era());
+        let (store, era) = (self.keys.store, proposal.era());
         let matters = |held: &Held<'_>| {
             is_total(held) && is_covered(&held.stamp, era)
                 || held.named_stamps().any(|named| is_covered(&named, era))
@@ -94,13 +91,13 @@ impl View for Digests<'_> {
         };
         let logs =
             store.logs().filter(|log| matches!(store.log(*log).id().kind(), LogKind::Totals | LogKind::Checkpoint));
-        let held = logs.flat_map(|log| store.entries_after(log, 0)).filter_map(|slot| self.keys.reader().held_at(slot));
+        let held = logs.flat_map(|log| self.keys.held_in(log));
         let is_empty = |log: &LogSlot| {
             let record = store.log(*log);
             record.id().kind() == LogKind::Values
                 && record.id().era() <= era
                 && record.complete > 0
-                && store.entries_after(*log, 0).all(|slot| self.keys.reader().held_at(slot).is_none())
+                && self.keys.held_in(*log).next().is_none()
         };
         let empty = store.logs().filter(is_empty).map(|log| hash(&store.log(log).id().at(0).to_bytes()));
         held.filter(matters).map(|held| store.get(held.slot).check).chain(empty).fold(0, u64::wrapping_add)

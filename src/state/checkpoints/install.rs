@@ -1,13 +1,14 @@
 //! Installs a complete [checkpoint](super), and atomically drops the logs that it replaces.
 
-use super::installed::replaces;
+use super::dropped::Installer;
 use super::need::Change;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
-use crate::members::Members;
+use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Checkpoint;
+use crate::state::installed::replaces;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::is_set;
 use crate::state::store::{EntryStage, LogKind, Store};
@@ -15,23 +16,23 @@ use crate::state::store::{EntryStage, LogKind, Store};
 impl States {
     /// Installs the log in a slot if it is a checkpoint that has just become complete. This may delete other logs.
     pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
-        if !self.is_pending(self.store.log(log).id()) {
+        if !self.installed.is_pending(self.store.log(log).id()) {
             return;
         }
         let Some(new) = Checkpoint::in_log(&self.store, log) else { return };
         let root = self.root();
         // No value changes if this node has verified the proposal's digests, and has the checkpoint's parent installed.
-        let is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == self.folds.installed.id();
-        self.report_dropped_writes(cx, members, &new);
+        let is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == self.installed.id();
+        let is_joining = members.table.get(LOCAL_SLOT).incarnation.generation() == 0;
+        let (me, (folds, keys)) = (Installer { now: cx.now(), boot: cx.me.boot, is_joining }, self.folds_and_keys());
+        folds.dropped.report_replaced(&mut cx.counters, keys, me, &new);
         self.drop_folded_entries(cx, &new, is_expected);
-        self.folds.installed.set(new);
+        self.installed.set(new);
         self.release_logs(cx, |store, log| replaces(&new, store, store.log(log).id()));
         self.store.mark_all_changed();
-        self.folds.status.checkpoints += 1;
-        (self.folds.status.waits_for, self.folds.has_handed_over) = (None, false);
-        self.folds.votes.on_installed(new.id);
+        self.folds.on_installed(new.id);
         self.end_era(new.id);
-        self.restart_peer_check(cx);
+        self.peer_check.restart(&self.store, cx.me.id);
         self.review_entries(cx, &new, is_expected);
         // A node that has not confirmed the fold may lack writes that still need a removal. It learns from the others
         // what they have dropped.
@@ -46,7 +47,7 @@ impl States {
     fn sweep_closed_sets(&mut self, cx: &mut Context, members: &Members) {
         let mut from = EntrySlot::FIRST;
         while let Some(first) =
-            self.reader().next_key_with(from, |held| is_set(held) && self.is_closed(held.stamp.log()))
+            self.reader().next_key_with(from, |held| is_set(held) && self.installed.closes(held.stamp.log()))
         {
             from = first.slot.next();
             let has_several_writers = self.reader().others(&first).next().is_some();
@@ -122,7 +123,8 @@ impl States {
             let entry = *self.store.get(slot);
             let Some(held) = entry.is_held().then(|| self.reader().held_at(slot)).flatten() else { continue };
             let is_unset = held.stamp.log().kind() == LogKind::Totals && held.has_stamps();
-            self.report_if_late(cx, slot);
+            let (folds, keys) = self.folds_and_keys();
+            folds.dropped.report_if_late(&mut cx.counters, keys, slot);
             if entry.log() == new.log && !is_expected {
                 self.emit_changed(cx, slot, false);
             }

@@ -2,7 +2,7 @@
 
 use super::digests::is_covered;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
-use crate::state::States;
+use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
 use crate::state::store::LogKind;
@@ -12,18 +12,17 @@ use crate::state::store::LogKind;
 /// - A checkpoint has one entry for each key. If concurrent writes have different merge rules, it merges only those
 ///   of one rule.
 /// - An unset must stay as long as one of its targets can still be live.
-pub(super) fn totals_to_keep(keys: &States, era: u32, kept: &mut Marks<LogSlot>) {
+pub(super) fn totals_to_keep(keys: Reader<'_>, era: u32, kept: &mut Marks<LogSlot>) {
     kept.clear();
-    let store = &keys.store;
+    let store = keys.store;
     let is_candidate = |held: &Held<'_>| is_total(held) && is_covered(&held.stamp, era);
     let mut from = EntrySlot::FIRST;
-    while let Some(first) = keys.reader().next_key_with(from, is_candidate) {
+    while let Some(first) = keys.next_key_with(from, is_candidate) {
         from = first.slot.next();
-        if keys.reader().contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule)
-        {
+        if keys.contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule) {
             continue;
         }
-        let all = || keys.reader().counting(first.key).filter(is_candidate);
+        let all = || keys.counting(first.key).filter(is_candidate);
         let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
         let rule = all().min_by_key(rank).map(|held| held.head.rule);
         all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(store.get(held.slot).log()));
@@ -37,17 +36,14 @@ pub(super) fn totals_to_keep(keys: &States, era: u32, kept: &mut Marks<LogSlot>)
                     target.log().era() > era
                         || store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
                 }
-                LogKind::Named | LogKind::Values => {
-                    target.log().era() > era || keys.reader().may_count(held.key, &target)
-                }
+                LogKind::Named | LogKind::Values => target.log().era() > era || keys.may_count(held.key, &target),
             })
         };
         let mut is_last = true;
         for log in store.logs() {
             let id = store.log(log).id();
-            let mut held = store.entries_after(log, 0).filter_map(|slot| keys.reader().held_at(slot));
             let may_go = id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(log);
-            if may_go && held.any(|held| has_target(held, kept)) {
+            if may_go && keys.held_in(log).any(|held| has_target(held, kept)) {
                 kept.insert(log);
                 is_last = false;
             }

@@ -1,178 +1,240 @@
-//! Writes a checkpoint that all members have confirmed: the totals, the manifest, and the seal.
-
-use arrayvec::ArrayVec;
+//! Computes the entries of a checkpoint that all members have confirmed: the totals, the manifest, and the seal.
 
 use super::digests::is_covered;
 use super::kept::totals_to_keep;
 use super::lineage::Lineage;
-use super::need::Change;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
-use crate::context::{Context, Timer};
+use crate::config::Limits;
 use crate::events::Key;
-use crate::members::Members;
-use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Fate, Line, SEAL_KEY, Seal, manifest_key};
-use crate::state::keys::write::Room;
+use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, clamped, extreme};
-use crate::state::store::{LogId, LogKind, Store};
-use crate::types::{Class, MergeRule, Refusal};
+use crate::state::store::{LogKind, Store};
+use crate::types::{Class, MergeRule};
 use crate::wire::{KEY_MAX, Nature};
 
 /// The maximum number of logs that one entry of a checkpoint's manifest lists. Such an entry fits any datagram.
 const LINES_IN_ENTRY_MAX: usize = 48;
-/// If the store had no room for a checkpoint, it is proposed again after this many times the cluster's spreading time.
-const RETRY_AFTER: u32 = 16;
 const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
 
-impl States {
-    /// Writes the checkpoint, and installs it. If there is no room for it, leaves everything as it was.
-    pub(super) fn make_checkpoint(&mut self, cx: &mut Context, members: &Members, id: LogId) {
-        if !self.store.is_unused(id) {
-            // Another process has written under this id, so the next proposal takes another one.
-            return self.note_need(cx, members, Change::Other);
-        }
-        let mut kept = self.take_log_marks();
-        totals_to_keep(self, id.era(), &mut kept);
-        let log = self.log_of(cx, members, id.owner, id.generation);
-        let written = log.ok_or(Self::no_log_refusal(cx)).and_then(|log| {
-            self.write_totals(cx, members, log, &kept)?;
-            let seal = self.write_manifest(cx, members, log, &kept)?;
-            let nature = Nature { class: Class::Urgent, ..PLAIN };
-            self.append(cx, members, log, (SEAL_KEY, &seal.to_bytes()), (nature, None), Room::ToHold)
-        });
-        self.log_marks = kept;
-        match (log, written) {
-            (Some(log), Ok(())) => self.install_if_complete(cx, members, log),
-            (_, _) => {
-                cx.counters.state_refused += 1;
-                self.release_logs(cx, |_, other| Some(other) == log);
-                self.note_refusal(cx, members);
-                cx.arm(Timer::Fold, cx.now() + members.settle_time() * RETRY_AFTER);
-            }
-        }
-    }
+/// Returns the entries of a new checkpoint, one after the other. Reads skip those that the caller has stored already,
+/// because the checkpoint is not installed yet.
+#[derive(Debug)]
+pub(super) struct Maker {
+    era: u32,
+    stage: Stage,
+    /// The logs that stay beside the checkpoint.
+    kept: Marks<LogSlot>,
+    /// One entry of each key that gets a total.
+    firsts: Marks<EntrySlot>,
+    /// The slots of all logs, sorted by id.
+    logs: Vec<u32>,
+}
 
-    /// Writes an entry to the new checkpoint for each counter, maximum or minimum in the logs that it replaces.
-    fn write_totals(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        log: LogSlot,
-        kept: &Marks<LogSlot>,
-    ) -> Result<(), Refusal> {
-        let era = self.store.log(log).id().era();
-        let is_folded = |store: &Store, held: &Held<'_>| {
-            is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
-        };
-        // Scans skip the new entries, because the checkpoint is not installed yet.
-        let mut keys = core::mem::take(&mut self.slot_marks);
-        keys.clear();
-        let mut from = EntrySlot::FIRST;
-        while let Some(first) = self.reader().next_key_with(from, |held| is_folded(&self.store, held)) {
-            keys.insert(first.slot);
-            from = first.slot.next();
-        }
-        let mut scratch = self.take_scratch();
-        let written =
-            self.store.used_slots().take(from.index()).filter(|slot| keys.contains(*slot)).try_for_each(|slot| {
-                let Some(key) = Key::new(self.store.key(slot)) else { return Ok(()) };
-                let mut totals = self.reader().counting(key.as_bytes()).filter(|held| is_folded(&self.store, held));
-                let Some(first) = totals.next() else { return Ok(()) };
-                let rule = first.head.rule;
-                let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
-                let writer = if rule == MergeRule::Counter {
-                    let sum =
-                        core::iter::once(first).chain(totals).map(|held| self.reader().counted_amount(&held)).sum();
-                    ContributionWriter::with(&head, &mut scratch, &clamped(sum).to_le_bytes())
-                } else {
-                    ContributionWriter::with(
-                        &head,
-                        &mut scratch,
-                        totals.fold(first.content, |best, held| extreme(rule, best, held.content)),
-                    )
-                };
-                let len = writer.ok_or(Self::no_log_refusal(cx))?.len();
-                let nature = Nature { shared: true, ..PLAIN };
-                self.append(cx, members, log, (key.as_bytes(), &scratch[..len]), (nature, None), Room::ToHold)
-            });
-        (self.scratch, self.slot_marks) = (scratch, keys);
-        written
-    }
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    Start,
+    /// The totals of the keys in `firsts` between these slots come next.
+    Totals {
+        from: EntrySlot,
+        end: EntrySlot,
+    },
+    Manifest(Manifest),
+    Done,
+}
 
-    /// Writes the list of the logs from which a checkpoint is made (its manifest), sorted by id. Returns the
-    /// checkpoint's last entry, which describes the list.
-    fn write_manifest(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        log: LogSlot,
-        kept: &Marks<LogSlot>,
-    ) -> Result<Seal, Refusal> {
-        let (parent, era) = (self.folds.installed.get(), self.store.log(log).id().era());
-        let lines_in_entry =
-            ((Store::entry_len_max(&cx.params.limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX);
-        let mut seal =
-            Seal { parent: self.folds.installed.id(), lines: 0, named_lines: 0, lines_in_entry: lines_in_entry as u32 };
-        let mut logs = core::mem::take(&mut self.folds.per_log);
-        let lineage =
-            parent.map(|parent| Lineage::of(&parent, &self.store, &cx.params.limits, &mut logs)).unwrap_or_default();
-        logs.clear();
-        logs.extend(self.store.logs().map(LogSlot::number));
-        logs.sort_unstable_by_key(|log| self.store.log(LogSlot::new(*log)).id());
-        let (mut next_log, mut next_inherited) = (0, 0);
-        let mut entry = ArrayVec::<[u8; Line::LEN], LINES_IN_ENTRY_MAX>::new();
-        let written = loop {
-            let inherited = parent.and_then(|parent| parent.line(&self.store, next_inherited));
-            if inherited.is_some_and(|line| !lineage.inherits(&line)) {
-                next_inherited += 1;
-                continue;
-            }
-            let own = logs.get(next_log).map(|log| line_about(self, LogSlot::new(*log), era, kept));
-            if own == Some(None) {
-                next_log += 1;
-                continue;
-            }
-            let first = [own.flatten(), inherited]
-                .into_iter()
-                .flatten()
-                .min_by_key(|line| (line.upto.log(), !line.upto.version));
-            if let Some(line) = first {
-                let is_same_log = |other: Option<Line>| other.is_some_and(|other| other.upto.log() == line.upto.log());
-                next_log += usize::from(is_same_log(own.flatten()));
-                next_inherited += u32::from(is_same_log(inherited));
-                seal.named_lines += u32::from(line.upto.log().kind() == LogKind::Named);
-                seal.lines += 1;
-                entry.push(line.to_bytes());
-            }
-            if entry.len() == lines_in_entry || first.is_none() && !entry.is_empty() {
-                let key = manifest_key((seal.lines - 1) / seal.lines_in_entry);
-                if let Err(refusal) =
-                    self.append(cx, members, log, (&key, entry.as_flattened()), (PLAIN, None), Room::ToHold)
-                {
-                    break Err(refusal);
-                }
-                entry.clear();
-            }
-            if first.is_none() {
-                break Ok(seal);
-            }
-        };
-        self.folds.per_log = logs;
-        written
+/// The progress of merging the lines about the logs in the store with those that the parent passes on.
+#[derive(Clone, Copy, Debug)]
+struct Manifest {
+    seal: Seal,
+    lineage: Lineage,
+    next_log: usize,
+    next_inherited: u32,
+}
+
+/// The next thing that the leader has to do.
+#[expect(clippy::large_enum_variant, reason = "nothing is allocated after the start")]
+pub(super) enum Next {
+    /// Append this entry. Its value is the first `len` bytes of the buffer.
+    Entry {
+        key: Key,
+        len: usize,
+        nature: Nature,
+    },
+    /// Give up, since a total does not fit the buffer.
+    TooLong,
+    Done,
+}
+
+impl Next {
+    fn entry(key: &[u8], len: usize, nature: Nature) -> Self {
+        Key::new(key).map_or(Self::TooLong, |key| Self::Entry { key, len, nature })
     }
 }
 
-/// Returns the record of a log for a checkpoint's list of source logs, or `None` if the log is not listed.
-fn line_about(keys: &States, log: LogSlot, era: u32, kept: &Marks<LogSlot>) -> Option<Line> {
-    let record = keys.store.log(log);
-    let (id, mut held) = (record.id(), keys.store.entries_after(log, 0).filter_map(|slot| keys.reader().held_at(slot)));
-    let (version, is_kept) = match id.kind() {
-        LogKind::Named if !kept.contains(log) => (held.filter(is_total).last()?.stamp.version, false),
-        LogKind::Values if id.era() <= era => (record.complete, held.next().is_some()),
-        LogKind::Totals => (record.complete, id.era() > era || kept.contains(log)),
-        LogKind::Checkpoint if keys.is_installed(id) => (0, false),
-        LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
-    };
-    Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })
+impl Maker {
+    /// Begins a checkpoint of the logs up to `era`. The other arguments are scratch space.
+    pub fn new(keys: Reader<'_>, era: u32, mut kept: Marks<LogSlot>, firsts: Marks<EntrySlot>, logs: Vec<u32>) -> Self {
+        totals_to_keep(keys, era, &mut kept);
+        Self { era, stage: Stage::Start, kept, firsts, logs }
+    }
+
+    /// Returns the scratch space.
+    pub fn into_buffers(self) -> (Marks<LogSlot>, Marks<EntrySlot>, Vec<u32>) {
+        (self.kept, self.firsts, self.logs)
+    }
+
+    /// Writes the value of the next entry into `buf`.
+    pub fn next(&mut self, keys: Reader<'_>, limits: &Limits, buf: &mut [u8]) -> Next {
+        loop {
+            self.stage = match self.stage {
+                Stage::Start => Stage::Totals { from: EntrySlot::FIRST, end: self.mark_keys(keys) },
+                Stage::Totals { from, end } if from == end => Stage::Manifest(self.begin_manifest(keys, limits)),
+                Stage::Totals { from, end } => {
+                    self.stage = Stage::Totals { from: from.next(), end };
+                    let Some(total) = self.total_at(keys, from, buf) else { continue };
+                    return total;
+                }
+                Stage::Manifest(manifest) => return self.continue_manifest(keys, manifest, buf),
+                Stage::Done => return Next::Done,
+            };
+        }
+    }
+
+    fn is_folded(&self, store: &Store, held: &Held<'_>) -> bool {
+        is_total(held) && is_covered(&held.stamp, self.era) && !self.kept.contains(store.get(held.slot).log())
+    }
+
+    /// Marks one entry of each counter, maximum or minimum in the replaced logs. Returns the slot after the last one.
+    fn mark_keys(&mut self, keys: Reader<'_>) -> EntrySlot {
+        self.firsts.clear();
+        let mut from = EntrySlot::FIRST;
+        while let Some(first) = keys.next_key_with(from, |held| self.is_folded(keys.store, held)) {
+            self.firsts.insert(first.slot);
+            from = first.slot.next();
+        }
+        from
+    }
+
+    /// Merges the replaced writes to the key in a marked slot. Returns `None` if none of them counts.
+    fn total_at(&self, keys: Reader<'_>, slot: EntrySlot, buf: &mut [u8]) -> Option<Next> {
+        if !self.firsts.contains(slot) {
+            return None;
+        }
+        let key = keys.store.key(slot);
+        let mut totals = keys.counting(key).filter(|held| self.is_folded(keys.store, held));
+        let first = totals.next()?;
+        let rule = first.head.rule;
+        let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
+        let writer = if rule == MergeRule::Counter {
+            let sum = core::iter::once(first).chain(totals).map(|held| keys.counted_amount(&held)).sum();
+            ContributionWriter::with(&head, buf, &clamped(sum).to_le_bytes())
+        } else {
+            ContributionWriter::with(
+                &head,
+                buf,
+                totals.fold(first.content, |best, held| extreme(rule, best, held.content)),
+            )
+        };
+        Some(writer.map_or(Next::TooLong, |writer| Next::entry(key, writer.len(), Nature { shared: true, ..PLAIN })))
+    }
+
+    fn begin_manifest(&mut self, keys: Reader<'_>, limits: &Limits) -> Manifest {
+        let (store, parent) = (keys.store, keys.installed.get());
+        let lineage = parent.map(|parent| Lineage::of(&parent, store, limits, &mut self.logs)).unwrap_or_default();
+        self.logs.clear();
+        self.logs.extend(store.logs().map(LogSlot::number));
+        self.logs.sort_unstable_by_key(|log| store.log(LogSlot::new(*log)).id());
+        let lines_in_entry = ((Store::entry_len_max(limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX) as u32;
+        let seal = Seal { parent: keys.installed.id(), lines: 0, named_lines: 0, lines_in_entry };
+        Manifest { seal, lineage, next_log: 0, next_inherited: 0 }
+    }
+
+    /// Writes the next lines of the manifest, or the seal after the last one.
+    fn continue_manifest(&mut self, keys: Reader<'_>, mut manifest: Manifest, buf: &mut [u8]) -> Next {
+        let (before, per_entry) = (manifest.seal.lines, manifest.seal.lines_in_entry);
+        let lines = core::iter::from_fn(|| self.next_line(keys, &mut manifest)).take(per_entry as usize);
+        lines.zip(buf.chunks_exact_mut(Line::LEN)).for_each(|(line, raw)| raw.copy_from_slice(&line.to_bytes()));
+        if manifest.seal.lines > before {
+            self.stage = Stage::Manifest(manifest);
+            debug_assert_eq!(before % per_entry, 0, "only the last entry has fewer lines");
+            return Next::entry(
+                &manifest_key(before / per_entry),
+                (manifest.seal.lines - before) as usize * Line::LEN,
+                PLAIN,
+            );
+        }
+        self.stage = Stage::Done;
+        buf[..Seal::LEN].copy_from_slice(&manifest.seal.to_bytes());
+        Next::entry(SEAL_KEY, Seal::LEN, Nature { class: Class::Urgent, ..PLAIN })
+    }
+
+    /// Returns the line with the lowest id that is not written yet. Of two lines about one log, the later version wins.
+    fn next_line(&self, keys: Reader<'_>, manifest: &mut Manifest) -> Option<Line> {
+        let inherited = loop {
+            let line = keys.installed.get().and_then(|parent| parent.line(keys.store, manifest.next_inherited));
+            if line.is_none_or(|line| manifest.lineage.inherits(&line)) {
+                break line;
+            }
+            manifest.next_inherited += 1;
+        };
+        let own = loop {
+            let Some(log) = self.logs.get(manifest.next_log) else { break None };
+            if let Some(line) = self.line_about(keys, LogSlot::new(*log)) {
+                break Some(line);
+            }
+            manifest.next_log += 1;
+        };
+        let line = [own, inherited].into_iter().flatten().min_by_key(|line| (line.upto.log(), !line.upto.version))?;
+        let is_same_log = |other: Option<Line>| other.is_some_and(|other| other.upto.log() == line.upto.log());
+        manifest.next_log += usize::from(is_same_log(own));
+        manifest.next_inherited += u32::from(is_same_log(inherited));
+        manifest.seal.named_lines += u32::from(line.upto.log().kind() == LogKind::Named);
+        manifest.seal.lines += 1;
+        Some(line)
+    }
+
+    /// Returns the line about a log in the store, or `None` if the manifest does not list it.
+    fn line_about(&self, keys: Reader<'_>, log: LogSlot) -> Option<Line> {
+        let (record, is_kept) = (keys.store.log(log), self.kept.contains(log));
+        let (id, mut held) = (record.id(), keys.held_in(log));
+        let (version, is_kept) = match id.kind() {
+            LogKind::Named if !is_kept => (held.filter(is_total).last()?.stamp.version, false),
+            LogKind::Values if id.era() <= self.era => (record.complete, held.next().is_some()),
+            LogKind::Totals => (record.complete, id.era() > self.era || is_kept),
+            LogKind::Checkpoint if keys.installed.is(id) => (0, false),
+            LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
+        };
+        Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::checkpoints::fixture::Keys;
+
+    #[test]
+    fn the_covered_logs_are_added_up() {
+        let mut keys = Keys::new(64);
+        let logs = [(1, 1), (2, 20), (3, 300)].map(|(era, amount)| keys.write_log(era, [(7, amount)]));
+        let new = keys.make(2);
+        let fates = logs.map(|log| new.line_of(&keys.store, keys.store.log(log).id()).map(|line| line.fate));
+        assert_eq!(fates, [Fate::Folded, Fate::Folded, Fate::Kept].map(Some));
+        assert_eq!(keys.reader().held_in(new.log).count(), 0, "it counts only once it is installed");
+        keys.installed.set(new);
+        assert!(keys.reader().held_in(new.log).map(|held| keys.reader().counted_amount(&held)).eq([21]));
+    }
+
+    #[test]
+    fn a_long_manifest_takes_several_entries() {
+        for count in [LINES_IN_ENTRY_MAX - 1, LINES_IN_ENTRY_MAX, LINES_IN_ENTRY_MAX + 1] {
+            let mut keys = Keys::new(256);
+            let logs: Vec<_> = (0..count).map(|_| keys.write_log(1, [(0, 1)])).collect();
+            let new = keys.make(1);
+            assert_eq!(new.seal.lines as usize, count);
+            assert!(logs.iter().all(|log| new.version_of(&keys.store, keys.store.log(*log).id()) == 1));
+        }
+    }
 }

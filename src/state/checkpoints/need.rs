@@ -1,17 +1,16 @@
 //! Decides whether a fold is needed, and up to which era.
 //!
 //! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
-//! the store is three quarters full. It covers the oldest eras, enough of them to free half of the reclaimable entries.
+//! the store is three quarters full, or has refused an entry. It covers the oldest eras, enough of them to free half of
+//! the reclaimable entries. The [votes](super::votes) decide which member then leads it.
 
 use super::kept::totals_to_keep;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::config::Limits;
-use crate::context::{Context, Timer};
-use crate::members::Members;
-use crate::state::States;
+use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, is_set};
-use crate::state::store::{LogKind, Store};
+use crate::state::store::{LogId, LogKind, Store};
 
 /// A compaction must free at least one in this many entries, unless writes are being refused.
 const GAIN_PART: u32 = 16;
@@ -39,55 +38,52 @@ pub(super) enum Change {
 }
 
 impl Need {
-    /// Records a change. Returns whether a store of this many entries has changed enough for a new check.
-    fn note(&mut self, change: Change, entries: u32) -> bool {
+    /// Records a change. Returns whether it is time for a check. `is_waiting` says that a fold waits for a member, which
+    /// the check may end.
+    pub fn note(&mut self, change: Change, store: &Store, limits: &Limits, is_waiting: bool) -> bool {
         match change {
             Change::Stored => self.stored = self.stored.saturating_add(1),
             Change::Refused => self.has_refused = true,
             Change::Other => self.has_changed = true,
         }
-        self.has_changed || self.has_refused || self.stored.saturating_mul(2) >= entries / GAIN_PART
+        let is_due = self.has_changed || self.has_refused || self.stored.saturating_mul(2) >= store.len() / GAIN_PART;
+        is_due && (is_waiting || store.has_shared_keys() && (self.has_refused || is_short_of_room(store, limits)))
+    }
+
+    /// If the store needs a fold, returns the era up to which it should cover logs. `is_finished` says whether a log
+    /// gets no more writes. `gains` and `kept` are scratch space.
+    pub fn era_to_fold(
+        &mut self,
+        keys: Reader<'_>,
+        limits: &Limits,
+        is_finished: impl Fn(LogSlot) -> bool,
+        gains: &mut Vec<u32>,
+        kept: &mut Marks<LogSlot>,
+    ) -> Option<u32> {
+        let (store, has_refused) = (keys.store, core::mem::take(self).has_refused);
+        if !has_refused && !is_short_of_room(store, limits) {
+            return None;
+        }
+        count_gains(keys, is_finished, gains, kept);
+        choose_era(store, limits, gains, has_refused, |era| {
+            totals_to_keep(keys, era, kept);
+            let folded = store.logs().filter(|log| store.log(*log).id().era() <= era && !kept.contains(*log));
+            folded.map(|log| gains[log.index()]).sum()
+        })
     }
 }
 
-impl States {
-    /// Notes that an entry of a shared key was stored, which may make a compaction necessary.
-    pub(in crate::state) fn note_contribution(&mut self, cx: &mut Context, members: &Members) {
-        self.note_need(cx, members, Change::Stored);
+/// Returns the writer's log that should give way to the checkpoint `id` in a full store.
+///
+/// After several partitions, a store can be full of logs that a checkpoint replaces. It must accept the checkpoint
+/// nevertheless, because nothing else would free these logs.
+pub(super) fn log_to_evict(keys: Reader<'_>, id: LogId) -> Option<LogSlot> {
+    if !keys.installed.awaits(id) {
+        return None;
     }
-
-    /// Notes that there was no room for an entry.
-    pub(in crate::state) fn note_refusal(&mut self, cx: &mut Context, members: &Members) {
-        self.note_need(cx, members, Change::Refused);
-    }
-
-    /// Notes a change, and sets the timer if it is time to check for a fold.
-    pub(super) fn note_need(&mut self, cx: &mut Context, members: &Members, change: Change) {
-        let (store, is_due) = (&self.store, self.folds.need.note(change, self.store.len()));
-        let may_gain =
-            store.has_shared_keys() && (self.folds.need.has_refused || is_short_of_room(store, &cx.params.limits));
-        if is_due && (may_gain || self.folds.votes.waits_for().is_some()) && !cx.is_armed(Timer::Fold) {
-            let wait = self.folds.votes.wait_before_leading(&self.input_of_votes(cx, members));
-            cx.arm(Timer::Fold, cx.now() + wait);
-        }
-    }
-
-    /// If the store needs a compaction, returns the era up to which it should cover logs.
-    pub(super) fn era_to_fold(&mut self, cx: &Context, members: &Members) -> Option<u32> {
-        let (has_refused, limits) = (core::mem::take(&mut self.folds.need).has_refused, &cx.params.limits);
-        if !has_refused && !is_short_of_room(&self.store, limits) {
-            return None;
-        }
-        let (mut gains, mut kept) = (core::mem::take(&mut self.folds.per_log), self.take_log_marks());
-        count_gains(self, members, &mut gains, &mut kept);
-        let era = choose_era(&self.store, limits, &gains, has_refused, |era| {
-            totals_to_keep(self, era, &mut kept);
-            let folded = self.store.logs().filter(|log| self.store.log(*log).id().era() <= era && !kept.contains(*log));
-            folded.map(|log| gains[log.index()]).sum()
-        });
-        (self.folds.per_log, self.log_marks) = (gains, kept);
-        era
-    }
+    let id_of = |log: &LogSlot| keys.store.log(*log).id();
+    let covered = keys.store.logs().filter(|log| id_of(log).kind().is_of_writer() && id_of(log).era() <= id.era());
+    covered.min_by_key(|log| (keys.held_in(*log).next().is_some(), id_of(log).era()))
 }
 
 /// Whether three quarters of any limit are used, or the store has `limits.state_owners` logs.
@@ -140,15 +136,17 @@ fn choose_era(
 
 /// Counts for each log the entries that a compaction would free. Leaves out what a running writer has added to a
 /// counter, set, maximum or minimum, since the writer would write that again.
-fn count_gains(keys: &States, members: &Members, gains: &mut Vec<u32>, kept: &mut Marks<LogSlot>) {
+fn count_gains(
+    keys: Reader<'_>,
+    is_finished: impl Fn(LogSlot) -> bool,
+    gains: &mut Vec<u32>,
+    kept: &mut Marks<LogSlot>,
+) {
     totals_to_keep(keys, u32::MAX, kept);
     gains.clear();
-    let store = &keys.store;
-    let is_finished = |log: LogSlot| {
-        store.log(log).id().era() <= keys.writers.ended_era || keys.reader().writer_slot(members, log).is_none()
-    };
+    let store = keys.store;
     for log in store.logs() {
-        let held = || store.entries_after(log, 0).filter_map(|slot| keys.reader().held_at(slot));
+        let held = || keys.held_in(log);
         let gain = match store.log(log).id().kind() {
             LogKind::Named => held().filter(is_total).count(),
             LogKind::Totals if !kept.contains(log) && is_finished(log) => held().count() + 1,
@@ -161,14 +159,14 @@ fn count_gains(keys: &States, members: &Members, gains: &mut Vec<u32>, kept: &mu
     }
     // A writer's entry for a set can be freed if it has no element left, and the checkpoint covers its log.
     let log_of = |held: &Held<'_>| store.get(held.slot).log();
-    let may_go = |held: &Held<'_>| is_set(held) && !keys.is_closed(held.stamp.log()) && is_finished(log_of(held));
+    let may_go =
+        |held: &Held<'_>| is_set(held) && !keys.installed.closes(held.stamp.log()) && is_finished(log_of(held));
     let mut from = EntrySlot::FIRST;
-    while let Some(first) = keys.reader().next_key_with(from, may_go) {
+    while let Some(first) = keys.next_key_with(from, may_go) {
         from = first.slot.next();
-        keys.reader().counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
+        keys.counting(first.key).filter(may_go).for_each(|held| gains[log_of(&held).index()] += 1);
         let mut last = None;
-        for found in
-            keys.reader().elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
+        for found in keys.elements(first.key).filter(|found| last.replace(found.holder.slot) != Some(found.holder.slot))
         {
             gains[log_of(&found.holder).index()] -= u32::from(may_go(&found.holder));
         }
@@ -178,19 +176,54 @@ fn count_gains(keys: &States, members: &Members, gains: &mut Vec<u32>, kept: &mu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::checkpoints::fixture::{Keys, checkpoint_of};
+
+    /// Returns a store for 64 keys in which four writers of the eras 1 to 4 have added to this many counters each.
+    fn four_writers(counters: u8) -> Keys {
+        let mut keys = Keys::new(64);
+        for era in 1..=4 {
+            keys.write_log(era, (0..counters).map(|key| (key, 1)));
+        }
+        keys
+    }
 
     #[test]
     fn a_check_waits_for_enough_changes() {
-        let cases: [(&[Change], u32, bool, &str); 5] = [
-            (&[Change::Stored; 2], 64, true, "one entry in 32 is new"),
-            (&[Change::Stored], 64, false, "fewer are new"),
-            (&[Change::Refused], 64, true, "a write was refused"),
-            (&[Change::Other], 64, true, "a member has come or gone"),
-            (&[Change::Other, Change::Stored], 6_400, true, "an earlier change still counts"),
+        let cases: [(&[Change], u8, bool, &str); 6] = [
+            (&[Change::Stored; 2], 16, true, "one entry in 32 is new"),
+            (&[Change::Stored], 16, false, "fewer are new"),
+            (&[Change::Other, Change::Stored], 16, true, "an earlier change still counts"),
+            (&[Change::Other], 12, true, "a member has come or gone"),
+            (&[Change::Other], 11, false, "the store has room"),
+            (&[Change::Refused], 1, true, "a write was refused"),
         ];
-        for (changes, entries, is_due, reason) in cases {
-            let mut need = Need::default();
-            assert_eq!(changes.iter().fold(false, |_, change| need.note(*change, entries)), is_due, "{reason}");
+        for (changes, counters, is_due, reason) in cases {
+            let (keys, mut need) = (four_writers(counters), Need::default());
+            let last = changes.iter().fold(false, |_, change| need.note(*change, &keys.store, &keys.limits, false));
+            assert_eq!(last, is_due, "{reason}");
         }
+    }
+
+    #[test]
+    fn a_fold_frees_half_of_what_it_could() {
+        for (counters, has_refused, is_finished, era, reason) in [
+            (11, false, true, None, "less than three quarters are used"),
+            (12, false, true, Some(2), "the older half goes"),
+            (1, true, true, Some(4), "all goes after a refusal"),
+            (12, true, false, None, "running writers would write it again"),
+        ] {
+            let (keys, mut need) = (four_writers(counters), Need { has_refused, ..Need::default() });
+            let (gains, kept) = (&mut Vec::new(), &mut keys.log_marks());
+            assert_eq!(need.era_to_fold(keys.reader(), &keys.limits, |_| is_finished, gains, kept), era, "{reason}");
+        }
+    }
+
+    #[test]
+    fn an_empty_or_the_oldest_log_gives_way() {
+        let mut keys = Keys::new(64);
+        let [old, _, empty] =
+            [(2, 1), (3, 1), (4, 0)].map(|(era, len)| keys.write_log(era, (0..len).map(|key| (key, 1))));
+        let evicted = [1, 3, 4].map(|era| log_to_evict(keys.reader(), checkpoint_of(era)));
+        assert_eq!(evicted, [None, Some(old), Some(empty)]);
     }
 }

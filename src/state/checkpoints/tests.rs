@@ -1,9 +1,9 @@
 //! Tests the rules of the votes one by one. `models/tests/folds` checks how they work together.
 
-use super::installed::Installed;
 use super::votes::{Disk, Input, Output, Pledge, Process, Request, Tally, View, Vote, Votes};
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::state::encoding::{Checkpoint, Seal};
+use crate::state::installed::Installed;
 use crate::state::store::LogId;
 use crate::types::{Instant, NodeId, Span};
 

@@ -28,9 +28,9 @@ impl States {
             now: cx.now(),
             settle_time: members.settle_time(),
             me: Process { id: cx.me.id, boot: cx.me.boot.tag() },
-            installed: self.folds.installed.id(),
+            installed: self.installed.id(),
             disk,
-            view: Digests { cx, members, keys: self },
+            view: Digests { cx, members, keys: self.reader() },
         }
     }
 
@@ -119,7 +119,7 @@ impl States {
     /// Returns the request of the fold that this node leads.
     pub(crate) fn fold_request(&self) -> Option<RawFoldRequest> {
         let Request { proposal, parent, number, logs, totals, members, waits_for } =
-            self.folds.votes.request(self.folds.installed.id())?;
+            self.folds.votes.request(self.installed.id())?;
         Some(RawFoldRequest::new((proposal, parent), number, [logs, totals, members], waits_for))
     }
 
@@ -164,16 +164,16 @@ impl States {
     /// Takes over the agreements to proposed checkpoints that a seed, or this node's former process, has made.
     pub(crate) fn on_fold_notes(&mut self, cx: &Context, notes: &RawFoldNotes) {
         self.writers.end_era(notes.ended_era());
-        let last = self.open_proposals().last();
+        let last = self.folds.open_proposals(&self.installed).last();
         for (proposal, raw) in notes.pledges() {
             let (leader, number, cutoff) = (raw.leader(), raw.number(), raw.cutoff(cx.now()));
             let pledge = Pledge { proposal, leader, number, cutoff, is_checked: false };
-            if self.folds.votes.inherit(pledge, self.folds.installed.id()) {
+            if self.folds.votes.inherit(pledge, self.installed.id()) {
                 self.end_era(proposal);
             }
         }
         // A member that meets another cluster is ready already, but lacks the input of that cluster's fold.
-        if cx.life.has_caught_up() && self.open_proposals().last() != last {
+        if cx.life.has_caught_up() && self.folds.open_proposals(&self.installed).last() != last {
             self.folds.votes.note_asked(cx.now());
         }
     }

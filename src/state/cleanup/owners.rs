@@ -77,7 +77,7 @@ impl States {
         while let Some(log) = self.store.first_log_from(at) {
             at = log.next();
             let record = self.store.log(log);
-            let empty = record.is_empty() && record.ghosts == 0 && may_go(record) && !self.is_installed(record.id());
+            let empty = record.is_empty() && record.ghosts == 0 && may_go(record) && !self.installed.is(record.id());
             if empty && longest.is_none_or(|(since, _)| record.owner_down_since < since) {
                 longest = Some((record.owner_down_since, log));
             }

@@ -187,7 +187,7 @@ impl States {
         self.estimates.note_source();
         // No member can be asked for the versions in a gap.
         self.gaps.pause_until(cx.now() + Span::nanos(1));
-        (self.folds.is_restored, self.folds.has_handed_over) = (true, was_handed_over);
+        self.folds.dropped.note_restore(was_handed_over);
         if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
             self.on_fold_notes(cx, notes);
         }

@@ -23,11 +23,6 @@ impl States {
         matches!(self.first_copy, FirstCopy::Walking(_))
     }
 
-    /// Begins the comparison with a member anew.
-    pub(in crate::state) fn restart_peer_check(&mut self, cx: &Context) {
-        self.peer_check.restart(&self.store, cx.me.id);
-    }
-
     /// Begins to copy all entries that a member holds.
     pub(crate) fn begin_state_walk(&mut self, cx: &mut Context, peer: (BootId, SocketAddr), cookie: u64) {
         debug_assert_eq!(cx.phase(), Phase::Joining, "only a joining node copies all state");

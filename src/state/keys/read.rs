@@ -42,7 +42,7 @@ impl Reader<'_> {
     /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(self, slot: EntrySlot) -> bool {
         !self.store.key(slot).starts_with(&[0])
-            && !self.is_pending(self.store.stamp_of(slot).log())
+            && !self.installed.is_pending(self.store.stamp_of(slot).log())
             && !self.store.is_held_back(slot)
             && !self.estimates.has_lapsed(slot)
     }

@@ -174,8 +174,10 @@ impl States {
             let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
             held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
         });
-        let generations =
-            named.filter(|log| log.owner == me).map(|log| log.generation).chain([self.last_folded_generation(me)]);
+        let generations = named
+            .filter(|log| log.owner == me)
+            .map(|log| log.generation)
+            .chain([self.installed.last_generation(store, me)]);
         let generations = generations.map(|generation| Incarnation::new(generation, 0));
         generations.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
     }

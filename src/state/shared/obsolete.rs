@@ -166,7 +166,7 @@ impl States {
         if !is_obsolete || self.reader().keeps_elements_out(cx, &held) {
             return false;
         }
-        if overwritten.is_some_and(|born| may_be_cut_off(self.folds.in_minority_at, cx, members, born.age(now))) {
+        if overwritten.is_some_and(|born| may_be_cut_off(cx, members, born.age(now))) {
             self.check_again_at(cx, slot, now + members.settle_time());
             return true;
         }
@@ -176,7 +176,8 @@ impl States {
         if self.store.log(entry.log()).owner_is_up {
             return false;
         }
-        if let Some(at) = overdue_at.filter(|at| *at > now && self.reader().writer_slot(members, entry.log()).is_some())
+        if let Some(at) =
+            overdue_at.filter(|at| *at > now && self.reader().writer_slot(&members.table, entry.log()).is_some())
         {
             self.check_again_at(cx, slot, at);
             return true;
@@ -297,11 +298,11 @@ impl States {
 
 /// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the
 /// writes that it has overwritten must stay: their removal would travel, and leave the key without any value.
-fn may_be_cut_off(in_minority_at: Option<Instant>, cx: &Context, members: &Members, age: Span) -> bool {
+fn may_be_cut_off(cx: &Context, members: &Members, age: Span) -> bool {
     let (now, patience) = (cx.now(), members.settle_time() * CUT_NOTICED_SETTLE_TIMES);
     let has_others = members.roster.up_count() > 1 || members.missing.count() > 0;
     let is_unheard = has_others && now.since(members.heard_anybody_at) > age;
     let may_learn_it = age < patience && (members.suspicions.len() > 0 || members.zones.is_any_unreachable());
     // The checkpoint of the other side arrives only some time after the partition has healed.
-    is_unheard || may_learn_it || in_minority_at.is_some_and(|at| now.since(at) < patience)
+    is_unheard || may_learn_it || cx.life.stranding.was_in_minority(now, patience)
 }

@@ -45,14 +45,21 @@ fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
         && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
 }
 
+/// Lists as overwritten the proposed checkpoints to which this node has agreed. The write then also replaces the merged
+/// value that such a checkpoint will have for the key. Returns whether there was room.
+fn name_proposals(mut proposals: impl Iterator<Item = LogId>, writer: &mut ContributionWriter<'_>) -> bool {
+    proposals.all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
+}
+
 impl Reader<'_> {
     /// Lists the writes that the next entry of `log` overwrites. That entry unsets a shared key or replaces its whole
-    /// value.
+    /// value. It also replaces the totals in `proposals`, the checkpoints that this node has pledged.
     pub(super) fn name_overwritten(
         self,
         members: &Members,
         log: LogId,
         (key, head): (&[u8], &ContributionHead),
+        proposals: impl Iterator<Item = LogId>,
         writer: &mut ContributionWriter<'_>,
     ) -> Overwritten {
         // The same log's previous entry for the key is replaced implicitly, and need not be listed.
@@ -61,7 +68,7 @@ impl Reader<'_> {
         let mut result = Overwritten { has_all: true, is_whole: true };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
         if log.kind() == LogKind::Totals && self.counting(key).any(|held| !held.head.absent) {
-            self.name_proposals(writer);
+            name_proposals(proposals, writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
@@ -103,7 +110,7 @@ impl Reader<'_> {
     pub(super) fn name_former_targets(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
         let is_needed = |Target { stamp, .. }: &Target| {
-            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.folds.is_closed(stamp.log())
+            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.installed.closes(stamp.log())
                 || self.may_count(key, stamp)
         };
         former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
@@ -117,17 +124,11 @@ impl Reader<'_> {
             || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
     }
 
-    /// Lists as overwritten the proposed checkpoints to which this node has agreed. The write then also replaces the
-    /// merged value that such a checkpoint will have for the key.
-    fn name_proposals(self, writer: &mut ContributionWriter<'_>) -> bool {
-        self.folds.all_proposals(&mut |proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
-    }
-
     /// Whether an unset lists a proposed checkpoint as overwritten. The other writes that it lists must then stay until
     /// the compaction: a member that saw them vanish, but lacked the unset, would still use their sum in the
     /// checkpoint.
     pub(super) fn awaits_fold(self, unset: &Held<'_>) -> bool {
-        unset.named_stamps().any(|named| self.folds.is_awaited(named.log()))
+        unset.named_stamps().any(|named| self.installed.awaits(named.log()))
     }
 
     /// Whether a write has not arrived here yet, and would be accepted if it did.
@@ -139,7 +140,7 @@ impl Reader<'_> {
             // come.
             LogKind::Named => complete.is_some_and(|complete| complete < stamp.version),
             LogKind::Values | LogKind::Totals | LogKind::Checkpoint => {
-                complete.unwrap_or(0) < stamp.version && !self.folds.is_void(id)
+                complete.unwrap_or(0) < stamp.version && !self.installed.voids(self.store, id)
             }
         }
     }
@@ -156,8 +157,8 @@ impl Reader<'_> {
         let log = self.store.find_log(stamp.owner, stamp.life);
         let has_entry =
             || self.store.contributions(key).any(|slot| self.store.stamp_of(slot).has_same_generation(stamp));
-        let is_gone = log.is_none_or(|log| self.writer_slot(members, log).is_none());
-        !self.folds.is_void(stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
+        let is_gone = log.is_none_or(|log| self.writer_slot(&members.table, log).is_none());
+        !self.installed.voids(self.store, stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
     }
 }
 
@@ -205,7 +206,8 @@ impl States {
         let mut scratch = self.take_scratch();
         let max = value_len_max(cx, key);
         let len = ContributionWriter::with(&head, &mut scratch[..max], &[]).and_then(|mut writer| {
-            (self.reader().name_proposals(&mut writer) && name(self, &mut writer)).then(|| writer.len())
+            let proposals = self.folds.open_proposals(&self.installed);
+            (name_proposals(proposals, &mut writer) && name(self, &mut writer)).then(|| writer.len())
         });
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };

@@ -131,7 +131,7 @@ impl<'a> Reader<'a> {
             return Some((writer.finish(), true));
         }
         let has_gone =
-            |found: &Element<'_>| self.writer_slot(members, self.store.get(found.holder.slot).log()).is_none();
+            |found: &Element<'_>| self.writer_slot(&members.table, self.store.get(found.holder.slot).log()).is_none();
         let additions = || {
             let all = self.elements(key).filter(|found| found.element == subject && found.holder.stamp.log() != log);
             all.filter(|found| !inserts || has_gone(found)).take(if inserts { DUPLICATES_REMOVED } else { usize::MAX })
@@ -175,7 +175,7 @@ impl<'a> Reader<'a> {
         match self.contribution_in(dot.log(), key).filter(&stays) {
             Some(rewritten) => !self.is_at_all_members(cx, rewritten.slot),
             None if dot.log().kind() == LogKind::Named => self.may_have_missed_writes(cx.now(), members, &added),
-            None => !self.folds.is_closed(dot.log()),
+            None => !self.installed.closes(dot.log()),
         }
     }
 
@@ -204,7 +204,7 @@ impl States {
         let mut spent = self.take_log_marks();
         let log_of = |held: &Held<'_>| self.store.get(held.slot).log();
         let is_final = |held: &Held<'_>| {
-            self.is_closed(held.stamp.log())
+            self.installed.closes(held.stamp.log())
                 && !self.store.log(log_of(held)).owner_is_up
                 && !self.store.is_after_gap(cx.me.id, held.slot)
                 && !held

@@ -7,7 +7,7 @@ use core::ops::Deref;
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::EntrySlot;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Event;
 use crate::state::States;
@@ -109,11 +109,20 @@ impl<'a> Reader<'a> {
     /// those of a checkpoint that is not installed.
     pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
         let (entry, stamp) = (self.store.get(slot), self.store.stamp_of(slot));
-        if !entry.is_shared() || entry.is_tombstone() || self.is_pending(stamp.log()) || self.store.is_held_back(slot) {
+        if !entry.is_shared()
+            || entry.is_tombstone()
+            || self.installed.is_pending(stamp.log())
+            || self.store.is_held_back(slot)
+        {
             return None;
         }
         let (key, value) = self.store.key_value(slot);
         Some(Held { slot, stamp, key, unset_upto: None, contribution: Contribution::read(value)? })
+    }
+
+    /// Returns the entries of shared keys in a log.
+    pub(in crate::state) fn held_in(self, log: LogSlot) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.entries_after(log, 0).filter_map(move |slot| self.held_at(slot))
     }
 
     /// Returns the entries of all writers of a shared key.

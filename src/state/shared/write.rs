@@ -52,6 +52,7 @@ impl<'a> Reader<'a> {
         members: &Members,
         log: LogId,
         (write, head): (&SharedWrite<'_>, ContributionHead),
+        proposals: impl Iterator<Item = LogId> + Clone,
         buf: &mut [u8],
     ) -> Result<Encoded, Refusal> {
         let (key, rule, max) = (write.key, head.rule, buf.len());
@@ -98,7 +99,7 @@ impl<'a> Reader<'a> {
             }
             return Ok(Encoded { len: writer.len(), is_whole });
         }
-        let overwritten = self.name_overwritten(members, log, (key, &head), &mut writer);
+        let overwritten = self.name_overwritten(members, log, (key, &head), proposals.clone(), &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
@@ -109,7 +110,14 @@ impl<'a> Reader<'a> {
             // There is no room to list the other values as overwritten, so only a later timestamp can replace them.
             let clock = self.next_clock(write, u64::MAX);
             if clock > head.clock {
-                return self.encode_write(cx, members, log, (write, ContributionHead { clock, ..head }), buf);
+                return self.encode_write(
+                    cx,
+                    members,
+                    log,
+                    (write, ContributionHead { clock, ..head }),
+                    proposals,
+                    buf,
+                );
             }
         }
         Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole })
@@ -177,7 +185,7 @@ impl States {
         }
         self.writers.note_clock(write.wall_ms);
         let role = Role::of(write.op, rule);
-        if role == Role::Unsets && self.is_behind_fold(cx, members) {
+        if role == Role::Unsets && self.folds.is_behind(cx, members, &self.installed, self.writers.ended_era) {
             // Here `NotJoined` also means "behind a fold": this node is a member, but may still lack a checkpoint
             // or some of its input. As before a join, the program has to try again later.
             return Err(Refusal::NotJoined);
@@ -254,7 +262,8 @@ impl States {
         let clock = if rule == MergeRule::Latest { self.reader().next_clock(write, CLOCK_AHEAD_MAX_MS) } else { 0 };
         let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
         self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
-            states.reader().encode_write(cx, members, log, (write, head), buf)
+            let proposals = states.folds.open_proposals(&states.installed);
+            states.reader().encode_write(cx, members, log, (write, head), proposals, buf)
         })
     }
 

@@ -18,6 +18,7 @@ use arrayvec::ArrayVec;
 use super::SharedOp;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
+use crate::members::table::Table;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::keys::write::Room;
 use crate::state::reader::Reader;
@@ -192,14 +193,13 @@ pub(crate) fn era_at(wall_ms: u64) -> u32 {
 
 impl Reader<'_> {
     /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
-    pub(in crate::state) fn writer_slot(self, members: &Members, log: LogSlot) -> Option<MemberSlot> {
+    pub(in crate::state) fn writer_slot(self, table: &Table, log: LogSlot) -> Option<MemberSlot> {
         let record = self.store.log(log);
         let Some(writer) = self.store.writer_of(record.id()) else {
-            return if record.owner_is_up { members.table.find(record.owner) } else { None };
+            return if record.owner_is_up { table.find(record.owner) } else { None };
         };
-        let is_up =
-            |slot: &MemberSlot| members.table.get(*slot).boot == writer.boot && members.table.get(*slot).state.is_up();
-        members.table.find(writer.id).filter(is_up)
+        let is_up = |slot: &MemberSlot| table.get(*slot).boot == writer.boot && table.get(*slot).state.is_up();
+        table.find(writer.id).filter(is_up)
     }
 }
 

@@ -106,7 +106,7 @@ impl States {
         // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to
         // the leader what these logs contain.
         let id = LogId { owner: head.owner, generation: head.life };
-        if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.ended_era() {
+        if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.writers.ended_era {
             cx.counters.state_void += 1;
             return PageResult::Done;
         }
@@ -143,7 +143,7 @@ impl States {
         members: &Members,
         LogId { owner, generation }: LogId,
     ) -> Result<LogSlot, PageResult> {
-        if self.is_void(LogId { owner, generation }) {
+        if self.installed.voids(&self.store, LogId { owner, generation }) {
             cx.counters.state_void += 1;
             self.gaps.forget_log(LogId { owner, generation });
             return Err(PageResult::Done);
@@ -380,10 +380,11 @@ impl States {
             (draft.nature.shared && id.kind() != LogKind::Values).then(|| Contribution::read(draft.value)).flatten()
         {
             let is_total = !new.head.absent && LogKind::for_rule(new.head.rule) == LogKind::Totals;
-            if id.kind() == LogKind::Named && is_total && self.is_folded(&id.at(draft.version)) {
+            if id.kind() == LogKind::Named && is_total && self.installed.has_folded(&self.store, &id.at(draft.version))
+            {
                 return EntryResult::Old;
             }
-            let is_early = |named: Stamp| named.version < RawSequence::MAX && self.is_awaited(named.log());
+            let is_early = |named: Stamp| named.version < RawSequence::MAX && self.installed.awaits(named.log());
             if id.kind() == LogKind::Totals && cx.is_member() && new.named_stamps().any(is_early) {
                 return EntryResult::Early;
             }

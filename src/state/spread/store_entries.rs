@@ -74,7 +74,8 @@ impl States {
         self.emit_conflict(cx, slot);
         self.note_contribution(cx, members);
         if is_received && cx.is_member() {
-            self.report_if_late(cx, slot);
+            let (folds, keys) = self.folds_and_keys();
+            folds.dropped.report_if_late(&mut cx.counters, keys, slot);
         }
     }
 

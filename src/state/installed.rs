@@ -1,19 +1,20 @@
-//! Tells which logs and writes the installed [checkpoint](super) has replaced.
+//! Tells which logs and writes the installed [checkpoint](super::checkpoints) has replaced.
 
-use crate::state::encoding::{Checkpoint, Fate};
-use crate::state::store::{LogId, LogKind, Stamp, Store};
+use super::encoding::{Checkpoint, Fate};
+use super::store::{LogId, LogKind, Stamp, Store};
 use crate::types::NodeId;
 
 /// The checkpoint that this node has installed, if any.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::state) struct Installed(Option<Checkpoint>);
+pub(super) struct Installed(Option<Checkpoint>);
 
 impl Installed {
-    pub(super) const fn get(self) -> Option<Checkpoint> {
+    pub const fn get(&self) -> Option<Checkpoint> {
         self.0
     }
 
-    pub(super) const fn set(&mut self, new: Checkpoint) {
+    pub fn set(&mut self, new: Checkpoint) {
+        debug_assert!(self.is_pending(new.id), "a checkpoint is installed once");
         self.0 = Some(new);
     }
 

@@ -1,0 +1,83 @@
+//! A store with logs of counters, for the unit tests of folds.
+
+use super::make::{Maker, Next};
+use crate::bounded::{LogSlot, Marks};
+use crate::config::Limits;
+use crate::events::Key;
+use crate::state::disk::estimates::Estimates;
+use crate::state::encoding::{Checkpoint, ContributionHead, ContributionWriter};
+use crate::state::installed::Installed;
+use crate::state::reader::Reader;
+use crate::state::store::{Born, LogId, LogKind, Store};
+use crate::types::{Class, Instant, MergeRule, Span};
+use crate::wire::{Draft, Nature};
+
+pub(super) fn checkpoint_of(era: u32) -> LogId {
+    LogId::of_checkpoint(era, 2, 0)
+}
+
+pub(super) struct Keys {
+    pub limits: Limits,
+    pub store: Store,
+    pub installed: Installed,
+    estimates: Estimates,
+}
+
+impl Keys {
+    pub fn new(state_keys: u32) -> Self {
+        let limits = Limits { state_keys, ..Limits::default() };
+        let estimates = Estimates::new(Store::entry_slots(&limits), Instant::ZERO);
+        Self { store: Store::new(&limits), installed: Installed::default(), estimates, limits }
+    }
+
+    /// Returns the name of the counter with this number.
+    pub fn key(number: u8) -> Key {
+        Key::new(&[b'k', number]).expect("it is short")
+    }
+
+    pub const fn reader(&self) -> Reader<'_> {
+        Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed }
+    }
+
+    pub fn log_marks(&self) -> Marks<LogSlot> {
+        Marks::new(Store::log_slots(&self.limits))
+    }
+
+    /// Adds the log of a new writer, who adds these amounts to the counters with these numbers.
+    pub fn write_log(&mut self, era: u32, additions: impl IntoIterator<Item = (u8, i64)>) -> LogSlot {
+        let hash = u64::from(self.store.log_count() + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let log = self.add_log(LogId::of_writer(LogKind::Totals, era, hash));
+        additions.into_iter().for_each(|(key, amount)| self.add(log, key, amount));
+        log
+    }
+
+    pub fn add(&mut self, log: LogSlot, key: u8, amount: i64) {
+        let (head, mut buf) =
+            (ContributionHead { rule: MergeRule::Counter, absent: false, retracts: false, clock: 0 }, [0; 32]);
+        let len = ContributionWriter::with(&head, &mut buf, &amount.to_le_bytes()).expect("it fits").len();
+        let nature = Nature { class: Class::Normal, durable: true, shared: true, removed: false };
+        self.append(log, Self::key(key), &buf[..len], nature);
+    }
+
+    /// Writes a checkpoint of the logs up to `era`, without installing it.
+    pub fn make(&mut self, era: u32) -> Checkpoint {
+        let firsts = Marks::new(Store::entry_slots(&self.limits));
+        let mut maker = Maker::new(self.reader(), era, self.log_marks(), firsts, Vec::new());
+        let (log, mut buf) = (self.add_log(checkpoint_of(era)), vec![0; Store::entry_len_max(&self.limits)]);
+        while let Next::Entry { key, len, nature } = maker.next(self.reader(), &self.limits, &mut buf) {
+            self.append(log, key, &buf[..len], nature);
+        }
+        Checkpoint::in_log(&self.store, log).expect("it is complete")
+    }
+
+    fn add_log(&mut self, id: LogId) -> LogSlot {
+        self.store.add_log(id.owner, id.generation, Instant::ZERO).expect("there is room")
+    }
+
+    fn append(&mut self, log: LogSlot, key: Key, value: &[u8], nature: Nature) {
+        let version = self.store.log(log).complete + 1;
+        let draft = Draft { version, check: version, nature, ttl_ms: 0, key: key.as_bytes(), value };
+        self.store.insert(log, &draft, Born::ago(Instant::ZERO, Span::ZERO)).expect("there is room");
+        self.store.log_mut(log).complete = version;
+    }
+}
