@@ -35,12 +35,15 @@ pub(crate) struct Source {
     pub witness: Option<NodeId>,
     /// Until when the seed would wait to be found by an existing cluster, if it had founded a new one at its start.
     seed_waits_until: Option<Instant>,
+    /// Whether the node has copied all state of the witness.
+    pub is_copy_complete: bool,
     /// Whether the store has had no room for an entry since this node began to join.
     pub has_refused_entry: bool,
 }
 
 impl Source {
-    pub const NONE: Self = Self { witness: None, seed_waits_until: None, has_refused_entry: false };
+    pub const NONE: Self =
+        Self { witness: None, seed_waits_until: None, is_copy_complete: false, has_refused_entry: false };
 
     /// Returns the facts that still hold when a member has to join again.
     pub(super) const fn for_next_join(self) -> Self {
@@ -77,8 +80,6 @@ enum Stage {
 pub(crate) struct Arrival {
     /// Whether the node was restored from disk, and has met all members that it remembers.
     pub has_met_all_recalled: bool,
-    /// Whether the node has copied all state of its seed.
-    pub is_copy_complete: bool,
     /// The time in which a write reaches all members.
     pub settle_time: Span,
 }
@@ -135,7 +136,7 @@ impl Readiness {
         if let Some(until) = until {
             self.stage = Stage::Founded { at: now, until, is_sought: false };
             Next::Wait(until)
-        } else if arrival.is_copy_complete && young_seed_until.is_none() {
+        } else if self.source.is_copy_complete && young_seed_until.is_none() {
             self.finish()
         } else {
             // A seed that has just started may still be fetching the state itself. The fingerprint omits recent writes,
@@ -212,12 +213,12 @@ mod tests {
             (Some(1_000), false, true, true, Next::CompareFrom(at(11)), "it is none, but may still be fetching"),
         ];
         for (seed_uptime_ms, has_met_all_recalled, is_copy_complete, holds_older, expected, why) in cases {
-            let mut source = Source::NONE;
+            let mut source = Source { is_copy_complete, ..Source::NONE };
             if let Some(uptime_ms) = seed_uptime_ms {
                 source.witness = Some(NodeId::from_u64(1));
                 source.note_uptime_of_seed(at(10), INTERVAL, uptime_ms);
             }
-            let arrival = Arrival { has_met_all_recalled, is_copy_complete, settle_time: Span::secs(1) };
+            let arrival = Arrival { has_met_all_recalled, settle_time: Span::secs(1) };
             assert_eq!(Readiness::new(source).begin(at(10), INTERVAL, arrival, |_| holds_older), expected, "{why}");
         }
     }

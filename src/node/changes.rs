@@ -82,7 +82,7 @@ impl Node {
         if self.states.requests.is_empty() {
             return;
         }
-        let MemberRequests { raise_above, finish_joining, removed } = core::mem::take(&mut self.states.requests);
+        let MemberRequests { raise_above, copied, removed } = core::mem::take(&mut self.states.requests);
         for id in removed {
             if id == EVERY_MISSING_MEMBER {
                 self.give_up_missing();
@@ -93,8 +93,8 @@ impl Node {
         if let Some(generation) = raise_above {
             self.members.raise_above_generation(&mut self.cx, generation);
         }
-        if finish_joining {
-            self.finish_joining();
+        if let Some(copied) = copied {
+            self.finish_joining(copied);
         }
     }
 }

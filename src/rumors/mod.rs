@@ -79,6 +79,10 @@ pub(crate) struct Rumors {
     push_queue: PushQueue,
     /// Whether a rumor in `push_queue` must not wait for the next gossip round.
     push_now: bool,
+    /// The number of new rumors that have arrived since the start.
+    arrived: u64,
+    /// The number of the present gossip round. It wraps around.
+    pub round: u8,
     tails: Tails,
     holes: Holes,
     /// The number of event loops of each peer that has several.
@@ -145,6 +149,8 @@ impl Rumors {
             push_queue: PushQueue::new(rumors.min(PUSH_QUEUE_MAX)),
             next_checks: Deadlines::new(origins),
             push_now: false,
+            arrived: 0,
+            round: 0,
             tails: Tails::default(),
             holes: Holes::new(),
             peer_loops: PeerLoops::new(),

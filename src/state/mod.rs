@@ -65,7 +65,7 @@ use cleanup::expiry::Scrub;
 use disk::estimates::Estimates;
 use disk::kept::Kept;
 use installed::Installed;
-use join::bootstrap::FirstCopy;
+use join::bootstrap::{Copied, FirstCopy};
 use join::peer_check::PeerCheck;
 use keys::watch::Watches;
 use reader::Reader;
@@ -94,11 +94,7 @@ pub(crate) struct States {
     pub sync: SyncStatus,
     session: Session,
     pub store: Store,
-    first_copy: FirstCopy,
-    /// Whether the copy of a member's state was complete when this node last joined.
-    pub is_copy_complete: bool,
-    /// Whether the entries come from a snapshot, so that this node fetches only the changes when it joins.
-    pub is_restored: bool,
+    pub first_copy: FirstCopy,
     /// `None` if this node keeps no snapshots.
     kept: Option<Box<Kept>>,
     /// The entries whose age rests on a wall clock.
@@ -141,6 +137,8 @@ pub(crate) struct OwnWrites {
     pub unsent: ArrayVec<StateWant, { RECENT_LOGS + 1 }>,
     /// The earliest time at which this node sends further writes to other zones.
     pub send_at: Instant,
+    /// The number of keys that this process has written. A handover covers the writes before it.
+    pub count: u64,
 }
 
 impl States {
@@ -153,7 +151,7 @@ impl States {
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
             gossip: Gossip::new(Store::log_slots(limits)),
             writes_groups: false,
-            own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now },
+            own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now, count: 0 },
             writers: WriterLogs::default(),
             installed: Installed::default(),
             folds: Folds::new(limits, now),
@@ -167,8 +165,6 @@ impl States {
             log_marks: Marks::new(Store::log_slots(limits)),
             slot_marks: Marks::new(Store::entry_slots(limits)),
             first_copy: FirstCopy::Idle,
-            is_copy_complete: false,
-            is_restored: false,
             kept: None,
             estimates: Estimates::new(Store::entry_slots(limits), now),
             peer_check: PeerCheck::default(),
@@ -240,15 +236,15 @@ pub(crate) struct MemberRequests {
     /// Set if another process has written keys under this node's name. The value is the generation in which it wrote
     /// them. This node must begin a higher one.
     pub raise_above: Option<u32>,
-    /// Whether this node has copied the replicated state of the other members, so that it can become a member.
-    pub finish_joining: bool,
+    /// Set if this node has ended its first copy of the state, so that it can become a member.
+    pub copied: Option<Copied>,
     /// Absent members that an operator has removed at another member.
     pub removed: ArrayVec<NodeId, 64>,
 }
 
 impl MemberRequests {
     pub(crate) const fn is_empty(&self) -> bool {
-        self.raise_above.is_none() && !self.finish_joining && self.removed.is_empty()
+        self.raise_above.is_none() && self.copied.is_none() && self.removed.is_empty()
     }
 }
 

@@ -30,7 +30,7 @@ impl Node {
         let mut slots =
             core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
         let has_keys = self.cx.phase() == Phase::Joined && slots.any(|slot| !store.get(slot).is_ephemeral());
-        let handing = Handing::new(now, within, has_keys, self.cx.counters.state_written, self.rumors.last_own());
+        let handing = Handing::new(now, within, has_keys, self.states.own_writes.count, self.rumors.last_own());
         self.life().handover = Some(handing);
         if has_keys {
             self.states.peer_check.end();
@@ -57,7 +57,7 @@ impl Node {
 
     /// Whether another member has confirmed that it holds the state, and this node has written nothing since.
     pub(in crate::node) fn has_handed_over(&self) -> bool {
-        self.cx.life.handover.as_ref().is_some_and(|handing| handing.keys.covers(self.cx.counters.state_written))
+        self.cx.life.handover.as_ref().is_some_and(|handing| handing.keys.covers(self.states.own_writes.count))
     }
 
     /// Continues the search for a member that holds this node's keys at once, because a member has answered a hello.

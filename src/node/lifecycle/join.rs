@@ -10,6 +10,7 @@ use crate::members::join::progress::JoinStep;
 use crate::members::join::targets::TargetKind;
 use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE};
 use crate::node::Node;
+use crate::state::join::bootstrap::Copied;
 use crate::types::{DropReason, Phase, Refusal};
 use crate::wire::{Cookie, Hello, RawCookie, SHOWS_STATE_VERSION, SeedStatus};
 
@@ -46,7 +47,7 @@ impl Node {
             self.members.join.send_hellos_to_wanted(&mut self.cx);
             return;
         }
-        if self.cx.phase() != Phase::Joining || self.states.walks_state() {
+        if self.cx.phase() != Phase::Joining || self.states.first_copy.is_walking() {
             return;
         }
         match self.members.join.step {
@@ -173,7 +174,9 @@ impl Node {
             self.members.table.get(slot).state.is_up() || !self.members.roster.may_be_half_of_a_cluster()
         });
         let is_wanted = match self.cx.phase() {
-            Phase::Joining => matches!(self.members.join.step, JoinStep::Hellos { .. }) && !self.states.walks_state(),
+            Phase::Joining => {
+                matches!(self.members.join.step, JoinStep::Hellos { .. }) && !self.states.first_copy.is_walking()
+            }
             // The member list is useless if the table has no room for any further member.
             Phase::Joined => {
                 !is_known && (self.members.table.missing_capacity(0).is_none() || self.members.roster.down_len() > 0)
@@ -196,8 +199,9 @@ impl Node {
 
     /// Takes the last step of joining, after the member list and the replicated state are copied. If the list shows
     /// another instance with this node's name as up, first sends it a hello. Otherwise becomes a member at once.
-    pub(in crate::node) fn finish_joining(&mut self) {
+    pub(in crate::node) fn finish_joining(&mut self, copied: Copied) {
         debug_assert_eq!(self.cx.phase(), Phase::Joining);
+        self.life().change_source(|source| source.is_copy_complete = copied == Copied::All);
         let now = self.cx.now();
         if self.members.roster.up_len() == 0 {
             // No member fitted into the table, usually because this node's limits are too low. Back off for long,
@@ -230,15 +234,15 @@ impl Node {
             self.life().change_source(|source| source.witness = Some(walk.peer.0));
         }
         match self.cx.phase() {
-            Phase::Joining if self.states.is_restored => self.finish_joining(),
+            Phase::Joining if self.states.first_copy.is_restored() => self.finish_joining(Copied::Part),
             Phase::Joining if self.members.join.cluster_has_state && self.members.roster.up_len() > 0 => {
                 self.cx.disarm(Timer::Join);
                 self.states.begin_state_walk(&mut self.cx, (walk.peer.1, walk.peer.2), walk.cookie);
             }
             Phase::Joining => {
                 let supplier = self.members.table.find(walk.peer.0).map(|slot| self.members.table.get(slot));
-                self.states.is_copy_complete = supplier.is_some_and(|member| member.protocol.1 >= SHOWS_STATE_VERSION);
-                self.finish_joining();
+                let shows_state = supplier.is_some_and(|member| member.protocol.1 >= SHOWS_STATE_VERSION);
+                self.finish_joining(if shows_state { Copied::All } else { Copied::Part });
             }
             Phase::Joined => {
                 self.note_witness(walk.peer.0);

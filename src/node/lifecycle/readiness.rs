@@ -36,7 +36,6 @@ impl Node {
         self.states.begin_checking_ages(&mut self.cx, has_witness);
         let arrival = Arrival {
             has_met_all_recalled: self.members.has_met_all_recalled(),
-            is_copy_complete: self.states.is_copy_complete,
             settle_time: self.members.settle_time(),
         };
         let store = &self.states.store;

@@ -27,6 +27,7 @@ impl Node {
             return;
         }
         self.cx.counters.rounds += 1;
+        self.rumors.round = self.rumors.round.wrapping_add(1);
         self.schedule_next_round();
         let mut peers = [MemberSlot::NONE; FANOUT_MAX];
         let wanted = self.cx.params.fanout;

@@ -81,7 +81,7 @@ impl Rumors {
         rumors: &mut RumorSection<'_>,
         travel_time: Span,
     ) {
-        let (mut feedback, new_before) = (Feedback::new_const(), cx.counters.rumors_new);
+        let (mut feedback, new_before) = (Feedback::new_const(), self.arrived);
         loop {
             if !self.on_run(cx, members, sender.slot, rumors, travel_time) {
                 // If a rumor needs special handling, the next ones of the same origin usually need it too.
@@ -99,7 +99,7 @@ impl Rumors {
             }
             cx.counters.rumors_known += self.skip_leading_duplicates(cx, rumors, travel_time);
         }
-        if cx.counters.rumors_new > new_before {
+        if self.arrived > new_before {
             cx.arm_gossip_round();
         }
         for &KnownRumors { origin, base, which } in &feedback {
@@ -173,7 +173,7 @@ impl Rumors {
                 }
             }
             Some(Marked::New) => {
-                let streams = Streams { members, origins: &self.origins, store: &self.store };
+                let streams = Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived };
                 self.holes.note_overtaken(cx, streams, origin, sender.slot, sequence);
                 self.retain_rumor(cx, members, sender, origin, &rumor, (age, was_missing));
             }
@@ -343,6 +343,7 @@ impl Rumors {
         self.note_rumor(cx, members, &draft, was_missing);
         self.deliver_rumor(cx, members, index, &draft, age);
         self.push_now |= self.spread_rumor(cx, members, index, &draft);
+        self.arrived += 1;
         cx.counters.rumors_new += 1;
         if self.was_member_at(draft.published_at) {
             cx.histograms.rumor_age[rumor.class as usize].record_many(age, 1);

@@ -204,6 +204,7 @@ impl Rumors {
     /// of the histogram.
     fn count_run(&self, cx: &mut Context, run: &Run<'_>) {
         let now = cx.now();
+        self.arrived += run.rumors.len() as u64;
         cx.counters.rumors_new += run.rumors.len() as u64;
         let (ages, mut rest) = (&mut cx.histograms.rumor_age[run.class as usize], &run.rumors[..]);
         while let [first, later @ ..] = rest {

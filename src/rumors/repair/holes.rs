@@ -77,6 +77,8 @@ pub(in crate::rumors) struct Streams<'a> {
     pub members: &'a Members,
     pub origins: &'a Origins,
     pub store: &'a RumorStore,
+    /// The number of new rumors that have arrived since the start.
+    pub arrived: u64,
 }
 
 impl Streams<'_> {
@@ -183,7 +185,7 @@ impl Holes {
         patience: u8,
     ) {
         let Some(witness) = witness.filter(|slot| can_ask(streams.members, *slot)) else { return };
-        let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(cx.counters.rumors_new, last - after);
+        let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(streams.arrived, last - after);
         if !is_small || !cx.params.rumor_digests || !streams.is_urgent(origin) {
             return;
         }
@@ -224,7 +226,7 @@ impl Holes {
         if let Some(later) = hole.postponed(cx.now(), record.last_arrival, streams.timeout(cx, origin, witness)) {
             return Some(later);
         }
-        if !self.budget.covers(cx.counters.rumors_new, missing) || !cx.has_budget() {
+        if !self.budget.covers(streams.arrived, missing) || !cx.has_budget() {
             return None;
         }
         let parent = record.links.parent().filter(|slot| can_ask(streams.members, *slot));
@@ -232,7 +234,7 @@ impl Holes {
         for (base, which) in groups {
             cx.push(streams.members.table.outgoing(slot, Message::StreamWants { origin, base, which }));
         }
-        self.budget.take(cx.counters.rumors_new, missing);
+        self.budget.take(streams.arrived, missing);
         cx.counters.rumors_asked += 1;
         Some(hole.requested(cx.now(), streams.timeout(cx, origin, slot)))
     }

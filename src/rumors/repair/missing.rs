@@ -107,7 +107,7 @@ impl Rumors {
         }
         if highest > record.window.highest() {
             self.before_join.note_if_start_is_past(&mut self.origins, origin);
-            let streams = Streams { members, origins: &self.origins, store: &self.store };
+            let streams = Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived };
             self.holes.note_shown(cx, streams, origin, sender.slot, highest);
         }
         self.note_confirmation(cx, digest);

@@ -52,7 +52,7 @@ impl Rumors {
     }
 
     pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
-        self.holes.on_timer(cx, Streams { members, origins: &self.origins, store: &self.store });
+        self.holes.on_timer(cx, Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived });
     }
 
     pub(crate) fn write_ends(&mut self, cx: &Context, writer: &mut Writer<'_>) {

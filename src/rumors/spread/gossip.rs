@@ -137,8 +137,7 @@ impl Rumors {
         let record = &mut self.store.get_mut(index).send_record;
         let rng = &mut cx.rng;
         let rule = cx.params.rumor_rule;
-        let round = cx.counters.rounds as u8;
-        let stops = class != Class::Urgent && rule.told(record, round, |n| rng.below(n));
+        let stops = class != Class::Urgent && rule.told(record, self.round, |n| rng.below(n));
         self.gossip_queue.add_to_burst(index);
         if stops || times >= limit {
             self.gossip_queue.remove(index);

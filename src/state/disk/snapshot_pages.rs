@@ -257,7 +257,6 @@ impl States {
         cx.disarm(Timer::Gossip);
         self.requests = MemberRequests::default();
         self.gaps.pause_until(cx.now());
-        self.is_restored = self.store.len() > 0;
-        self.first_copy = FirstCopy::Idle;
+        self.first_copy = if self.store.len() > 0 { FirstCopy::Restored } else { FirstCopy::Idle };
     }
 }

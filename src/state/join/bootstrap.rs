@@ -30,16 +30,33 @@ const WAIT_FACTOR: u32 = 8;
 /// The source from which this node takes the whole state before it joins.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nothing is allocated after the start")]
-pub(in crate::state) enum FirstCopy {
+pub(crate) enum FirstCopy {
     /// No copy is in progress. The node accepts pages only if it is a member.
     Idle,
     /// The pages come from a snapshot.
     Restoring,
+    /// The store has the entries of a snapshot, so this node fetches only the changes when it joins.
+    Restored,
     /// The pages come from a member.
     Walking(Walk),
 }
 
+/// How much of a member's state a walk has copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Copied {
+    All,
+    Part,
+}
+
 impl FirstCopy {
+    pub const fn is_restored(&self) -> bool {
+        matches!(self, Self::Restored)
+    }
+
+    pub const fn is_walking(&self) -> bool {
+        matches!(self, Self::Walking(_))
+    }
+
     /// Whether the pages that are being applied come from a snapshot.
     pub const fn is_restoring(&self) -> bool {
         matches!(self, Self::Restoring)
@@ -48,7 +65,7 @@ impl FirstCopy {
     /// Whether this node accepts the pages of a process although it is not a member yet.
     pub fn accepts(&self, sender: BootId) -> bool {
         match self {
-            Self::Idle => false,
+            Self::Idle | Self::Restored => false,
             Self::Restoring => true,
             Self::Walking(walk) => walk.boot == sender,
         }
@@ -57,7 +74,7 @@ impl FirstCopy {
     /// Returns the walk, if one is in progress.
     pub const fn walk(&mut self) -> Option<&mut Walk> {
         match self {
-            Self::Idle | Self::Restoring => None,
+            Self::Idle | Self::Restoring | Self::Restored => None,
             Self::Walking(walk) => Some(walk),
         }
     }
@@ -72,7 +89,7 @@ impl FirstCopy {
 
 /// The progress of copying the state of a member before this node joins.
 #[derive(Debug)]
-pub(in crate::state) struct Walk {
+pub(crate) struct Walk {
     /// The instance of the member.
     boot: BootId,
     addr: SocketAddr,

@@ -14,15 +14,10 @@ use crate::members::Members;
 use crate::state::{States, answer};
 use crate::types::{BootId, Instant, Phase, Span};
 use crate::wire::{Kind, RawStateSpan, RawSurveyed, State, StatePoint, Writer};
-use bootstrap::{Arrival, FirstCopy, Walk};
+use bootstrap::{Arrival, Copied, FirstCopy, Walk};
 use peer_check::{Finding, Scope};
 
 impl States {
-    /// Whether this node is making its first copy of the state.
-    pub(crate) const fn walks_state(&self) -> bool {
-        matches!(self.first_copy, FirstCopy::Walking(_))
-    }
-
     /// Begins to copy all entries that a member holds.
     pub(crate) fn begin_state_walk(&mut self, cx: &mut Context, peer: (BootId, SocketAddr), cookie: u64) {
         debug_assert_eq!(cx.phase(), Phase::Joining, "only a joining node copies all state");
@@ -77,9 +72,11 @@ impl States {
     /// Ends the walk, and lets this node join. Comparisons with other members then repair what is still missing, and
     /// this node is not ready before that.
     fn end_state_walk(&mut self, cx: &mut Context) {
-        self.is_copy_complete = self.first_copy.walk().is_some_and(|walk| walk.is_complete()) && self.gaps.is_empty();
+        let is_complete = self.first_copy.walk().is_some_and(|walk| walk.is_complete()) && self.gaps.is_empty();
         self.drop_state_walk(cx);
-        self.requests.finish_joining |= cx.phase() == Phase::Joining;
+        if cx.phase() == Phase::Joining {
+            self.requests.copied = Some(if is_complete { Copied::All } else { Copied::Part });
+        }
         self.session.begin_catching_up();
         cx.arm(Timer::StateComparison, cx.now() + cx.params.ack_prior);
     }
@@ -88,7 +85,8 @@ impl States {
     pub(crate) fn end_first_transfer(&mut self, cx: &mut Context) {
         self.drop_state_walk(cx);
         self.joined_at = cx.now();
-        if core::mem::take(&mut self.is_restored) {
+        if self.first_copy.is_restored() {
+            self.first_copy = FirstCopy::Idle;
             self.session.begin_catching_up();
             cx.arm(Timer::StateComparison, cx.now() + cx.params.gossip_interval / 4);
         }
@@ -96,12 +94,14 @@ impl States {
 
     /// Ends any walk without a result.
     pub(crate) fn drop_state_walk(&mut self, cx: &mut Context) {
-        self.first_copy = FirstCopy::Idle;
+        if self.first_copy.is_walking() {
+            self.first_copy = FirstCopy::Idle;
+        }
         cx.disarm(Timer::StateWalk);
     }
 
     /// Sends the member at a slot the next question, and begins a check with it if none is in progress. Call this until
-    /// [`Self::take_agreed_peer`] returns the member. [`Timer::StateCheck`] fires when the check succeeds.
+    /// [`take_agreed`](peer_check::PeerCheck::take_agreed) returns the member. [`Timer::StateCheck`] fires when the check succeeds.
     pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, scope: Scope) {
         let nonce =
             self.peer_check.begin(cx.now(), &mut cx.rng, (&self.store, cx.me.id), members.table.peer_at(slot), scope);

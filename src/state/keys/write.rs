@@ -139,8 +139,10 @@ impl States {
         let slot = self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| full_refusal(cx, full))?;
         debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
         self.store.log_mut(log).complete = version;
-        cx.counters.state_written +=
-            u64::from(id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer());
+        if id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer() {
+            self.own_writes.count += 1;
+            cx.counters.state_written += 1;
+        }
         self.on_entry_stored(cx, members, slot, None);
         schedule_round_within(cx, Span::ZERO);
         self.writers.note_write(id);
