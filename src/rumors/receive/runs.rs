@@ -73,6 +73,7 @@ impl Rumors {
         self.deliver_run(cx, first, &run);
         self.spread_run(cx, members, first, &run, routes);
         self.count_run(cx, &run);
+        self.arrived += run.rumors.len() as u64;
         // Store last: writing the payloads may miss the cache, which would stall all later writes.
         self.store_run(room, cx.now(), &run);
         true
@@ -204,7 +205,6 @@ impl Rumors {
     /// of the histogram.
     fn count_run(&self, cx: &mut Context, run: &Run<'_>) {
         let now = cx.now();
-        self.arrived += run.rumors.len() as u64;
         cx.counters.rumors_new += run.rumors.len() as u64;
         let (ages, mut rest) = (&mut cx.histograms.rumor_age[run.class as usize], &run.rumors[..]);
         while let [first, later @ ..] = rest {
