@@ -1,8 +1,8 @@
 //! The members of the cluster: who they are, and which of them are up. This is SWIM (Das, Gupta, Motivala, DSN 2002)
 //! with the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
 //!
-//! [`Members`] holds the mechanisms. Those in `paths`, `sealing`, `leave`, `repair` and `join` own their data, and read
-//! the table as an argument. The file `connect.rs` in each of these folders has the methods of `Members` that call them.
+//! [`Members`] holds the mechanisms. Those in `join`, `names`, `admission`, `leave`, `repair`, `paths` and `sealing` own
+//! their data, and read the table as an argument. A file `connect.rs` has the steps that involve several of them.
 //! Probes, suspicion, updates and zones depend on each other, and are mostly methods of `Members`.
 //! Other components can read the members, but not change them.
 //!
@@ -14,9 +14,11 @@
 //! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
 //! - Members are *near* or *far*, depending on their [zones](zones::table).
 
+pub(crate) mod admission;
 pub(crate) mod join;
 pub(crate) mod leave;
 pub(crate) mod messages;
+pub(crate) mod names;
 mod paths;
 pub(crate) mod probes;
 mod repair;
@@ -38,8 +40,8 @@ use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
 use crate::types::{Instant, Phase, Rng, Span};
-use join::admission::Admission;
-use join::applicants::Refusals;
+use admission::applicants::Refusals;
+use admission::check::Admission;
 use join::progress::Joining;
 use join::targets::JoinTargets;
 use leave::absences::Absences;
@@ -97,7 +99,7 @@ pub(crate) struct Members {
     /// The time at which the last authentic datagram from any member arrived.
     pub heard_anybody_at: Instant,
     pub admission: Admission,
-    refusals: Refusals,
+    pub refusals: Refusals,
     pub probes: Probes,
     /// The members that are up and those that are down, as lists of slots.
     pub roster: Roster,
@@ -113,7 +115,7 @@ pub(crate) struct Members {
     pub changes: Changes,
     /// The length of the longest datagram that is known to reach each member.
     pub paths: Paths,
-    repair: Repair,
+    pub repair: Repair,
     pub exchange: ProfileExchange,
     pub join: Joining,
     unopened: Unopened,

@@ -46,14 +46,17 @@ impl Node {
             Timer::StateCheck => self.on_state_check_timer(),
             Timer::RumorHandover => self.continue_rumor_handover(),
             Timer::Recall => self.on_recall_timer(),
-            Timer::Contest => self.members.on_contest_timer(&mut self.cx),
+            Timer::Contest => self.on_contest_timer(),
             Timer::Fold => {
                 let has_majority = self.minority().is_none();
                 self.states.on_fold_timer(&mut self.cx, &self.members, has_majority);
             }
             Timer::Join => self.on_join_timer(),
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
-            Timer::CatchUp => self.members.on_catch_up_timer(&mut self.cx),
+            Timer::CatchUp => {
+                let Self { cx, members, .. } = self;
+                members.repair.on_catch_up_timer(cx, &members.table, &members.roster, members.settle_time());
+            }
             Timer::Rumors => self.rumors.on_rumors_timer(&mut self.cx, &self.members),
             Timer::StreamHoles => self.rumors.on_holes_timer(&mut self.cx, &self.members),
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
@@ -114,7 +117,7 @@ impl Node {
     fn on_probe_timer(&mut self, due: Instant) {
         self.members.schedule_probes(&mut self.cx, due);
         self.states.scrub_state(&mut self.cx, &self.members);
-        self.members.review_reachability(&mut self.cx);
+        self.members.reachability.review(&mut self.cx, &self.members.table, &self.members.roster);
         self.members.probe_next(&mut self.cx, &mut self.rumors.unmeasured);
         self.members.try_other_key(&mut self.cx);
         self.review_stranding();
@@ -122,9 +125,9 @@ impl Node {
 
     /// Sends hellos to the next of the former members that this node has read from its snapshot on disk.
     fn on_recall_timer(&mut self) {
-        let had_met_all = self.members.has_met_all_recalled();
+        let had_met_all = self.members.join.recall.has_met_all();
         self.members.greet_recalled(&mut self.cx);
-        if !had_met_all && self.members.has_met_all_recalled() {
+        if !had_met_all && self.members.join.recall.has_met_all() {
             self.end_founder_wait();
         }
     }

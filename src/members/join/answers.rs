@@ -54,9 +54,7 @@ impl Joining {
     /// Ends the joining, because this node becomes a member with this incarnation.
     pub(super) fn end_joining(&mut self, cx: &mut Context, incarnation: Incarnation) {
         self.step = JoinStep::HELLOS;
-        if let Some((_, boot)) = self.namesake.take() {
-            self.seniority.replace_silent(cx.now(), boot.short(), incarnation.generation() - 1);
-        }
+        self.names.take_name(cx.now(), incarnation);
         cx.disarm(Timer::Join);
         self.targets.retain(|target| target.kind == TargetKind::Seed);
     }

@@ -3,43 +3,17 @@
 use core::net::SocketAddr;
 
 use super::other_clusters::Trust;
-use super::pages::write_page;
-use super::recall::{Known, KnownCursor};
-use super::walk_progress::MemberListWalk;
-use crate::context::{Context, Message, Outgoing, Sender, Timer};
+use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Event, JoinRefusal, Notice};
 use crate::members::Members;
+use crate::members::names::Next;
 use crate::members::table::{LOCAL_SLOT, to_stranger};
-use crate::members::updates::apply::UpdateSource;
 use crate::members::updates::queue::Form;
 use crate::members::whois::refuse_hello;
-use crate::types::{BootId, DropReason, Incarnation, Instant, NodeId, Phase, Refusal, Span};
-use crate::wire::{Binding, Cookie, Datagram, Hello, Profile, RawPage, Section, Sections, SeedStatus, State, Writer};
+use crate::types::{DropReason, Incarnation, Instant, NodeId, Phase, Span};
+use crate::wire::{Binding, Cookie, Datagram, Hello, Section, Sections, SeedStatus, State};
 
 impl Members {
-    /// See `Recall::next_known`.
-    pub(crate) fn next_known(&self, cursor: KnownCursor) -> Option<(Known, KnownCursor)> {
-        self.join.recall.next_known(&self.table, &self.forgotten, cursor)
-    }
-
-    /// See `Recall::known_count`.
-    pub(crate) fn known_count(&self) -> usize {
-        self.join.recall.known_count(&self.table, &self.forgotten)
-    }
-
-    /// See `Recall::sort`.
-    pub(crate) fn sort_recalled(&mut self) {
-        self.join.recall.sort(&self.table)
-    }
-
-    pub(crate) fn recall(&mut self, known: Known) {
-        self.join.recall.add(known)
-    }
-
-    pub(crate) fn has_met_all_recalled(&self) -> bool {
-        self.join.recall.has_met_all()
-    }
-
     /// Restarts the rounds of hellos to recalled members, because this node begins to join or has become a member.
     pub(crate) fn restart_recall(&mut self, cx: &mut Context) {
         self.join.recall.restart(cx.now(), cx.phase());
@@ -105,7 +79,7 @@ impl Members {
     }
 
     /// Sends this node's profile to the address `addr` of a member, if the member advertises another address, or if
-    /// this node [was refused](super::applicants) before.
+    /// this node [was refused](crate::members::admission::applicants) before.
     ///
     /// Gossip goes to the advertised address, so it never arrives if that address is wrong. With the profile, the
     /// member can ask this node for a [reachability check](crate::members::paths::reachability).
@@ -214,7 +188,7 @@ impl Members {
         self.remove_from_fingerprint(now, LOCAL_SLOT);
         // Others may forget this generation and still hold its log, whose versions must not be used again.
         let last = core::mem::take(&mut self.table.get_mut(LOCAL_SLOT).incarnation);
-        self.join.give_up_incarnation(last);
+        self.join.names.note_own(last);
         self.push.cancel();
         for timer in [Timer::Probe, Timer::Predecessor, Timer::Gossip, Timer::Settle, Timer::Reconnect] {
             cx.disarm(timer);
@@ -222,17 +196,13 @@ impl Members {
         self.note_changed(LOCAL_SLOT);
     }
 
-    /// Repeats the hello to the instance that has contested this node's name, or refutes its claim if the time is over.
-    pub(crate) fn on_contest_timer(&mut self, cx: &mut Context) {
-        if let Some(claim) = self.join.repeat_contest(cx, &self.table) {
-            self.begin_generation_above(cx, &claim);
-        }
-    }
-
-    /// Refutes the waiting claim about the instance with this short boot id, since this node keeps its name.
-    pub(crate) fn win_contest(&mut self, cx: &mut Context, boot: u16) {
-        if let Some(claim) = self.join.end_contest(cx, &self.table, boot) {
-            self.begin_generation_above(cx, &claim);
+    /// Carries out a step of a conflict about this node's name.
+    pub(crate) fn defend_name(&mut self, cx: &mut Context, next: Next) {
+        match next {
+            Next::Wait => {}
+            Next::Challenge { addr, is_new } => self.join.challenge_namesake(cx, addr, is_new),
+            Next::Repeat(addr) => self.join.send_hello(cx, addr),
+            Next::Refute(claim) => self.begin_generation_above(cx, &claim),
         }
     }
 
@@ -287,92 +257,5 @@ impl Members {
             let left = self.on_leave_command(cx);
             debug_assert!(left.is_ok(), "a member can leave");
         }
-    }
-
-    /// See `Admission::recheck`.
-    pub(crate) fn recheck_admission(&mut self, cx: &mut Context) {
-        self.admission.recheck(cx, self.settle_time())
-    }
-
-    /// See `Admission::on_refusal`.
-    pub(crate) fn on_refusal(&mut self, cx: &mut Context, sender: Sender) {
-        self.admission.on_refusal(cx, self.settle_time(), sender)
-    }
-
-    /// See `Refusals::is_refused`.
-    pub(crate) fn is_refused(&self, cx: &Context, id: NodeId, boot: BootId) -> bool {
-        self.refusals.is_refused(cx, &self.table, id, boot)
-    }
-
-    /// See `Refusals::admits`.
-    pub(crate) fn admits(&mut self, cx: &mut Context, sender: &Sender, profile: &Profile<'_>) -> bool {
-        self.refusals.admits(cx, &self.table, sender, profile)
-    }
-
-    /// See `Refusals::tell_if_refused`.
-    pub(crate) fn tell_if_refused(&self, cx: &mut Context, sender: Sender) {
-        self.refusals.tell_if_refused(cx, &self.table, sender)
-    }
-
-    /// See `write_page`.
-    pub(crate) fn write_page(
-        &mut self,
-        cx: &mut Context,
-        outgoing: &Outgoing,
-        (nonce, cursor, left): (u64, u32, u8),
-        leaves_room: bool,
-        writer: &mut Writer<'_>,
-    ) {
-        write_page(cx, &self.table, &self.suspicions, outgoing, (nonce, cursor, left), leaves_room, writer)
-    }
-
-    /// See `Joining::note_held_by`.
-    pub(crate) fn note_held_by(&mut self, cx: &mut Context, cookie: &Cookie) {
-        self.join.note_held_by(cx, &self.table, cookie)
-    }
-
-    /// See `Joining::add_seeds`.
-    pub(crate) fn add_seeds(&mut self, cx: &mut Context, seeds: &[SocketAddr]) -> Result<(), Refusal> {
-        self.join.add_seeds(cx, &self.table, seeds)
-    }
-
-    /// See `Joining::answers_search`.
-    pub(crate) fn answers_search(&self, cx: &Context, sender: &Sender) -> bool {
-        self.join.answers_search(cx, &self.table, &self.forgotten, sender)
-    }
-
-    /// See `Joining::question_searcher`.
-    pub(crate) fn question_searcher(&mut self, cx: &mut Context, sender: &Sender) -> Result<(), DropReason> {
-        self.join.question_searcher(cx, &self.table, sender)
-    }
-
-    /// See `Joining::forget_cluster_if_moved`.
-    pub(crate) fn forget_cluster_if_moved(&mut self) {
-        self.join.forget_cluster_if_moved(&self.table)
-    }
-
-    /// See `Joining::retry_walk`.
-    pub(crate) fn retry_walk(&mut self, cx: &mut Context, walk: MemberListWalk) {
-        self.join.retry_walk(cx, &self.table, &self.roster, walk)
-    }
-
-    /// See `Joining::on_page`.
-    pub(crate) fn on_page(&mut self, cx: &mut Context, sender: Sender, raw: &RawPage) -> Option<UpdateSource> {
-        self.join.on_page(cx, &self.table, &self.roster, sender, raw)
-    }
-
-    /// See `Joining::own_hello`.
-    pub(crate) fn own_hello(&self, cx: &Context, nonce: u64, to: SocketAddr) -> Hello {
-        self.join.own_hello(cx, &self.table, nonce, to)
-    }
-
-    /// See `Joining::report_conflict`.
-    pub(crate) fn report_conflict(&mut self, cx: &mut Context, sender: Sender, keeps_name: bool) -> bool {
-        self.join.report_conflict(cx, &self.table, sender, keeps_name)
-    }
-
-    /// See `Joining::appeal`.
-    pub(crate) fn appeal(&mut self, cx: &mut Context, sender: Sender) -> bool {
-        self.join.appeal(cx, &self.table, sender)
     }
 }

@@ -9,9 +9,8 @@ use super::progress::{JoinStep, Joining};
 use super::targets::{BACKOFF_MAX, LeadsBack, TargetKind};
 use crate::context::{Context, Timer};
 use crate::events::Notice;
-use crate::members::table::{LOCAL_SLOT, Table};
-use crate::types::{Incarnation, Phase, Span};
-use crate::wire::{Cookie, Held, Hello, SeedStatus};
+use crate::types::{Phase, Span};
+use crate::wire::{Hello, SeedStatus};
 
 /// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
 pub(super) const EAGER_ROUNDS: u32 = 10;
@@ -101,13 +100,6 @@ impl Joining {
         }
     }
 
-    /// Sends a hello to the other instance with this node's name.
-    pub(crate) fn send_hello_to_namesake(&mut self, cx: &mut Context) {
-        if let Some((addr, _)) = self.namesake {
-            self.send_hello(cx, addr);
-        }
-    }
-
     /// Makes a joining node send its next hellos after the shortest interval, and begins to count the rounds again.
     pub(crate) fn send_hellos_soon(&mut self, cx: &mut Context) {
         let now = cx.now();
@@ -193,30 +185,6 @@ impl Joining {
         self.send_hellos_soon(cx);
     }
 
-    /// Notes that another node's table has this node's name with the incarnation `held`. This node will join with the
-    /// next generation after the highest such value. So generations are counted, and depend on no clock.
-    pub(in crate::members) fn note_held(&mut self, cx: &mut Context, held: Incarnation) {
-        if !held.plausible_after(Incarnation::default()) {
-            cx.counters.claims_implausible += 1;
-            return;
-        }
-        self.highest_held = Some(self.highest_held.map_or(held, |h| h.max(held)));
-    }
-
-    /// While joining, notes the instance and incarnation that the cookie's sender holds under this node's name.
-    pub(crate) fn note_held_by(&mut self, cx: &mut Context, table: &Table, cookie: &Cookie) {
-        let (Some(held), Phase::Joining) = (cookie.held, cx.phase()) else { return };
-        self.note_held(cx, held.incarnation);
-        if held.boot != Held::NO_BOOT {
-            self.predecessors.note(cx, held.boot.short());
-            self.seniority.replace_gone(cx.now(), held.boot.short(), held.incarnation.generation());
-        }
-        let is_other_instance = held.state.is_up() && held.boot != cx.me.boot;
-        if let Some(addr) = held.addr.filter(|addr| is_other_instance && *addr != table.addr(LOCAL_SLOT)) {
-            self.namesake = Some((addr, held.boot));
-        }
-    }
-
     /// Schedules an early repeat of the unanswered hello to `to`, which has sent a replay check (a challenge) instead
     /// of an answer.
     pub(in crate::members) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
@@ -255,7 +223,7 @@ impl Joining {
 
 impl Hello {
     /// Whether the sender of this hello wins a name conflict against the sender of `other`. A member beats a joining
-    /// node. Then the higher uptime or [rank](super::seniority) wins, and then the smaller boot id.
+    /// node. Then the higher uptime or [rank](crate::members::names::seniority) wins, and then the smaller boot id.
     pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
         let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
         rank(self, boot) > rank(other, other_boot)

@@ -92,7 +92,7 @@ impl Joining {
         cookie: &Cookie,
     ) -> Trust {
         let trust_if = |is_trusted| if is_trusted { Trust::ThisCluster } else { Trust::Unknown };
-        let is_this_node = |boot: BootId| boot == cx.me.boot || self.predecessors.contains(boot.short());
+        let is_this_node = |boot: BootId| boot == cx.me.boot || self.names.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
         let is_known = forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot)
             || self.recall.get(sender.id).is_some_and(|known| known.boot == sender.boot);

@@ -35,7 +35,7 @@ type Candidates = ArrayVec<Candidate, CANDIDATES_MAX>;
 /// Writes the page of the member list that begins at `cursor`, the upper half of an id. `left` counts the pages
 /// still to send, including this one; if there are more, queues the next. With `leaves_room`, the page covers only
 /// the ids with that upper half.
-pub(super) fn write_page(
+pub(crate) fn write_page(
     cx: &mut Context,
     table: &Table,
     suspicions: &Suspicions,

@@ -1,50 +1,43 @@
 //! The state machine of joining.
 
-use core::net::SocketAddr;
-
 use super::cookie::CookieIssuer;
-use super::predecessors::Predecessors;
 use super::recall::Recall;
-use super::seniority::Seniority;
 use super::targets::JoinTargets;
 use super::walk_progress::MemberListWalk;
 use crate::config::Params;
 use crate::context::Context;
 use crate::events::Notice;
-use crate::types::{BootId, Incarnation, Instant, Phase};
-use crate::wire::{Claim, Cookie};
+use crate::members::names::Names;
+use crate::types::{Instant, Phase};
+use crate::wire::Cookie;
 
-/// The data for joining, for letting others join, and for resolving name conflicts.
+/// The data for joining, and for letting others join.
 #[derive(Debug)]
 pub(crate) struct Joining {
-    pub step: JoinStep,
+    pub(super) step: JoinStep,
     pub targets: JoinTargets,
     /// Makes and checks the cookies of nodes that join through this one.
     pub cookies: CookieIssuer,
-    /// The highest incarnation of this node's name in the member tables of other nodes, as far as this node knows.
-    pub highest_held: Option<Incarnation>,
-    /// The address and boot id of another instance with this node's name that other members report as up.
-    pub namesake: Option<(SocketAddr, BootId)>,
+    pub names: Names,
     /// The time at which this node last began to join.
-    pub started_at: Instant,
+    pub(super) started_at: Instant,
     /// The time of the next notice that no seed answers; `None` before the first one.
     pub(super) silence_notice_at: Option<Instant>,
     /// The number of rounds of hellos since their backoff was last reset.
     pub(super) hello_rounds: u32,
-    /// The last reported name conflict: the other instance's boot id, and whether this node keeps the name.
-    pub reported_conflict: Option<(BootId, bool)>,
     /// Whether any node from which a datagram has arrived holds replicated state.
     pub cluster_has_state: bool,
     /// The time from which on all members should know that this node is a member.
     pub known_from: Instant,
-    pub predecessors: Predecessors,
-    pub seniority: Seniority,
-    pub(super) contest: Option<Contest>,
     /// The members listed in the restored snapshot that this node has not found again yet.
-    pub(super) recall: Recall,
+    pub recall: Recall,
 }
 
 impl Joining {
+    pub(crate) const fn step(&self) -> &JoinStep {
+        &self.step
+    }
+
     /// Returns the progress of fetching the member list, if this node is fetching it.
     pub(crate) const fn walk(&self) -> Option<&MemberListWalk> {
         if let JoinStep::Walk(walk) = &self.step { Some(walk) } else { None }
@@ -74,17 +67,12 @@ impl Joining {
             targets: JoinTargets::new(params.limits.seeds as usize),
             cookies: CookieIssuer::new(secret),
             step: JoinStep::HELLOS,
-            highest_held: None,
-            namesake: None,
+            names: Names::new(params, now),
             started_at: now,
             silence_notice_at: None,
             hello_rounds: 0,
             known_from: now,
-            reported_conflict: None,
             cluster_has_state: false,
-            predecessors: Predecessors::default(),
-            seniority: Seniority::new(params, now),
-            contest: None,
             recall: Recall::default(),
         }
     }
@@ -96,15 +84,6 @@ impl Joining {
             cx.notify(Notice::UnsafeBootId { boot, reused: true });
         }
     }
-}
-
-/// A claim that another instance of this node's name is up, in this node's generation or a higher one. It waits for its
-/// refutation until that instance has answered.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Contest {
-    pub claim: Claim,
-    /// The time at which this node stops waiting for the answer.
-    pub until: Instant,
 }
 
 /// The present step of joining. A node that is a member already takes the same steps to find the other half of a

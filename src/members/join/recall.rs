@@ -9,10 +9,10 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
-use super::predecessors::Predecessors;
 use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::{Context, Sender};
+use crate::members::names::predecessors::Predecessors;
 use crate::members::table::{ForgottenMember, ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
 use crate::wire::{Cookie, State};

@@ -54,14 +54,14 @@ impl Joining {
     /// called when this node becomes a member, before it introduces itself.
     pub(crate) fn forget_cluster_if_moved(&mut self, table: &Table) {
         if self.recall.is_in_doubt(table) && self.has_seed_answered() && !self.is_recalled_seed_silent(table) {
-            self.recall.abandon(&mut self.predecessors);
+            self.recall.abandon(&mut self.names.predecessors);
         }
     }
 
     /// Prepares for the members of a snapshot, whose instances of this node are noted as predecessors already.
     pub(crate) fn begin_recall(&mut self, cx: &Context) {
-        self.predecessors.iter().for_each(|boot| self.seniority.replace_gone(cx.now(), boot, 0));
-        self.recall = Recall::restored(&cx.params.limits, self.predecessors.clone());
+        self.names.predecessors.iter().for_each(|boot| self.names.seniority.replace_gone(cx.now(), boot, 0));
+        self.recall = Recall::restored(&cx.params.limits, self.names.predecessors.clone());
     }
 
     /// Sends hellos to the next members of the restored snapshot that are not in the table, once the seeds have had

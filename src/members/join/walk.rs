@@ -4,7 +4,7 @@
 //! other half of a partitioned cluster.
 
 use super::progress::{JoinStep, Joining};
-use super::walk_progress::{MemberListWalk, PAGES_AT_ONCE, WalkProgress};
+use super::walk_progress::{MemberListWalk, PAGES_AT_ONCE, Supplier, WalkProgress};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::table::{Roster, Table, to_stranger};
@@ -18,8 +18,8 @@ impl Joining {
         let now = cx.now();
         let message =
             Message::PageRequest { nonce: walk.nonce, cookie: walk.cookie, cursor: walk.cursor(), pages: walk.pages };
-        let receiver = Receiver::Stranger(Some(walk.peer.1));
-        cx.push(Outgoing { to: walk.peer.2, receiver, message });
+        let receiver = Receiver::Stranger(Some(walk.peer.boot));
+        cx.push(Outgoing { to: walk.peer.addr, receiver, message });
         self.step = JoinStep::Walk(walk);
         cx.arm(Timer::Join, now + cx.params.ack_prior);
     }
@@ -30,7 +30,10 @@ impl Joining {
         if !walk.note_request() {
             // The member has stopped answering. Stop fetching the member list, and send hellos to all join targets
             // again. Other joiners are forgotten, because they may be members by now.
-            self.targets.iter_mut().filter(|target| target.addr == walk.peer.2).for_each(|target| target.answer = None);
+            self.targets
+                .iter_mut()
+                .filter(|target| target.addr == walk.peer.addr)
+                .for_each(|target| target.answer = None);
             cx.arm(Timer::Join, now);
         } else if walk.is_stuck() == walk.next_nonce.is_none() {
             // The member that sends the member list is stuck, or its replacement has not answered. Try another member.
@@ -48,7 +51,7 @@ impl Joining {
     fn ask_other_member(&mut self, cx: &mut Context, table: &Table, roster: &Roster, mut walk: MemberListWalk) {
         let now = cx.now();
         let mut other = [MemberSlot::NONE];
-        let is_other = |slot| table.addr(slot) != walk.peer.2;
+        let is_other = |slot| table.addr(slot) != walk.peer.addr;
         let found = cx.phase() == Phase::Joining && roster.sample(&mut cx.rng, &mut other, is_other) == 1;
         if !found {
             self.continue_walk_here(cx, walk);
@@ -84,11 +87,15 @@ impl Joining {
             return false;
         };
         if sender.slot.is_some() {
-            self.note_held_by(cx, table, cookie);
+            self.names.note_held_by(cx, table, cookie);
         }
         match cookie.status {
             SeedStatus::Joined | SeedStatus::Full if sender.slot.is_some() => {
-                walk.continue_at((sender.id, sender.boot, sender.addr), cookie.nonce, cookie.cookie);
+                walk.continue_at(
+                    Supplier { id: sender.id, boot: sender.boot, addr: sender.addr },
+                    cookie.nonce,
+                    cookie.cookie,
+                );
                 walk.note_request();
                 self.request_pages(cx, walk);
             }
@@ -110,7 +117,7 @@ impl Joining {
         raw: &RawPage,
     ) -> Option<UpdateSource> {
         let walk = match &mut self.step {
-            JoinStep::Walk(walk) if walk.nonce == raw.nonce.get() && walk.peer.1 == sender.boot => walk,
+            JoinStep::Walk(walk) if walk.nonce == raw.nonce.get() && walk.peer.boot == sender.boot => walk,
             JoinStep::Hellos { .. } | JoinStep::Walk(_) | JoinStep::CheckNamesake { .. } => {
                 cx.counters.late_answers += 1;
                 return None;

@@ -25,11 +25,19 @@ const FRUITLESS_REQUESTS_MAX: u8 = 20;
 
 const _: () = assert!(PAGES_AT_FIRST <= PAGES_AT_ONCE && PAGES_AT_ONCE as usize <= AHEAD_MAX);
 
+/// The member that sends the list.
+#[derive(Clone, Copy, Debug)]
+pub struct Supplier {
+    pub id: NodeId,
+    pub boot: BootId,
+    pub addr: SocketAddr,
+}
+
 /// The progress of a node that fetches the list of all members page by page.
 #[derive(Clone, Copy, Debug)]
 pub struct MemberListWalk {
     /// The member that sends the pages of the member list.
-    pub peer: (NodeId, BootId, SocketAddr),
+    pub peer: Supplier,
     /// The nonce in each request to `peer`. Each page repeats it.
     pub nonce: u64,
     /// The nonce of an unanswered hello to the member that is to send the remaining pages.
@@ -63,7 +71,7 @@ pub enum WalkProgress {
 impl MemberListWalk {
     /// Starts to fetch the member list from `peer`, which has answered a hello.
     #[must_use]
-    pub const fn new(peer: (NodeId, BootId, SocketAddr), nonce: u64, cookie: u64) -> Self {
+    pub const fn new(peer: Supplier, nonce: u64, cookie: u64) -> Self {
         Self {
             peer,
             nonce,
@@ -98,7 +106,7 @@ impl MemberListWalk {
     }
 
     /// Continues to fetch the member list from another member: `peer` has answered a hello and will send the rest.
-    pub const fn continue_at(&mut self, peer: (NodeId, BootId, SocketAddr), nonce: u64, cookie: u64) {
+    pub const fn continue_at(&mut self, peer: Supplier, nonce: u64, cookie: u64) {
         self.peer = peer;
         self.nonce = nonce;
         self.cookie = cookie;
@@ -158,10 +166,11 @@ impl MemberListWalk {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::members::tests::{addr, boot, id};
     use crate::types::Rng;
 
     fn walk() -> MemberListWalk {
-        let peer = (NodeId::from_u64(1), BootId::from_u64(1), ([127, 0, 0, 1], 1).into());
+        let peer = Supplier { id: id(1), boot: boot(1), addr: addr(1) };
         MemberListWalk { pages: PAGES_AT_ONCE, ..MemberListWalk::new(peer, 1, 1) }
     }
 
@@ -176,7 +185,7 @@ mod tests {
 
     #[test]
     fn another_member_continues_the_walk() {
-        let peer = (NodeId::from_u64(2), BootId::from_u64(2), ([127, 0, 0, 1], 2).into());
+        let peer = Supplier { id: id(2), boot: boot(2), addr: addr(2) };
         let mut w = MemberListWalk::new(peer, 1, 1);
         assert_eq!([w.note_page(0, 10), w.note_page(10, 20)], [WalkProgress::Wait, WalkProgress::RequestMore]);
         w.continue_at(peer, 2, 2);

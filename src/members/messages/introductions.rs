@@ -66,7 +66,7 @@ impl Members {
         }
         let known = self.table.find(header.sender).filter(|slot| self.table.get(*slot).boot.tag() == header.boot_tag);
         let is_related = self.table.find(header.sender).is_some()
-            || header.receiver.is_some_and(|boot| self.join.predecessors.contains(boot));
+            || header.receiver.is_some_and(|boot| self.join.names.predecessors.contains(boot));
         let profile = self.table.own_profile().wire_len();
         if let Some(slot) = known {
             if cx.admit_stranger(from) {

@@ -19,7 +19,7 @@ impl Members {
         let member = self.table.get_mut(slot);
         member.heard_at = now;
         self.heard_anybody_at = now;
-        self.join.seniority.note_heard(now);
+        self.join.names.seniority.note_heard(now);
         member.counter = member.counter.max(counter);
         if member.state == State::Dead && silent_for > cx.params.ack_prior {
             // The member is alive although it was declared dead. The ping carries that claim, so that it can refute.

@@ -3,7 +3,7 @@
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing};
 use crate::members::Members;
-use crate::members::join::applicants::NOT_ADMITTED;
+use crate::members::admission::applicants::NOT_ADMITTED;
 use crate::members::join::walk_progress::MEMBER_LIST_END;
 use crate::members::repair::listings::{fits_listing, halves, listing_room};
 use crate::members::table::{Introduction, LOCAL_SLOT, Table};

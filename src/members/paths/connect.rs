@@ -84,14 +84,4 @@ impl Members {
     pub(crate) fn datagram_max(&self, cx: &Context, slot: MemberSlot) -> usize {
         self.paths.datagram_max(cx, &self.table, slot)
     }
-
-    /// See `Paths::datagram_room`.
-    pub(crate) fn datagram_room(&self, cx: &Context, slot: Option<MemberSlot>, message: Message) -> usize {
-        self.paths.datagram_room(cx, &self.table, slot, message)
-    }
-
-    /// See [`review`](super::reachability::ReachabilityChecks::review).
-    pub(crate) fn review_reachability(&mut self, cx: &mut Context) {
-        self.reachability.review(cx, &self.table, &self.roster);
-    }
 }

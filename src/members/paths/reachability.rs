@@ -90,7 +90,7 @@ impl ReachabilityChecks {
 
     /// Ends a running check that has timed out. Otherwise begins a check if no ping has arrived for long, or if the
     /// address may be wrong. Called once in each probe interval.
-    pub(super) fn review(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
+    pub(crate) fn review(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
         let (now, interval) = (cx.now(), cx.params.probe_interval);
         if !self.asked.is_empty() {
             self.conclude(cx, table, now.since(self.began_at) >= interval);

@@ -6,12 +6,12 @@ use super::anti_entropy::Witness;
 use super::listings::{answer_sums, listing_room};
 use super::reconnect::{Lost, Reconnect};
 use crate::bounded::MemberSlot;
-use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
+use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Sender, Timer};
 use crate::members::Members;
 use crate::members::join::targets::TargetKind;
 use crate::members::updates::apply::UpdateSource;
 use crate::types::Phase;
-use crate::wire::{Claim, Listing, RawSums, RawWant, State, Writer};
+use crate::wire::{Claim, Listing, RawSums, State};
 
 impl Members {
     /// Handles a peer's bucket sums. Answers with listings of the buckets that differ.
@@ -47,21 +47,6 @@ impl Members {
         }
     }
 
-    /// See `ProfileExchange::ask_for_unknown`.
-    pub(crate) fn ask_for_unknown(&mut self, cx: &mut Context, sender: Sender) {
-        self.exchange.ask_for_unknown(cx, &self.table, sender)
-    }
-
-    /// See `ProfileExchange::on_want`.
-    pub(crate) fn on_want(&mut self, cx: &mut Context, sender: Sender, wants: &[RawWant]) {
-        self.exchange.on_want(cx, &self.table, sender, wants)
-    }
-
-    /// See `ProfileExchange::write_profile_reply`.
-    pub(crate) fn write_profile_reply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
-        self.exchange.write_profile_reply(cx, &self.table, &self.suspicions, outgoing, writer)
-    }
-
     /// Returns the sums of all buckets of the member table.
     pub(crate) fn sums(&self) -> RawSums {
         RawSums { sums: core::array::from_fn(|bucket| self.fingerprint.bucket(bucket).into()) }
@@ -86,16 +71,6 @@ impl Members {
                 cx.push(self.table.outgoing(slot, Message::Sums));
             }
         }
-    }
-
-    /// See `Repair::compare_tables_soon`.
-    pub(crate) fn compare_tables_soon(&mut self, cx: &mut Context) {
-        self.repair.compare_tables_soon(cx, self.settle_time())
-    }
-
-    /// See `Repair::on_catch_up_timer`.
-    pub(crate) fn on_catch_up_timer(&mut self, cx: &mut Context) {
-        self.repair.on_catch_up_timer(cx, &self.table, &self.roster, self.settle_time())
     }
 
     /// Sends the due hellos to members that have gone.

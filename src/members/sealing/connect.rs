@@ -239,9 +239,4 @@ impl Members {
             (Some(_), _) => Some(SealDrop::UnknownKey),
         }
     }
-
-    /// See `Unopened::note_forgetting`.
-    pub(in crate::members) fn note_forgetting(&mut self, slot: MemberSlot) {
-        self.unopened.note_forgetting(Topology { table: &self.table, roster: &self.roster, zones: &self.zones }, slot);
-    }
 }

@@ -371,11 +371,11 @@ impl Members {
         claim: &Claim,
         instance: Option<(BootId, SocketAddr)>,
     ) {
-        self.join.predecessors.note(cx, claim.boot);
+        self.join.names.predecessors.note(cx, claim.boot);
         match cx.phase() {
             Phase::Joined => {}
             Phase::Joining => {
-                self.join.note_held(cx, claim.incarnation);
+                self.join.names.note_held(cx, claim.incarnation);
                 return;
             }
             Phase::Idle | Phase::Leaving | Phase::Left => return,
@@ -452,9 +452,8 @@ impl Members {
             cx.note_implausible_claim();
             return;
         }
-        if self.join.contest(cx, &self.table, claim, instance) {
-            self.begin_generation_above(cx, claim);
-        }
+        let next = self.join.names.contest(cx, &self.table, claim, instance);
+        self.defend_name(cx, next);
     }
 
     /// Refutes a claim about another instance with this node's name.

@@ -2,6 +2,7 @@
 //! keys. A [fold](Node::folding) must wait for them.
 
 use crate::context::{Outgoing, Sender};
+use crate::members::join::pages::write_page;
 use crate::members::messages::keys_kept;
 use crate::node::Node;
 use crate::node::extensions::ExtensionKind;
@@ -36,7 +37,7 @@ impl Node {
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
         let is_needed = || self.states.ended_era() > 0 || self.states.estimates.has_any() || has_absent();
         let has_notes = page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && is_needed();
-        self.members.write_page(&mut self.cx, outgoing, page, has_notes, writer);
+        write_page(&mut self.cx, &self.members.table, &self.members.suspicions, outgoing, page, has_notes, writer);
         if has_notes {
             self.states.write_fold_notes(&self.cx, &self.members, writer);
         }
@@ -54,7 +55,9 @@ impl Node {
     /// Copies from the member whose list this node is fetching which compactions of shared keys it has promised to
     /// accept, and which absent members may still hold writes.
     pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &FoldNotes<'_>) {
-        if self.cx.phase() != Phase::Joining && self.members.join.walk().is_none_or(|walk| walk.peer.1 != sender.boot) {
+        if self.cx.phase() != Phase::Joining
+            && self.members.join.walk().is_none_or(|walk| walk.peer.boot != sender.boot)
+        {
             self.cx.counters.late_answers += 1;
             return;
         }

@@ -5,10 +5,9 @@ use core::net::SocketAddr;
 use crate::context::{Sender, Timer};
 use crate::events::{Event, JoinRefusal, Notice};
 use crate::members::LOCAL_SLOT;
-use crate::members::join::applicants::{UNASKED, is_refusal};
+use crate::members::admission::applicants::{UNASKED, is_refusal};
 use crate::members::join::progress::JoinStep;
-use crate::members::join::targets::TargetKind;
-use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE};
+use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE, Supplier};
 use crate::node::Node;
 use crate::state::join::bootstrap::Copied;
 use crate::types::{DropReason, Phase, Refusal};
@@ -17,7 +16,7 @@ use crate::wire::{Cookie, Hello, RawCookie, SHOWS_STATE_VERSION, SeedStatus};
 impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
     pub(in crate::node) fn on_join(&mut self, seeds: &[SocketAddr]) -> Result<(), Refusal> {
-        self.members.add_seeds(&mut self.cx, seeds)?;
+        self.members.join.add_seeds(&mut self.cx, &self.members.table, seeds)?;
         if self.cx.phase() == Phase::Idle {
             self.members.set_phase(&mut self.cx, Phase::Joining);
             self.start_joining();
@@ -40,7 +39,7 @@ impl Node {
     pub(in crate::node) fn on_join_timer(&mut self) {
         let now = self.cx.now();
         if let Some(walk) = self.members.join.take_walk() {
-            self.members.retry_walk(&mut self.cx, walk);
+            self.members.join.retry_walk(&mut self.cx, &self.members.table, &self.members.roster, walk);
             return;
         }
         if self.cx.phase() == Phase::Joined {
@@ -50,12 +49,9 @@ impl Node {
         if self.cx.phase() != Phase::Joining || self.states.first_copy.is_walking() {
             return;
         }
-        match self.members.join.step {
+        match *self.members.join.step() {
             JoinStep::CheckNamesake { until } if now >= until => self.become_member(),
-            JoinStep::CheckNamesake { until } => {
-                self.members.join.send_hello_to_namesake(&mut self.cx);
-                self.cx.arm(Timer::Join, until.min(now + self.cx.params.hello_interval));
-            }
+            JoinStep::CheckNamesake { until } => self.members.join.check_namesake(&mut self.cx, until),
             JoinStep::Hellos { .. } | JoinStep::Walk(_) => self.send_hellos(),
         }
     }
@@ -74,8 +70,11 @@ impl Node {
     pub(in crate::node) fn on_hello(&mut self, sender: Sender, hello: Hello) -> Result<(), DropReason> {
         self.note_greeting(sender, &hello);
         let is_stranger = sender.slot.is_none() && sender.id != self.cx.me.id;
-        if is_stranger && hello.is_search() && !self.members.answers_search(&self.cx, &sender) {
-            return self.members.question_searcher(&mut self.cx, &sender);
+        if is_stranger
+            && hello.is_search()
+            && !self.members.join.answers_search(&self.cx, &self.members.table, &self.members.forgotten, &sender)
+        {
+            return self.members.join.question_searcher(&mut self.cx, &self.members.table, &sender);
         }
         let missing = self.members.missing_capacity_for(sender);
         let status = match self.cx.phase() {
@@ -84,7 +83,11 @@ impl Node {
                 None => return Ok(()),
             },
             Phase::Joining => SeedStatus::Joining,
-            Phase::Joined if self.members.is_refused(&self.cx, sender.id, sender.boot) => SeedStatus::Full,
+            Phase::Joined
+                if self.members.refusals.is_refused(&self.cx, &self.members.table, sender.id, sender.boot) =>
+            {
+                SeedStatus::Full
+            }
             Phase::Joined if missing.is_none() => SeedStatus::Joined,
             Phase::Joined => SeedStatus::Full,
             Phase::Idle | Phase::Leaving | Phase::Left => return Err(DropReason::NotRunning),
@@ -97,7 +100,7 @@ impl Node {
         let Some(cookie) = raw.get() else { return };
         let id = sender.id;
         if is_refusal(&cookie) && cookie.nonce == UNASKED {
-            self.members.on_refusal(&mut self.cx, sender);
+            self.members.admission.on_refusal(&mut self.cx, self.members.settle_time(), sender);
             return;
         }
         if !self.members.note_cookie(&mut self.cx, sender, cookie) {
@@ -114,7 +117,7 @@ impl Node {
             self.on_answer_of_namesake(sender, &cookie);
             return;
         }
-        self.members.note_held_by(&mut self.cx, &cookie);
+        self.members.join.names.note_held_by(&mut self.cx, &self.members.table, &cookie);
         if is_refusal(&cookie) {
             self.cx.notify(Notice::NotAdmitted { by: sender.addr });
         }
@@ -143,12 +146,11 @@ impl Node {
     fn become_member(&mut self) {
         debug_assert_eq!(self.cx.phase(), Phase::Joining, "only a joining node becomes a member");
         let own = self.members.table.get(LOCAL_SLOT).incarnation;
-        let held = self.members.join.highest_held.map_or(own, |held| held.max(own));
+        let held = self.members.join.names.highest_held().map_or(own, |held| held.max(own));
         let Some(incarnation) = held.max(self.states.last_written_generation(&self.cx, held)).next_life() else {
             return;
         };
-        debug_assert!(incarnation > held, "no other instance of this name may seem newer");
-        self.members.forget_cluster_if_moved();
+        self.members.join.forget_cluster_if_moved(&self.members.table);
         self.members.set_phase(&mut self.cx, Phase::Joined);
         let seed = self.witness_slot();
         self.rumors.begin_receiving_rumors(&mut self.cx, &self.members, seed);
@@ -175,7 +177,7 @@ impl Node {
         });
         let is_wanted = match self.cx.phase() {
             Phase::Joining => {
-                matches!(self.members.join.step, JoinStep::Hellos { .. }) && !self.states.first_copy.is_walking()
+                matches!(self.members.join.step(), JoinStep::Hellos { .. }) && !self.states.first_copy.is_walking()
             }
             // The member list is useless if the table has no room for any further member.
             Phase::Joined => {
@@ -186,7 +188,7 @@ impl Node {
         if !is_wanted || self.members.join.walk().is_some() {
             return;
         }
-        let peer = (sender.id, sender.boot, sender.addr);
+        let peer = Supplier { id: sender.id, boot: sender.boot, addr: sender.addr };
         let mut walk = MemberListWalk::new(peer, cookie.nonce, cookie.cookie);
         if self.cx.phase() == Phase::Joined {
             walk.pages = PAGES_AT_ONCE;
@@ -210,12 +212,8 @@ impl Node {
             self.cx.arm(Timer::Join, now + self.cx.params.hello_interval * NO_ROOM_WAIT);
             return;
         }
-        match self.members.join.namesake {
-            Some((addr, _)) if self.members.join.targets.add(addr, TargetKind::Namesake).is_some() => {
-                self.members.join.step = JoinStep::CheckNamesake { until: now + self.cx.params.conflict_wait };
-                self.cx.arm(Timer::Join, now);
-            }
-            Some(_) | None => self.become_member(),
+        if !self.members.join.begin_checking_namesake(&mut self.cx) {
+            self.become_member();
         }
     }
 
@@ -229,30 +227,30 @@ impl Node {
 
     pub(crate) fn end_walk(&mut self, walk: MemberListWalk) {
         let now = self.cx.now();
-        self.members.join.step = JoinStep::HELLOS;
+        self.members.join.take_walk();
         if self.cx.phase() == Phase::Joining {
-            self.life().change_source(|source| source.witness = Some(walk.peer.0));
+            self.life().change_source(|source| source.witness = Some(walk.peer.id));
         }
         match self.cx.phase() {
             Phase::Joining if self.states.first_copy.is_restored() => self.finish_joining(Copied::Part),
             Phase::Joining if self.members.join.cluster_has_state && self.members.roster.up_len() > 0 => {
                 self.cx.disarm(Timer::Join);
-                self.states.begin_state_walk(&mut self.cx, (walk.peer.1, walk.peer.2), walk.cookie);
+                self.states.begin_state_walk(&mut self.cx, (walk.peer.boot, walk.peer.addr), walk.cookie);
             }
             Phase::Joining => {
-                let supplier = self.members.table.find(walk.peer.0).map(|slot| self.members.table.get(slot));
+                let supplier = self.members.table.find(walk.peer.id).map(|slot| self.members.table.get(slot));
                 let shows_state = supplier.is_some_and(|member| member.protocol.1 >= SHOWS_STATE_VERSION);
                 self.finish_joining(if shows_state { Copied::All } else { Copied::Part });
             }
             Phase::Joined => {
-                self.note_witness(walk.peer.0);
+                self.note_witness(walk.peer.id);
                 // The member that sent the member list may not know this node. A ping introduces this node to it.
-                let slot = self.members.table.find(walk.peer.0);
+                let slot = self.members.table.find(walk.peer.id);
                 if let Some(slot) = slot {
                     self.members.introduce_unless_acked(&mut self.cx, slot);
                 }
-                if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.1) {
-                    self.members.join.want_again(walk.peer.2);
+                if slot.is_none_or(|slot| self.members.table.get(slot).boot != walk.peer.boot) {
+                    self.members.join.want_again(walk.peer.addr);
                 }
                 // Schedule the next hellos to the seeds at which no member is known yet.
                 self.cx.arm(Timer::Join, now + self.cx.params.hello_interval);

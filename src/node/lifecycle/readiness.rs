@@ -35,7 +35,7 @@ impl Node {
         let has_witness = self.cx.life.source().witness.is_some();
         self.states.begin_checking_ages(&mut self.cx, has_witness);
         let arrival = Arrival {
-            has_met_all_recalled: self.members.has_met_all_recalled(),
+            has_met_all_recalled: self.members.join.recall.has_met_all(),
             settle_time: self.members.settle_time(),
         };
         let store = &self.states.store;
@@ -97,7 +97,7 @@ impl Node {
         if self.readiness().is_some_and(|readiness| readiness.is_founder()) && self.witness_slot().is_none() {
             self.life().change_source(|source| source.witness = Some(id));
             // This node must know the size of its cluster before that member stops, also if the others are cut off.
-            self.members.compare_tables_soon(&mut self.cx);
+            self.members.repair.compare_tables_soon(&mut self.cx, self.members.settle_time());
         }
     }
 

@@ -5,8 +5,7 @@ use core::net::SocketAddr;
 use crate::bounded::MemberSlot;
 use crate::context::Sender;
 use crate::events::{Event, JoinRefusal, Notice};
-use crate::members::join::progress::JoinStep;
-use crate::members::join::seniority::SUCCESSOR_RANK;
+use crate::members::names::seniority::SUCCESSOR_RANK;
 use crate::members::table::missing::Departure;
 use crate::node::Node;
 use crate::types::Phase;
@@ -19,7 +18,7 @@ impl Node {
         if hello.is_search() {
             return None;
         }
-        let uptime_ms = self.members.join.rank_against(&self.cx, sender.boot);
+        let uptime_ms = self.members.join.names.rank_against(&self.cx, sender.boot);
         let own = Hello { uptime_ms, joined: self.cx.phase() == Phase::Joined, ..*hello };
         let keeps_name = own.outranks(self.cx.me.boot.as_u64(), hello, sender.boot.as_u64());
         let status = match self.cx.phase() {
@@ -28,7 +27,7 @@ impl Node {
             Phase::Joined | Phase::Joining => SeedStatus::Joining,
             Phase::Idle | Phase::Leaving | Phase::Left => return None,
         };
-        if !keeps_name && self.members.appeal(&mut self.cx, sender) {
+        if !keeps_name && self.appeal(sender) {
             return None;
         }
         let is_newer = hello.uptime_ms >= SUCCESSOR_RANK || self.is_clearly_older(hello.uptime_ms);
@@ -41,14 +40,27 @@ impl Node {
     /// A hello carries the uptime at the time of sending. So two nodes that started almost together may each claim to
     /// be older, and keep the name. The smaller boot id then wins.
     pub(super) fn on_answer_of_namesake(&mut self, sender: Sender, cookie: &Cookie) {
-        let both_keep_name = self.members.join.reported_conflict == Some((sender.boot, true));
+        let both_keep_name = self.members.join.names.has_kept_against(sender.boot);
         let keeps_name = match cookie.status {
             SeedStatus::Taken => both_keep_name && self.cx.me.boot < sender.boot,
             SeedStatus::Joining | SeedStatus::Joined | SeedStatus::Full => true,
         };
-        if cookie.status != SeedStatus::Taken || !self.members.appeal(&mut self.cx, sender) {
+        if cookie.status != SeedStatus::Taken || !self.appeal(sender) {
             self.end_conflict(sender, keeps_name, self.is_clearly_older(cookie.uptime_ms));
         }
+    }
+
+    /// Challenges a namesake before this node gives its name up. Returns `false` if it has done so already.
+    fn appeal(&mut self, sender: Sender) -> bool {
+        let Some(next) = self.members.join.names.appeal(&self.cx, &self.members.table, sender) else { return false };
+        self.members.defend_name(&mut self.cx, next);
+        true
+    }
+
+    /// Continues the wait for the answer of a namesake.
+    pub(in crate::node) fn on_contest_timer(&mut self) {
+        let next = self.members.join.names.on_timer(&mut self.cx, &self.members.table);
+        self.members.defend_name(&mut self.cx, next);
     }
 
     /// Whether this node has run for longer than a process with this uptime, by more than a datagram can travel.
@@ -59,13 +71,13 @@ impl Node {
     /// Reports the result of a name conflict, and acts on it. `is_newer` says whether the other process has got the name
     /// after this one.
     fn end_conflict(&mut self, sender: Sender, keeps_name: bool, is_newer: bool) {
-        let is_first = self.members.report_conflict(&mut self.cx, sender, keeps_name);
+        let is_first = self.members.join.names.report_conflict(&mut self.cx, &self.members.table, sender, keeps_name);
         if keeps_name {
-            self.members.win_contest(&mut self.cx, sender.boot.short());
-            return;
+            let next = self.members.join.names.win(&self.cx, &self.members.table, sender.boot.short());
+            return self.members.defend_name(&mut self.cx, next);
         }
         // A node that has replaced the other one loses only if it was replaced in turn.
-        let is_replaced = is_newer || self.members.join.rank_against(&self.cx, sender.boot) >= SUCCESSOR_RANK;
+        let is_replaced = is_newer || self.members.join.names.rank_against(&self.cx, sender.boot) >= SUCCESSOR_RANK;
         if is_replaced && self.cx.phase() == Phase::Joined {
             self.cx.notify(Notice::Replaced { by: sender.addr });
         }
@@ -82,16 +94,10 @@ impl Node {
         if was_member {
             self.forget_all_members();
             self.members.set_phase(&mut self.cx, Phase::Joining);
-            self.members.join.started_at = now;
         }
-        self.members.join.step = JoinStep::HELLOS;
+        self.members.join.give_up_name(by, was_member.then_some(now));
         // This node may be copying the replicated state of others, and would become a member after that.
         self.states.drop_state_walk(&mut self.cx);
-        self.members.join.namesake = None;
-        self.members.join.seniority.resign();
-        // The earlier answers of the seeds are outdated. With them, this node might found a cluster of its own.
-        self.members.join.targets.iter_mut().for_each(|target| target.answer = None);
-        self.members.join.targets.add_name_holder(by);
         // This node continues to send hellos to the node that keeps the name, which refuses each of them. Report only
         // the first refusal.
         if is_first || was_member {

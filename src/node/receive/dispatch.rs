@@ -60,7 +60,7 @@ impl Node {
             self.on_extensions(sender, sections);
         }
         if !self.cx.division.only_rumors {
-            self.members.ask_for_unknown(&mut self.cx, sender);
+            self.members.exchange.ask_for_unknown(&mut self.cx, &self.members.table, sender);
             self.finish_walk();
             self.states.finish_state_walk(&mut self.cx);
             self.serve_state_requests();
@@ -96,7 +96,7 @@ impl Node {
                 *is_fast |= is_fast_ping;
                 answered?;
                 if sender.slot.is_none() {
-                    self.members.tell_if_refused(&mut self.cx, *sender);
+                    self.members.refusals.tell_if_refused(&mut self.cx, &self.members.table, *sender);
                 }
                 return Ok(());
             }
@@ -114,21 +114,27 @@ impl Node {
             Section::Claims(claims) => self.apply_claims(claims, *via),
             Section::Profiles(profiles) => {
                 for profile in profiles {
-                    if self.members.admits(&mut self.cx, sender, &profile) {
+                    if self.members.refusals.admits(&mut self.cx, &self.members.table, sender, &profile) {
                         self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
                         self.report_changes();
                     }
                 }
             }
             Section::Cookie(raw) => self.on_cookie(*sender, raw),
-            Section::Page(raw) => *via = self.members.on_page(&mut self.cx, *sender, raw).unwrap_or(*via),
+            Section::Page(raw) => {
+                *via = self
+                    .members
+                    .join
+                    .on_page(&mut self.cx, &self.members.table, &self.members.roster, *sender, raw)
+                    .unwrap_or(*via)
+            }
             Section::Whois(raw) => {
                 self.members.on_whois(&mut self.cx, *sender, raw.counter.get());
-                self.members.recheck_admission(&mut self.cx);
+                self.members.admission.recheck(&mut self.cx, self.members.settle_time());
             }
             Section::Sums(raw) => self.members.on_sums(&mut self.cx, *sender, raw),
             Section::Listing(listing) => self.on_listing(*sender, &listing),
-            Section::Want(wants) => self.members.on_want(&mut self.cx, *sender, wants),
+            Section::Want(wants) => self.members.exchange.on_want(&mut self.cx, &self.members.table, *sender, wants),
             Section::StateSums(raw) => self.states.on_state_sums(&mut self.cx, &self.members, *sender, raw),
             Section::StateListing(listing) => {
                 self.states.on_state_listing(&mut self.cx, &self.members, *sender, &listing)
@@ -158,7 +164,7 @@ impl Node {
         let is_update = matches!(section, Section::Claims(_) | Section::Profiles(_));
         let is_barred = (is_update && matches!(via, UpdateSource::Gossip { .. }))
             || matches!(section, Section::PageRequest(_) | Section::StateWalk(_));
-        if is_barred && self.members.is_refused(&self.cx, sender.id, sender.boot) {
+        if is_barred && self.members.refusals.is_refused(&self.cx, &self.members.table, sender.id, sender.boot) {
             return Err(DropReason::UnknownSender);
         }
         Ok(())

@@ -68,7 +68,7 @@ impl Node {
     /// # Errors
     /// [`RestoreError`] says what to do. The node may hold a part of the snapshot then, so drop it.
     pub fn restore(&mut self, now: Instant, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
-        if self.cx.phase() != Phase::Idle || self.members.join.highest_held.is_some() {
+        if self.cx.phase() != Phase::Idle || self.members.join.names.highest_held().is_some() {
             return Err(RestoreError::Started);
         }
         self.set_now(now);
@@ -88,7 +88,7 @@ impl Node {
         self.states.end_restore(&mut self.cx);
         self.members.set_phase(&mut self.cx, Phase::Idle);
         self.cx.counters = counters;
-        self.members.sort_recalled();
+        self.members.join.recall.sort(&self.members.table);
         if let Some(snapshots) = &mut self.snapshots {
             let status = &mut snapshots.status;
             (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
@@ -136,9 +136,9 @@ impl Node {
     }
 
     fn restore_own(&mut self, own: &RawOwn) {
-        self.members.join.highest_held = Some(Incarnation::new(own.generation.get(), 0));
+        self.members.join.names.note_own(Incarnation::new(own.generation.get(), 0));
         for short in own.instances.iter().take(usize::from(own.instance_count)) {
-            self.members.join.predecessors.note(&self.cx, short.get());
+            self.members.join.names.predecessors.note(&self.cx, short.get());
         }
         // If the configuration names another key than at the last start, it is newer than the snapshot.
         if self.members.sender_key_id() == KeyId::new(own.configured_key) {
@@ -153,7 +153,7 @@ impl Node {
                 Kind::Member => {
                     let known = member_of(&record)?;
                     if known.id != self.cx.me.id {
-                        self.members.recall(known);
+                        self.members.join.recall.add(known);
                         if known.presence == Presence::Up {
                             self.states.estimates.add_witness(known.id, known.boot);
                         }

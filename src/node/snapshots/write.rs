@@ -114,7 +114,7 @@ impl Node {
             debug_assert!(snapshots.records.len() <= records_len_max(&self.cx.params.limits), "nothing is allocated");
         };
         let store = &self.states.store;
-        let members = self.members.known_count();
+        let members = self.members.join.recall.known_count(&self.members.table, &self.members.forgotten);
         let held = snapshot_len(store.len() as usize, store.bytes_used(), store.log_count() as usize, members);
         let is_outrun = writing.discarded + writing.len > BEHIND_FACTOR * held as u64;
         let is_behind = !is_last && (is_outrun || writing.step == Step::Ended);
@@ -154,7 +154,9 @@ impl Node {
         let out = &mut snapshots.records;
         match writing.step {
             Step::Members(cursor) => {
-                let Some((known, next)) = self.members.next_known(cursor) else {
+                let Some((known, next)) =
+                    self.members.join.recall.next_known(&self.members.table, &self.members.forgotten, cursor)
+                else {
                     writing.step = Step::State;
                     return;
                 };
@@ -183,7 +185,7 @@ impl Node {
 
     /// Writes the final records, once the pages of the snapshot equal the store.
     fn write_last_records(&mut self, snapshots: &mut Snapshots, wall_ms: u64) {
-        let shorts = self.members.join.predecessors.with(self.cx.me.boot.short());
+        let shorts = self.members.join.names.predecessors.with(self.cx.me.boot.short());
         let own = RawOwn {
             generation: self.members.table.get(LOCAL_SLOT).incarnation.generation().into(),
             was_handed_over: u8::from(snapshots.is_last && self.has_handed_over()),

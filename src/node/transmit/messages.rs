@@ -30,11 +30,13 @@ impl Node {
                 self.write_keys_kept(writer);
             }
             Message::Hello { nonce } => {
-                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce, outgoing.to));
+                let hello =
+                    RawHello::new(&self.members.join.own_hello(&self.cx, &self.members.table, nonce, outgoing.to));
                 self.cx.put(writer, Kind::Hello, &hello);
             }
             Message::Challenge { nonce, .. } => {
-                let hello = RawHello::new(&self.members.own_hello(&self.cx, nonce, outgoing.to));
+                let hello =
+                    RawHello::new(&self.members.join.own_hello(&self.cx, &self.members.table, nonce, outgoing.to));
                 self.cx.put(writer, Kind::Hello, &hello);
             }
             Message::Cookie { nonce, asker, status } => self.members.write_cookie(
@@ -61,7 +63,13 @@ impl Node {
                 self.members.write_listing(&mut self.cx, outgoing, (first, last), writer)
             }
             Message::Want => self.members.exchange.write_wants(&mut self.cx, writer),
-            Message::ProfileReply => self.members.write_profile_reply(&mut self.cx, outgoing, writer),
+            Message::ProfileReply => self.members.exchange.write_profile_reply(
+                &mut self.cx,
+                &self.members.table,
+                &self.members.suspicions,
+                outgoing,
+                writer,
+            ),
             Message::Rumors => {
                 if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
                     self.rumors.write_push(&mut self.cx, &self.members, slot, writer);

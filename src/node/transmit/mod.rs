@@ -46,7 +46,7 @@ impl Node {
         let unknown = slot.is_none_or(|slot| self.members.may_be_unknown_to(self.cx.now(), slot));
         let counter = self.cx.next_packet_counter();
         let header = self.header(message, unknown, boot, counter);
-        let room = self.members.datagram_room(&self.cx, slot, message);
+        let room = self.members.paths.datagram_room(&self.cx, &self.members.table, slot, message);
         let mut writer = Writer::sealed_by(self.members.key_for(message).map(Key::id), buf, room, &header)?;
         if event_loop > 0 {
             writer.set_event_loop(event_loop);

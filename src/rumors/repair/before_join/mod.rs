@@ -210,8 +210,7 @@ fn is_predecessor(cx: &Context, record: &Origin) -> bool {
 /// Whether an origin is an earlier instance of this node, and the member tables confirm that this node has succeeded
 /// it. This overrides the ages of its rumors, which are too low if a paused member has forwarded them.
 fn was_replaced(cx: &Context, members: &Members, record: &Origin) -> bool {
-    let join = &members.join;
-    is_predecessor(cx, record) && !join.predecessors.is_empty() && join.reported_conflict.is_none()
+    is_predecessor(cx, record) && members.join.names.has_succeeded()
 }
 
 /// Whether the member table holds this instance of an origin, or may have held it.

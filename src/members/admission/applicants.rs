@@ -6,7 +6,7 @@
 //!
 //! A refused node is treated like one for which the table is full, which members of all versions understand. Its pings
 //! are answered, so that it accuses nobody. Each answer comes with a refusal, which makes it leave. Older members ignore
-//! that, and depend on their [admission check](super::admission), which asks members that may not have seen the profile.
+//! that, and depend on their [admission check](super::check), which asks members that may not have seen the profile.
 
 use crate::bounded::boxed_slice;
 use crate::config::{Applicant, Params};

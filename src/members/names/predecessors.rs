@@ -23,12 +23,12 @@ impl Predecessors {
     }
 
     /// Returns the short boot ids.
-    pub(super) fn iter(&self) -> impl Iterator<Item = u16> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = u16> {
         self.0.iter().copied()
     }
 
     /// Removes the instances that `others` has.
-    pub(super) fn remove_all(&mut self, others: &Self) {
+    pub(crate) fn remove_all(&mut self, others: &Self) {
         self.0.retain(|boot| !others.contains(*boot));
     }
 

@@ -77,7 +77,7 @@ impl Admission {
     ///
     /// A refusal counts only if its sender has at least `own_slots` members up, the size of this node's table.
     /// Otherwise the sender just has a smaller table, and other members may still have a slot.
-    pub(super) fn take_answer(&mut self, cookie: &Cookie, by: SocketAddr, own_slots: u32) -> bool {
+    pub(crate) fn take_answer(&mut self, cookie: &Cookie, by: SocketAddr, own_slots: u32) -> bool {
         let nonce = cookie.nonce;
         let Some(asked) = self.check.nonces.iter_mut().find(|asked| **asked == nonce && nonce != 0) else {
             return false;
@@ -106,30 +106,30 @@ impl Admission {
     }
 
     /// Makes this node stop when it has left, instead of joining again, because the user has told it to leave.
-    pub(in crate::members) fn leave_for_good(&mut self) {
+    pub(crate) fn leave_for_good(&mut self) {
         debug_assert!(self.rejoins_after_leaving(), "otherwise it ends anyway");
         self.giving_up = GivingUp::No;
     }
 
     /// Whether this node was a member, but has left because the other members had no slot for it.
-    pub(in crate::members) fn gave_up(&self) -> bool {
+    pub(crate) fn gave_up(&self) -> bool {
         self.giving_up == GivingUp::Left
     }
 
     /// Plans to check that the other members have room for this new node at `known_from`, when all should know it.
-    pub(super) fn schedule(&mut self, cx: &mut Context, known_from: Instant) {
+    pub(crate) fn schedule(&mut self, cx: &mut Context, known_from: Instant) {
         *self = Self { known_from, was_refused: self.was_refused, ..Self::default() };
         cx.arm(Timer::Admission, known_from);
     }
 
     /// Whether this node has joined so recently that it still checks whether the others have room for it.
-    pub(in crate::members) fn is_recent(&self, now: Instant, settle: Span) -> bool {
+    pub(crate) fn is_recent(&self, now: Instant, settle: Span) -> bool {
         now.since(self.known_from) < settle * CHECKED_FOR
     }
 
     /// Whether the program of a member has refused this node. It then introduces itself to its seeds when it joins
     /// again. Otherwise they might never see its profile, and let it in again and again.
-    pub(super) const fn was_refused(&self) -> bool {
+    pub(crate) const fn was_refused(&self) -> bool {
         self.was_refused
     }
 
@@ -179,7 +179,7 @@ impl Admission {
 
     /// Evaluates whether the asked members have room for this node. Returns whether it must leave, because most
     /// have none. Asks again if in doubt.
-    pub(super) fn evaluate(&mut self, cx: &mut Context, table: &Table, roster: &Roster) -> bool {
+    pub(crate) fn evaluate(&mut self, cx: &mut Context, table: &Table, roster: &Roster) -> bool {
         let most_refuse = self.check.refused > self.check.admitted;
         if let (Some(refused_by), true) = (self.check.refused_by, most_refuse) {
             self.giving_up = GivingUp::Leaving { refused_by };
