@@ -153,7 +153,7 @@ impl Node {
                 continue;
             }
             let awaited = members.zones.get(slot).and_then(|zone| zone.awaited_newcomer(cx.now()));
-            if let Some((_, until)) = awaited.filter(|_| !members.zones.is_unreachable(slot)) {
+            if let (Some((_, until)), false) = (awaited, members.zones.is_unreachable(slot)) {
                 cx.arm_earlier(Timer::Zones, until);
                 continue;
             }

@@ -78,7 +78,7 @@ impl Lane {
         let (params, members, question) = (&env.cx.params, env.members, self.question_mut(nth));
         (question.open, question.undelivered) = (question.open + 1, question.undelivered + 1);
         let OwnQuestion { payload, unsent, near_wait, is_over, .. } = *question;
-        let wait = measured_wait(params, members, slot).or(near_wait.filter(|_| !members.zones.is_far(slot)));
+        let wait = measured_wait(params, members, slot).or(if members.zones.is_far(slot) { None } else { near_wait });
         let repeat_ms = wait.unwrap_or(params.ack_prior).as_millis().clamp(1, u16::MAX.into()) as u16;
         let peer = Peer::at(members, slot);
         let index =

@@ -62,7 +62,7 @@ pub(crate) struct Questions {
 
 /// Returns the limits of the program's lane, unless the node has no questions.
 fn limits(params: &Params) -> Option<&QuestionLimits> {
-    params.questions.as_ref().filter(|_| params.newest_protocol >= QUESTIONS_VERSION)
+    if params.newest_protocol >= QUESTIONS_VERSION { params.questions.as_ref() } else { None }
 }
 
 /// Returns the number of statuses that can wait to be sent. A node without questions only says that it has no handler.

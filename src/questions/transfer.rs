@@ -197,7 +197,7 @@ impl Lane {
 
     /// Returns the bytes of a piece that [`Lane::next_section`] has just returned.
     pub(super) fn bytes_of(&self, piece: &NextPiece) -> &[u8] {
-        let Some(index) = self.find(piece.head.from.get()).filter(|_| piece.is_announcement == 0) else { return &[] };
+        let (Some(index), 0) = (self.find(piece.head.from.get()), piece.is_announcement) else { return &[] };
         let buffer = if self.answers(index) { &self.sent_answers } else { &self.sent_questions };
         let rest = &buffer.get(self.exchanges[index as usize].payload)[usize::from(piece.head.index) * PIECE..];
         &rest[..rest.len().min(PIECE)]

@@ -221,13 +221,14 @@ impl Probes {
     /// Returns the probe at an index, if one is in flight there.
     #[must_use]
     pub fn get(&self, index: u32) -> Option<&Probe> {
-        self.probes.get(index as usize).filter(|_| self.busy & (1 << index) != 0)
+        let probe = self.probes.get(index as usize)?;
+        (self.busy & (1 << index) != 0).then_some(probe)
     }
 
     /// Returns a mutable reference to the probe at an index, if one is in flight there.
     pub fn get_mut(&mut self, index: u32) -> Option<&mut Probe> {
-        let busy = self.busy;
-        self.probes.get_mut(index as usize).filter(|_| busy & (1 << index) != 0)
+        let probe = self.probes.get_mut(index as usize)?;
+        (self.busy & (1 << index) != 0).then_some(probe)
     }
 
     /// Returns the nonce of one step of the probe at an index.

@@ -233,7 +233,7 @@ impl UpdateQueue {
     /// cluster, many duplicates come from the same few senders. If all counted, this node would stop too early, and
     /// gossip would miss some members.
     pub fn note_received(&mut self, slot: MemberSlot, limits: [u32; 2], priority: UpdatePriority) {
-        let Some((form, times)) = self.get(slot).filter(|_| self.quiet_after > 0) else { return };
+        let (Some((form, times)), 1..) = (self.get(slot), self.quiet_after) else { return };
         match (form, priority) {
             (Form::Claim, UpdatePriority::Refutation)
                 if times >= self.piggyback_start && self.piggyback_start < self.quiet_after => {}
@@ -303,7 +303,8 @@ mod tests {
     fn datagram(queue: &mut UpdateQueue, form: Form, room: usize, limit: u32) -> Vec<MemberSlot> {
         queue.begin_burst();
         let mut sent = Vec::new();
-        while let Some((slot, _)) = queue.least_sent(form).filter(|_| sent.len() < room) {
+        while sent.len() < room {
+            let Some((slot, _)) = queue.least_sent(form) else { break };
             queue.note_sent(slot, [limit; 2], UpdatePriority::Refutation);
             sent.push(slot);
         }

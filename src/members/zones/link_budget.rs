@@ -30,7 +30,10 @@ impl Zones {
     /// members of a zone may ask at once, so the part of the burst that questions take must be small.
     #[must_use]
     pub fn spare_at(&self, slot: MemberSlot) -> Instant {
-        let Some(zone) = self.get(slot).filter(|_| self.is_far(slot)) else { return Instant::ZERO };
+        if !self.is_far(slot) {
+            return Instant::ZERO;
+        }
+        let Some(zone) = self.get(slot) else { return Instant::ZERO };
         let burst = ADVANCE_MAX.max(self.time_on_link(zone, BURST_BYTES));
         Instant::ZERO + zone.busy_until.since(Instant::ZERO + burst / 4)
     }

@@ -48,7 +48,10 @@ impl RepairLottery {
     /// Returns whether this node may begin a repair with the member at `slot` now. It always may if the link to the
     /// member has no limit. It may not begin a comparison while it exceeds its share of the link.
     pub fn draw(&mut self, now: Instant, rng: &mut Rng, zones: &Zones, slot: MemberSlot, kind: RepairKind) -> bool {
-        let Some(at) = zones.position(slot).filter(|_| zones.is_limited(slot)) else { return true };
+        if !zones.is_limited(slot) {
+            return true;
+        }
+        let Some(at) = zones.position(slot) else { return true };
         let zone = &zones.all()[at];
         // Waiting raises the chance to begin a comparison only up to the average time between two pings to the zone.
         let comparison = (DATAGRAM_BYTES + BURST_BYTES, zone.link.interval / zone.link.fanout.max(1));

@@ -58,8 +58,10 @@ impl Node {
     /// fence.
     #[must_use]
     pub fn fence_deadline(&self) -> Instant {
-        let fences = self.fences.as_ref().filter(|_| self.cx.phase() == Phase::Joined);
-        fences.map_or(Instant::ZERO, |fences| fences.valid_until)
+        match &self.fences {
+            Some(fences) if self.cx.phase() == Phase::Joined => fences.valid_until,
+            Some(_) | None => Instant::ZERO,
+        }
     }
 
     /// Returns whether a member may hold a valid fence now. `false` means that a majority of the voters has confirmed

@@ -40,7 +40,7 @@ impl Node {
         let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_fast: false };
         let mut has_extensions = false;
         for section in sections {
-            if let Some(kind) = section.kind().filter(|_| counts) {
+            if let (true, Some(kind)) = (counts, section.kind()) {
                 self.cx.counters.received_one(kind);
             }
             let processed = self.on_section(&sender, &section, &mut seen);
@@ -213,7 +213,7 @@ impl Node {
     /// Applies a peer's anti-entropy listing: one claim for each member in a range of ids. Requests the full records
     /// (profiles) that this node lacks, and sends those that the peer lacks.
     fn on_listing(&mut self, sender: Sender, listing: &Listing<'_>) {
-        let Some(slot) = sender.slot.filter(|_| self.cx.phase() == Phase::Joined) else { return };
+        let (Some(slot), Phase::Joined) = (sender.slot, self.cx.phase()) else { return };
         self.members.exchange.begin_listing(&mut self.cx);
         let source = UpdateSource::TableCopy { holder: sender.id, spread: true };
         for claim in listing.claims.iter().filter_map(crate::wire::RawClaim::get) {

@@ -52,12 +52,14 @@ impl Node {
             writer.set_event_loop(event_loop);
         }
         self.write_message(outgoing, unknown, &mut writer);
-        // Only the first event loop of the receiver handles membership updates.
-        if let Some(slot) = slot.filter(|_| message.carries_updates() && event_loop == 0) {
-            self.fill(&mut writer, slot, message);
-        }
-        if let Some(slot) = slot.filter(|_| writer.needed() > room) {
-            self.members.request_longer_datagrams(&mut self.cx, slot, writer.needed());
+        if let Some(slot) = slot {
+            // Only the first event loop of the receiver handles membership updates.
+            if message.carries_updates() && event_loop == 0 {
+                self.fill(&mut writer, slot, message);
+            }
+            if writer.needed() > room {
+                self.members.request_longer_datagrams(&mut self.cx, slot, writer.needed());
+            }
         }
         if writer.is_empty() {
             return None;

@@ -74,7 +74,7 @@ impl<'a> Piece<'a> {
 
 impl<'a> Body<'a> for Piece<'a> {
     fn read(count: u8, body: &'a [u8]) -> Option<Self> {
-        Self::parse(body).filter(|_| count == 1)
+        if count == 1 { Self::parse(body) } else { None }
     }
 
     /// Returns whether the piece lies within the payload, and is complete.

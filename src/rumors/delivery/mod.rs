@@ -34,7 +34,8 @@ impl Rumors {
         let complete = self.origins.get(origin).window.complete();
         let is_too_early =
             cx.params.rumor_start == RumorStart::Now && self.before_join.is_before_join(cx, entry.published_at);
-        match self.subscriptions.order(entry.topic).filter(|_| !is_too_early) {
+        let order = if is_too_early { None } else { self.subscriptions.order(entry.topic) };
+        match order {
             Some(Order::Origin) if sequence > complete => {
                 self.store.get_mut(index).held = true;
                 let record = self.origins.get_mut(origin);

@@ -58,7 +58,7 @@ impl LossReports {
         // In a small cluster, fewer failed requests suffice: with the loss reports, as many as there are other members.
         let refusals_needed = others.saturating_sub(reports_needed).min(u32::from(REFUSALS_ENOUGH));
         let is_enough = u32::from(self.count) >= reports_needed && u32::from(refusals) >= refusals_needed;
-        self.of_origin().filter(|_| is_enough)
+        if is_enough { self.of_origin() } else { None }
     }
 }
 

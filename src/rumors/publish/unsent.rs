@@ -42,7 +42,7 @@ impl Rumors {
     /// gossip round. Those that another member has confirmed do not count, and none does if no other member is up.
     pub(crate) fn unsent_up_to(&self, cx: &Context, members: &Members, last: u64) -> u32 {
         let own = self.origins.find(cx.me.id, cx.me.boot.tag());
-        let Some(own) = own.filter(|_| members.roster.up_len() > 0) else { return 0 };
+        let (Some(own), 1..) = (own, members.roster.up_len()) else { return 0 };
         let after = self.confirmed.sequence.max(self.last_own().saturating_sub(self.store.len().into()));
         let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
         let for_rounds = (after + 1..=last).filter_map(|sequence| self.store.find(own, sequence)).filter(awaits_round);

@@ -362,7 +362,7 @@ impl Rumors {
         let pause_cutoff = now - stream_pause_max(cx);
         let record = self.origins.get_mut(origin);
         // A member that only supplies missing rumors does not become the parent in a stream's tree.
-        let from = rumor.sender.filter(|_| !was_missing).map(|slot| (slot, rumor.hops));
+        let from = if was_missing { None } else { rumor.sender.map(|slot| (slot, rumor.hops)) };
         record.note_rumor(now, rumor.published_at, pause_cutoff, from);
         let lacks_none = record.lacks_none();
         let amount = self.fresh_origins.add(origin, record);
@@ -416,7 +416,7 @@ impl Rumors {
             let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));
             let Some(origin) = found.flatten() else { continue };
             let record = self.origins.get_mut(origin);
-            if let Some(slot) = sender.slot.filter(|_| record.links.is_stream()) {
+            if let (Some(slot), true) = (sender.slot, record.links.is_stream()) {
                 record.links.prune(slot);
             }
             for sequence in ids.sequences() {

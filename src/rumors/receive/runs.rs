@@ -324,7 +324,10 @@ impl<'a> Run<'a> {
     fn accept_of_any_origin(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
         self.fill(rumors, |rumor| {
             let id = rumor.id();
-            let (slot, origin) = origins.find_mut(id.origin, id.boot).filter(|_| id.origin != conditions.own_id)?;
+            let (slot, origin) = origins.find_mut(id.origin, id.boot)?;
+            if id.origin == conditions.own_id {
+                return None;
+            }
             conditions.mark_if_usual(rumor, slot, &mut origin.window)
         });
     }

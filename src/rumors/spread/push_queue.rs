@@ -197,15 +197,15 @@ impl PushQueue {
     /// Returns `None` if there is no batch, or if it has no peers.
     #[must_use]
     pub fn next(&self) -> Option<(MemberSlot, &[u32])> {
-        let peer = self.peers.get(self.current_peer).filter(|_| self.has_batch())?;
-        Some((peer.slot, &self.all()[self.handled..self.batch_len]))
+        let peer = self.peers.get(self.current_peer)?;
+        self.has_batch().then(|| (peer.slot, &self.all()[self.handled..self.batch_len]))
     }
 
     /// Returns the count and the encoded bytes of the first rumors of the batch. Returns `None` unless they were
     /// encoded at `now`, and nothing of the batch was sent to the current peer yet.
     #[must_use]
     pub fn written_rumors(&self, now: Instant) -> Option<(u8, &[u8])> {
-        self.head.get(now).filter(|_| self.handled == 0)
+        if self.handled == 0 { self.head.get(now) } else { None }
     }
 
     /// Keeps the bytes of the first `count` rumors of [`PushQueue::next`], if a later peer may reuse them.
@@ -262,7 +262,7 @@ impl PushQueue {
     /// Returns the oldest rumor in the queue.
     #[must_use]
     pub fn oldest(&self) -> Option<u32> {
-        self.rumors.get(self.begin).copied().filter(|_| !self.is_empty())
+        if self.is_empty() { None } else { self.rumors.get(self.begin).copied() }
     }
 
     /// Removes the oldest rumor from the queue, and from the current batch.

@@ -184,7 +184,7 @@ impl RumorStore {
     /// Unused bytes in between are included.
     #[must_use]
     pub fn bytes_used(&self) -> u32 {
-        let Some(oldest) = self.entries.get(self.oldest).filter(|_| self.len > 0) else { return 0 };
+        let (Some(oldest), 1..) = (self.entries.get(self.oldest), self.len) else { return 0 };
         let tail = oldest.offset as usize;
         (if self.head > tail { self.head - tail } else { self.bytes.len() - tail + self.head }) as u32
     }

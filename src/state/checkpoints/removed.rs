@@ -29,7 +29,7 @@ impl States {
     /// Ends the absence of a member, if the entry in a slot says that it was removed.
     pub(in crate::state) fn apply_removal(&mut self, slot: EntrySlot) {
         let id = self.store.key(slot).strip_prefix(PREFIX).and_then(|id| id.try_into().ok()).map(u64::from_le_bytes);
-        if let Some(id) = id.filter(|_| !self.store.get(slot).is_shared()) {
+        if let (Some(id), false) = (id, self.store.get(slot).is_shared()) {
             // If there is no room, the absence ends after `down_retention`.
             let _is_noted = self.requests.removed.try_push(NodeId::from_u64(id));
         }

@@ -107,14 +107,17 @@ impl Checkpoint {
         let record = store.log(log);
         let seal = store.find(record.owner, SEAL_KEY)?;
         let is_complete = store.get(seal).log() == log && store.get(seal).version() <= record.complete;
-        Some(Self { id: record.id(), log, seal: Seal::read(store.value(seal)).filter(|_| is_complete)? })
+        is_complete.then_some(Self { id: record.id(), log, seal: Seal::read(store.value(seal))? })
     }
 
     /// Returns the record with this index in the checkpoint's list of source logs.
     #[must_use]
     pub fn line(&self, store: &Store, index: u32) -> Option<Line> {
+        if index >= self.seal.lines {
+            return None;
+        }
         let (entry, nth) = (index / self.seal.lines_in_entry, index % self.seal.lines_in_entry);
-        let slot = store.find(self.id.owner, &manifest_key(entry)).filter(|_| index < self.seal.lines)?;
+        let slot = store.find(self.id.owner, &manifest_key(entry))?;
         store.value(slot).chunks_exact(Line::LEN).nth(nth as usize)?.first_chunk().map(Line::from_bytes)
     }
 

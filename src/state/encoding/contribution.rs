@@ -179,7 +179,7 @@ impl<'a> Contribution<'a> {
         let mut total = None;
         self.stamps.chunks_exact(Stamp::LEN).filter_map(move |raw| {
             let stamp = Stamp::from_bytes(raw.first_chunk()?);
-            let marked = raw[4..].first_chunk().filter(|_| stamp.version == 0 && raw[0] == TOTAL_MARK);
+            let marked = if stamp.version == 0 && raw[0] == TOTAL_MARK { raw[4..].first_chunk() } else { None };
             let total = core::mem::replace(&mut total, marked.map(|bytes| i64::from_le_bytes(*bytes)));
             (stamp.version > 0).then_some(Target { stamp, total })
         })
@@ -189,7 +189,7 @@ impl<'a> Contribution<'a> {
     #[must_use]
     pub fn since(&self) -> Option<u64> {
         let since = self.content.get(AMOUNT..)?.try_into().ok().map(u64::from_le_bytes);
-        since.filter(|_| self.head.rule == MergeRule::Counter && !self.has_stamps())
+        if self.head.rule == MergeRule::Counter && !self.has_stamps() { since } else { None }
     }
 
     /// If the key is a counter: returns the sum of what the writer has added and of the amounts in all copies.

@@ -156,7 +156,7 @@ impl<'b> ElementsWriter<'b> {
     /// Writes an element, and the generation and the version of the write that added it. Returns `None` if it does not
     /// fit, or if a removal was written already, because all elements come first.
     pub fn add_element(&mut self, (generation, tag): (u32, u32), element: &[u8]) -> Option<()> {
-        let len = u8::try_from(element.len()).ok().filter(|_| self.buf[1] == 0)?;
+        let (Ok(len), 0) = (u8::try_from(element.len()), self.buf[1]) else { return None };
         self.buf[0] = self.buf[0].checked_add(1)?;
         self.append(&generation.to_le_bytes())?;
         self.append(&tag.to_le_bytes())?;
@@ -171,7 +171,10 @@ impl<'b> ElementsWriter<'b> {
             return Some(());
         }
         // One byte stays free for `EXACT_REMOVALS`.
-        self.buf[1] = self.buf[1].checked_add(1).filter(|_| self.len + 16 < self.buf.len())?;
+        if self.len + 16 >= self.buf.len() {
+            return None;
+        }
+        self.buf[1] = self.buf[1].checked_add(1)?;
         self.append(&dot.owner.as_u64().to_le_bytes())?;
         self.append(&dot.generation.to_le_bytes())?;
         self.append(&dot.tag.to_le_bytes())

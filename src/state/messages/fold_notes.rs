@@ -126,7 +126,7 @@ impl States {
             stands_for_more: stands_for_more.into(),
         };
         let has_more = absent().nth(NAMED_MAX).is_some() || members.absences.has_unlisted(cx);
-        let latest = absent().max_by_key(|(_, since)| *since).filter(|_| has_more);
+        let latest = if has_more { absent().max_by_key(|(_, since)| *since) } else { None };
         // A section needs at least one record, so list this node. The joiner never regards it as absent.
         let own = RawAbsence { age_ms: u32::from(self.estimates.has_any()).into(), ..raw((cx.me.id, now), false) };
         let named = core::iter::once(own).chain(absent().take(NAMED_MAX).map(|named| raw(named, false)));

@@ -73,9 +73,9 @@ impl Records {
         let entry = &self.entries[slot.index()];
         debug_assert!(entry.is_held(), "a superseded entry has no key and no value");
         let text = self.arena.get(entry.text_offset);
-        let (ttl_ms, text) = match text.split_first_chunk::<TTL_LEN>().filter(|_| entry.has_ttl()) {
-            Some((ttl_ms, text)) => (u32::from_le_bytes(*ttl_ms), text),
-            None => (0, text),
+        let (ttl_ms, text) = match text.split_first_chunk::<TTL_LEN>() {
+            Some((ttl_ms, text)) if entry.has_ttl() => (u32::from_le_bytes(*ttl_ms), text),
+            Some(_) | None => (0, text),
         };
         let (key, value) = text.split_at(usize::from(entry.key_len).min(text.len()));
         (ttl_ms, key, value)
