@@ -40,6 +40,7 @@ pub(crate) use keys::tapped::TappedKeys;
 pub use keys::write::Write;
 pub use shared::values::{SharedContribution, SharedValue};
 pub use shared::{SharedOp, SharedWrite};
+pub(crate) use spread::receive_pages::PageResult;
 pub use store::Stamp;
 pub use surveys::survey::{Coverage, Inability};
 

@@ -3,6 +3,7 @@
 use crate::context::Sender;
 use crate::members::updates::apply::UpdateSource;
 use crate::node::Node;
+use crate::state::PageResult;
 use crate::state::messages::state_piece::StatePiece;
 use crate::types::{DropReason, Phase};
 use crate::wire::{Datagram, Listing, RawClaim, Section, Sections};
@@ -17,18 +18,12 @@ struct Seen {
 }
 
 impl Node {
-    /// Passes the sections of a datagram to the components, and reports if the state had no room for their content.
-    /// Returns whether the datagram belongs to fast suspicion.
+    /// Passes the sections of a datagram to the components. Returns whether it belongs to fast suspicion.
     pub(super) fn dispatch(&mut self, datagram: &Datagram<'_>, sender: &mut Sender, sections: Sections<'_>) -> bool {
         // Each event loop counts the sections that are addressed to it. The first one also counts those that it passes
         // on.
         let counts = !self.cx.division.only_rumors || datagram.event_loop() == self.cx.division.part.index();
-        let refused_before = self.cx.counters.state_refused;
         let is_fast = self.on_sections(*sender, sections, counts);
-        if self.cx.counters.state_refused > refused_before {
-            self.life().change_source(|source| source.has_refused_entry = true);
-            self.states.report_full_state(&mut self.cx, &self.members, sender.id);
-        }
         // A section may have removed the sender from the table, and a later one may have added it again.
         sender.slot = self.members.table.present_slot(sender);
         is_fast
@@ -141,8 +136,8 @@ impl Node {
             }
             Section::StateWants(wants) => self.states.on_state_wants(&mut self.cx, *sender, wants),
             Section::StatePage(page) => {
-                self.states.on_state_page(&mut self.cx, &self.members, *sender, &page);
-                self.serve_state_requests();
+                let result = self.states.on_state_page(&mut self.cx, &self.members, *sender, &page);
+                self.after_page(sender, result);
             }
             Section::StateSpan(span) => {
                 self.states.on_state_span(&mut self.cx, *sender, span);
@@ -228,8 +223,17 @@ impl Node {
         if let Err(reason) = self.admit_data(&sender) {
             return self.cx.counters.count_drop(reason);
         }
-        self.states.on_state_piece(&mut self.cx, &self.members, sender, piece);
-        self.serve_state_requests();
+        let result = self.states.on_state_piece(&mut self.cx, &self.members, sender, piece);
+        self.after_page(&sender, result);
         self.states.continue_fetching(&mut self.cx, &self.members);
+    }
+
+    /// Reports if the state had no room for a page, and carries out the requests that the page has caused.
+    fn after_page(&mut self, sender: &Sender, result: PageResult) {
+        if result == PageResult::NoRoom {
+            self.life().change_source(|source| source.has_refused_entry = true);
+            self.states.report_full_state(&mut self.cx, &self.members, sender.id);
+        }
+        self.serve_state_requests();
     }
 }

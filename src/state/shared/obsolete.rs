@@ -288,10 +288,7 @@ impl States {
         let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
         let written =
             self.write_to_log(cx, members, self.store.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
-        if written.is_err() {
-            cx.counters.state_refused += 1;
-            self.first_copy.note_refusal();
-        }
+        cx.counters.state_refused += u64::from(written.is_err());
         written.is_ok()
     }
 }

@@ -5,7 +5,7 @@
 //! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
 //! again.
 
-use super::receive_pages::{is_own_present_log, is_plausible_page};
+use super::receive_pages::{PageResult, is_own_present_log, is_plausible_page};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot, boxed_slice};
 use crate::config::Limits;
 use crate::context::{Context, Sender};
@@ -115,27 +115,30 @@ impl States {
         members: &Members,
         sender: Sender,
         piece: &StatePiece<'_>,
-    ) {
+    ) -> PageResult {
         let (now, ((owner, generation), versions)) = (cx.now(), (piece.log(), piece.versions()));
         if !cx.is_member() || sender.slot.is_none() {
-            return;
+            return PageResult::Done;
         }
         self.on_page_from(cx, members, sender.slot);
-        let Some(log) = self.log_of_piece(cx, members, sender, piece) else { return };
+        let log = match self.log_of_piece(cx, members, sender, piece) {
+            Ok(log) => log,
+            Err(result) => return result,
+        };
         if self.store.log(log).lost && is_own_present_log(cx, members, owner, generation) {
             // A memory error has destroyed an entry somewhere in this log.
             self.gaps.request_damaged_log(sender, self.store.log(log));
         }
         if !self.gaps.needs_long_page(self.store.log(log), versions) {
             cx.counters.state_known += 1;
-            return;
+            return PageResult::Done;
         }
         self.fetching.note_missing_piece();
         let complete = self.store.log(log).complete;
         if piece.whole() > self.assembly.page.len() {
             cx.counters.state_refused += 1;
             self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
-            return;
+            return PageResult::NoRoom;
         }
         let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
         if is_other
@@ -144,21 +147,20 @@ impl States {
         {
             // The reassembly buffer is busy with another page, so request this one later.
             self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));
-            return;
+            return PageResult::Done;
         }
         if self.assembly.add(now, piece) {
             self.gaps.note_chunk();
         }
         if !self.assembly.is_complete() {
             self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));
-            return;
+            return PageResult::Done;
         }
         // Move the buffer out of `self`, because applying the page borrows `self` mutably.
         let page = core::mem::take(&mut self.assembly.page);
-        match StatePage::of_one_entry(&page[..self.assembly.page_len]) {
-            Some(whole) => _ = self.on_state_page(cx, members, sender, &whole),
-            None => cx.counters.state_corrupt += 1,
-        }
+        let whole = StatePage::of_one_entry(&page[..self.assembly.page_len]);
+        cx.counters.state_corrupt += u64::from(whole.is_none());
+        let result = whole.map_or(PageResult::Damaged, |whole| self.on_state_page(cx, members, sender, &whole));
         (self.assembly.page, self.assembly.page_id) = (page, None);
         let gaps = &mut self.gaps;
         if gaps.find(owner, generation).is_some_and(|index| gaps.is_any_missing(index, versions)) {
@@ -166,24 +168,26 @@ impl States {
             // chunk counts as progress, so the limit on fruitless requests would never be reached.
             self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
         }
+        result
     }
 
-    /// Finds or adds the log for a fragment of a long entry. Returns `None` if the fragment must be ignored.
+    /// Finds or adds the log for a fragment of a long entry. Returns the result instead if the fragment ends here.
     fn log_of_piece(
         &mut self,
         cx: &mut Context,
         members: &Members,
         sender: Sender,
         piece: &StatePiece<'_>,
-    ) -> Option<LogSlot> {
+    ) -> Result<LogSlot, PageResult> {
         let ((owner, generation), (_, upto)) = (piece.log(), piece.versions());
         let held = self.store.find_log(owner, generation);
         if is_own_present_log(cx, members, owner, generation) {
-            return if self.note_unwritten(cx, members, sender, generation, upto) { None } else { held };
+            let is_unwritten = self.note_unwritten(cx, members, sender, generation, upto);
+            return if is_unwritten { Err(PageResult::Done) } else { held.ok_or(PageResult::Done) };
         }
         if !is_plausible_page(&self.store, cx, members, held, (owner, generation), upto) {
-            return None;
+            return Err(PageResult::Done);
         }
-        held.or_else(|| self.log_for_page(cx, members, LogId { owner, generation }).ok())
+        held.map_or_else(|| self.log_for_page(cx, members, LogId { owner, generation }), Ok)
     }
 }
