@@ -267,11 +267,11 @@ impl Node {
                 false,
             ),
             Input::EndSurvey => {
-                self.states.on_end_survey(&mut self.cx);
+                self.states.end_survey(&mut self.cx);
                 Ok(())
             }
             Input::Contribute { name, value } => self.averaging.on_contribute(&mut self.cx, name, value),
-            Input::Watch(prefix) => self.states.on_watch(&mut self.cx, prefix),
+            Input::Watch(prefix) => self.states.watches.watch(&self.cx, prefix),
             Input::Unwatch(prefix) => {
                 self.states.watches.remove(prefix);
                 Ok(())

@@ -4,6 +4,7 @@
 use super::disk::estimates::Estimates;
 use super::installed::Installed;
 use super::store::{LogId, Store};
+use crate::bounded::EntrySlot;
 use crate::types::NodeId;
 
 /// The store, with all that decides which of its entries count.
@@ -20,5 +21,11 @@ impl Reader<'_> {
     pub fn watermark(self, owner: NodeId, generation: u32) -> u64 {
         let held = self.store.find_log(owner, generation).map(|log| self.store.log(log).complete);
         held.unwrap_or_else(|| self.installed.folded_version(self.store, LogId { owner, generation }))
+    }
+
+    /// Returns the number of entries in the store that have not lapsed.
+    pub(crate) fn live_len(self) -> u32 {
+        let is_live = |slot: &EntrySlot| self.store.get(*slot).is_held() && !self.estimates.has_lapsed(*slot);
+        self.store.used_slots().filter(is_live).count() as u32
     }
 }

@@ -28,7 +28,7 @@ impl Node {
 
     /// Begins to mark the slots of the store that change in `marks`. At first, all are marked.
     pub(crate) fn mark_changes_in(&mut self, marks: Box<SlotSet<EntrySlot>>) {
-        self.states.mark_changes_in(marks);
+        self.states.store.mark_changes_in(marks);
     }
 
     /// Marks all slots of the store, after [`Node::mark_changes_in`].
@@ -51,7 +51,7 @@ impl Node {
 
     /// Returns the content of a slot of the store that has been in use.
     pub(crate) fn slot_content(&self, slot: EntrySlot) -> SlotContent<'_> {
-        self.states.slot_content(slot)
+        self.states.reader().slot_content(slot)
     }
 
     /// Returns the slots of all contributions to a shared key.

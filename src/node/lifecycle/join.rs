@@ -147,7 +147,8 @@ impl Node {
         debug_assert_eq!(self.cx.phase(), Phase::Joining, "only a joining node becomes a member");
         let own = self.members.table.get(LOCAL_SLOT).incarnation;
         let held = self.members.join.names.highest_held().map_or(own, |held| held.max(own));
-        let Some(incarnation) = held.max(self.states.last_written_generation(&self.cx, held)).next_life() else {
+        let Some(incarnation) = held.max(self.states.reader().last_written_generation(&self.cx, held)).next_life()
+        else {
             return;
         };
         self.members.join.forget_cluster_if_moved(&self.members.table);

@@ -232,7 +232,7 @@ impl Node {
     fn after_page(&mut self, sender: &Sender, result: PageResult) {
         if result == PageResult::NoRoom {
             self.life().change_source(|source| source.has_refused_entry = true);
-            self.states.report_full_state(&mut self.cx, &self.members, sender.id);
+            self.states.reader().report_no_room(&mut self.cx, &self.members, sender.id);
         }
         self.serve_state_requests();
     }

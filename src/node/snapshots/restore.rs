@@ -92,7 +92,7 @@ impl Node {
         if let Some(snapshots) = &mut self.snapshots {
             let status = &mut snapshots.status;
             (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
-            status.restored_keys = self.states.live_len();
+            status.restored_keys = self.states.reader().live_len();
         }
         restored
     }

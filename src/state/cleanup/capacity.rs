@@ -16,7 +16,7 @@ use crate::context::{Context, Setting};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::Contribution;
-use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, ttl_ms};
+use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal, ttl_ms};
 use crate::state::reader::Reader;
 use crate::state::shared::values::Held;
 use crate::state::spread::store_entries::Replaced;
@@ -58,6 +58,19 @@ impl Reader<'_> {
             return Ok(());
         };
         if self.overwrites_value(draft) { Ok(()) } else { Err(full) }
+    }
+
+    /// Reports that there was no room for keys that the member `sender` has sent.
+    pub(crate) fn report_no_room(self, cx: &mut Context, members: &Members, sender: NodeId) {
+        let (store, limits) = (self.store, &cx.params.limits);
+        let (setting, ours) = if store.log_count() as usize >= Store::log_slots(limits) {
+            (Setting::StateOwners, limits.state_owners)
+        } else if store.is_full() {
+            (Setting::StateKeys, limits.state_keys)
+        } else {
+            (Setting::StateBytes, limits.state_bytes)
+        };
+        cx.report_too_small(setting, members.table.named(sender), u64::from(ours) + 1);
     }
 }
 
@@ -102,7 +115,7 @@ impl States {
             && !self.reader().overwrites_value(&draft)
         {
             self.note_refusal(cx, members);
-            return Err(Self::no_log_refusal(cx));
+            return Err(no_log_refusal(cx));
         }
         Ok(())
     }
@@ -173,19 +186,6 @@ impl States {
     pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: EntrySlot) {
         self.drop_for_good(cx.now(), slot);
         cx.counters.state_removals_forgotten += 1;
-    }
-
-    /// Reports that there was no room for keys that the member `sender` has sent.
-    pub(crate) fn report_full_state(&mut self, cx: &mut Context, members: &Members, sender: NodeId) {
-        let (store, limits) = (&self.store, &cx.params.limits);
-        let (setting, ours) = if store.log_count() as usize >= Store::log_slots(limits) {
-            (Setting::StateOwners, limits.state_owners)
-        } else if store.is_full() {
-            (Setting::StateKeys, limits.state_keys)
-        } else {
-            (Setting::StateBytes, limits.state_bytes)
-        };
-        cx.report_too_small(setting, members.table.named(sender), u64::from(ours) + 1);
     }
 }
 

@@ -128,12 +128,6 @@ impl States {
         }
         self.arm_deadlines(cx);
     }
-
-    /// Returns the number of entries in the store that have not lapsed.
-    pub(crate) fn live_len(&self) -> u32 {
-        let is_live = |slot: &EntrySlot| self.store.get(*slot).is_held() && !self.estimates.has_lapsed(*slot);
-        self.store.used_slots().filter(is_live).count() as u32
-    }
 }
 
 /// Begins a round with a witness if one is up, and otherwise with a random member. Returns `false` if there is none.

@@ -2,8 +2,8 @@
 
 use super::groups::{COMMIT_KEY, MARKER_KEY};
 use crate::bounded::{EntrySlot, SlotSet};
-use crate::state::States;
-use crate::state::store::{LogKind, Stamp};
+use crate::state::reader::Reader;
+use crate::state::store::{LogKind, Stamp, Store};
 use crate::types::Instant;
 
 /// The content of a slot of the store.
@@ -30,16 +30,18 @@ pub(crate) struct AttributeEntry {
     pub expires: Option<Instant>,
 }
 
-impl States {
+impl Store {
     /// Begins to mark the slots that change in `marks`. At first, all are marked.
     pub(crate) fn mark_changes_in(&mut self, marks: Box<SlotSet<EntrySlot>>) {
-        self.store.changed = Some(marks);
-        self.store.mark_all_changed();
+        self.changed = Some(marks);
+        self.mark_all_changed();
     }
+}
 
+impl<'a> Reader<'a> {
     /// Returns the content of a slot.
-    pub(crate) fn slot_content(&self, slot: EntrySlot) -> SlotContent<'_> {
-        let (store, entry) = (&self.store, self.store.get(slot));
+    pub(crate) fn slot_content(self, slot: EntrySlot) -> SlotContent<'a> {
+        let (store, entry) = (self.store, self.store.get(slot));
         if !entry.is_held() {
             return SlotContent::Vacant;
         }

@@ -1,5 +1,6 @@
 //! Reads keys for the program, and reports their changes to it.
 
+use super::watch::Watches;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::{Event, StateRef};
@@ -37,7 +38,7 @@ pub struct StateView<'a> {
 
 debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, durable, shared, age, ttl; key, value } }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are
     /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(self, slot: EntrySlot) -> bool {
@@ -46,22 +47,20 @@ impl Reader<'_> {
             && !self.store.is_held_back(slot)
             && !self.estimates.has_lapsed(slot)
     }
-}
 
-impl States {
     /// Returns the public view of the entry in a slot. Returns `None` for a tombstone, a hidden entry, or an
     /// [ephemeral](crate::state) entry whose owner is not up.
     pub(crate) fn view_of(
-        &self,
+        self,
         cx: &Context,
         members: &Members,
         now: Instant,
         slot: EntrySlot,
-    ) -> Option<StateView<'_>> {
-        let store = &self.store;
+    ) -> Option<StateView<'a>> {
+        let store = self.store;
         let entry = store.try_get(slot)?;
         let log = store.log(entry.log());
-        let is_held = entry.is_held() && self.reader().is_shown(slot);
+        let is_held = entry.is_held() && self.is_shown(slot);
         let is_own = log.owner == cx.me.id && log.generation == members.table.get(LOCAL_SLOT).incarnation.generation();
         let is_unreachable = members.zones.unreachable_len() > 0
             && members.table.find(log.owner).is_some_and(|owner| members.zones.is_unreachable(owner));
@@ -85,22 +84,24 @@ impl States {
         })
     }
 
+    fn is_watched(self, watches: &Watches, slot: EntrySlot) -> bool {
+        watches.len() > 0 && watches.matches(self.store.key(slot)) && self.is_shown(slot)
+    }
+}
+
+impl States {
     /// Emits [`Event::Changed`] if the key is watched. `removed` says that the key has no value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
-        if self.is_watched(slot) {
+        if self.reader().is_watched(&self.watches, slot) {
             cx.emit(Event::Changed(self.store.state_ref(slot, removed)));
         }
         #[cfg(feature = "net")]
         if let Some(mut tapped) = self.tapped.take() {
-            if tapped.watches.matches(self.store.key(slot)) && self.reader().is_shown(slot) {
+            if self.reader().is_watched(&tapped.watches, slot) {
                 tapped.note(self.store.state_ref(slot, removed));
             }
             self.tapped = Some(tapped);
         }
-    }
-
-    fn is_watched(&self, slot: EntrySlot) -> bool {
-        self.watches.len() > 0 && self.watches.matches(self.store.key(slot)) && self.reader().is_shown(slot)
     }
 
     /// Emits [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a
@@ -116,7 +117,10 @@ impl States {
         let mut next = log.and_then(|log| self.store.first_after(log, 0));
         while let Some(slot) = next {
             next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_ephemeral() && !self.store.get(slot).is_tombstone() && self.is_watched(slot) {
+            if self.store.get(slot).is_ephemeral()
+                && !self.store.get(slot).is_tombstone()
+                && self.reader().is_watched(&self.watches, slot)
+            {
                 cx.emit(Event::Changed(StateRef {
                     follows_owner: true,
                     ..self.store.state_ref(slot, generation.is_none())

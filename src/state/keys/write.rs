@@ -1,9 +1,11 @@
 //! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
 
+use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::encoding::{Dot, Removals, elements_of};
+use crate::state::reader::Reader;
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::replaced_by;
@@ -68,6 +70,42 @@ pub(in crate::state) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
     }
 }
 
+impl Reader<'_> {
+    /// Returns the highest generation of this node's name that occurs in the stored logs, contributions or checkpoint,
+    /// as an incarnation without refutations.
+    ///
+    /// `known` is the highest incarnation of the name in the member tables. A generation in a contribution or a
+    /// checkpoint is ignored if it is implausibly far above it.
+    pub(crate) fn last_written_generation(self, cx: &Context, known: Incarnation) -> Incarnation {
+        let (store, me) = (self.store, cx.me.id);
+        let in_logs = Incarnation::new(self.store.last_generation_of(me).unwrap_or(0), 0);
+        let held = store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
+        let named = held.flat_map(|held| {
+            let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
+            let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
+            held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
+        });
+        let generations = named
+            .filter(|log| log.owner == me)
+            .map(|log| log.generation)
+            .chain([self.installed.last_generation(store, me)]);
+        let generations = generations.map(|generation| Incarnation::new(generation, 0));
+        generations.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
+    }
+}
+
+impl Watches {
+    /// Adds a prefix that the program wants to watch.
+    pub(crate) fn watch(&mut self, cx: &Context, prefix: &[u8]) -> Result<(), Refusal> {
+        let (got, max) = (prefix.len(), KEY_MAX);
+        if got > max {
+            return Err(Refusal::KeyLength { got, max });
+        }
+        let max = cx.params.limits.watches;
+        if self.add(prefix) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
+    }
+}
+
 impl States {
     pub(crate) fn on_write(&mut self, cx: &mut Context, members: &Members, write: &Write<'_>) -> Result<(), Refusal> {
         check_key(write.key)?;
@@ -76,15 +114,6 @@ impl States {
         self.write_own(cx, members, write.key, write.value.unwrap_or(&[]), nature, write.ttl)?;
         self.commit(cx, members, write.class);
         Ok(())
-    }
-
-    pub(crate) fn on_watch(&mut self, cx: &mut Context, prefix: &[u8]) -> Result<(), Refusal> {
-        let (got, max) = (prefix.len(), KEY_MAX);
-        if got > max {
-            return Err(Refusal::KeyLength { got, max });
-        }
-        let max = cx.params.limits.watches;
-        if self.watches.add(prefix) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
     }
 
     /// Writes an entry to this node's [named log](LogKind::Named).
@@ -161,38 +190,10 @@ impl States {
         logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.generation)?).complete)))
     }
 
-    /// Returns the highest generation of this node's name that occurs in the stored logs, contributions or checkpoint,
-    /// as an incarnation without refutations.
-    ///
-    /// `known` is the highest incarnation of the name in the member tables. A generation in a contribution or a
-    /// checkpoint is ignored if it is implausibly far above it.
-    pub(crate) fn last_written_generation(&self, cx: &Context, known: Incarnation) -> Incarnation {
-        let (store, me) = (&self.store, cx.me.id);
-        let in_logs = Incarnation::new(self.store.last_generation_of(me).unwrap_or(0), 0);
-        let held =
-            store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.reader().held_at(slot));
-        let named = held.flat_map(|held| {
-            let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
-            let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
-            held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
-        });
-        let generations = named
-            .filter(|log| log.owner == me)
-            .map(|log| log.generation)
-            .chain([self.installed.last_generation(store, me)]);
-        let generations = generations.map(|generation| Incarnation::new(generation, 0));
-        generations.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
-    }
-
-    /// Returns the error for a write that needs a new log when no slot is free.
-    pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
-        Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
-    }
-
     /// Returns the log of this node's present generation, and adds it if there is none.
     pub(in crate::state) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<LogSlot, Refusal> {
         let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
-        let log = self.log_of(cx, members, cx.me.id, generation).ok_or(Self::no_log_refusal(cx))?;
+        let log = self.log_of(cx, members, cx.me.id, generation).ok_or(no_log_refusal(cx))?;
         // No version may be used twice. So the next version must also be higher than those of the entries that this
         // node has lost and received back from other members.
         let last = self.store.last_version(log);
@@ -275,4 +276,9 @@ pub(in crate::state) fn full_refusal(cx: &Context, full: Full) -> Refusal {
         Full::Entries => Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys },
         Full::Bytes => Refusal::StateFull { what: "limits.state_bytes", max: limits.state_bytes },
     }
+}
+
+/// Returns the error for a write that needs a new log when no slot is free.
+pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
+    Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
 }

@@ -20,7 +20,7 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::table::Table;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::keys::write::Room;
+use crate::state::keys::write::{Room, no_log_refusal};
 use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Store};
 use crate::state::{States, named_log};
@@ -228,7 +228,7 @@ impl States {
         }
         self.make_room_for_log(cx, members, (key, value), (nature, ttl))?;
         self.writers.opened += 1;
-        let log = self.log_of(cx, members, id.owner, id.generation).ok_or(Self::no_log_refusal(cx))?;
+        let log = self.log_of(cx, members, id.owner, id.generation).ok_or(no_log_refusal(cx))?;
         let mut header = [0; 20];
         header[..16].copy_from_slice([cx.me.id.as_u64(), cx.me.boot.as_u64()].map(u64::to_le_bytes).as_flattened());
         header[16..].copy_from_slice(&named_log(cx, members).generation.to_le_bytes());

@@ -9,6 +9,7 @@ use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::keys::write::check_phase;
 use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, RawLogsSurveyed, Status};
+use crate::state::reader::Reader;
 use crate::state::store::{EntryStage, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{NodeId, Phase, Refusal};
@@ -46,7 +47,8 @@ impl States {
     }
 
     /// Ends the survey. The answers can still be read.
-    pub(crate) fn on_end_survey(&mut self, cx: &mut Context) {
+    pub(crate) fn end_survey(&mut self, cx: &mut Context) {
+        self.survey.end();
         cx.disarm(Timer::Survey);
     }
 
@@ -54,27 +56,21 @@ impl States {
     /// the survey ends, and does not go on when the node joins again.
     pub(crate) fn on_survey_timer(&mut self, cx: &mut Context, members: &Members) {
         if !cx.is_member() {
-            return;
+            return self.end_survey(cx);
         }
-        if self.holds_surveyed_logs() {
+        if holds_all(self.reader(), self.survey.logs()) {
             self.survey.store_own_copy(|| Some(self.kept.as_mut()?.request_entries(self.store.durable_changes())));
         }
         let knows_logs = |slot| is_surveyed(members, slot).then(|| answers_about_logs(members, slot));
         let send = |slot, question| cx.try_push(members.table.outgoing(slot, question));
         if self.survey.ask_round(members.table.end() as usize, knows_logs, send) {
             cx.arm(Timer::Survey, cx.now() + cx.params.gossip_interval);
-        } else {
-            cx.disarm(Timer::Survey);
         }
-    }
-
-    fn holds_surveyed_logs(&self) -> bool {
-        self.survey.logs().iter().all(|log| self.reader().watermark(log.owner, log.life) >= log.version)
     }
 
     /// Returns the status with which this node would answer its own survey.
     fn own_status(&self) -> Status {
-        self.survey.own_status(self.holds_surveyed_logs(), self.kept.as_deref())
+        self.survey.own_status(holds_all(self.reader(), self.survey.logs()), self.kept.as_deref())
     }
 
     pub(crate) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
@@ -147,8 +143,7 @@ impl States {
         let held = others as u32 + u32::from(self.own_status() == Status::Confirmed);
         let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
         debug_assert!(held <= of);
-        // If the timer is not armed, the survey has ended, and this node asks no member any more.
-        let running = held < of && cx.is_armed(Timer::Survey);
+        let running = held < of && self.survey.is_running() && cx.phase() != Phase::Left;
         let (asked, settle) = (self.survey.sent(), members.timing.settle);
         Some(Coverage { owner, life, version, held, of, asked, running, settle })
     }
@@ -160,6 +155,11 @@ impl States {
     ) -> impl Iterator<Item = (NodeId, Option<Progress>)> + 'a {
         surveyed_slots(members).map(|slot| (members.table.get(slot).id, self.survey.answer_of(slot)))
     }
+}
+
+/// Whether this node holds all these writes.
+fn holds_all(keys: Reader<'_>, writes: &[Stamp]) -> bool {
+    writes.iter().all(|last| keys.watermark(last.owner, last.life) >= last.version)
 }
 
 /// Counts a late answer, or sends a page to a member that reports too low a version although its fingerprint equals

@@ -2,6 +2,9 @@
 //! time repeats the question to those that lack the write. So acknowledgements cost nothing while nobody waits for
 //! them.
 //!
+//! A survey ends after [`INTERVALS_MAX`] rounds, or by [`Survey::end`]. It does not end when all have confirmed, because
+//! another member may join; [`Coverage`] then only shows it as not running.
+//!
 //! A survey of this node's own write also covers its other logs, and so all its earlier writes. A survey may also ask
 //! whether the writes are on disk. Both need the section `survey_of_logs`, which `disk::stored_surveys` answers.
 
@@ -65,6 +68,8 @@ struct SurveyRequest {
     intervals: u32,
     /// The number of requests that were sent.
     sent: u64,
+    /// Whether members are still asked.
+    is_running: bool,
 }
 
 /// The progress of a survey.
@@ -122,8 +127,27 @@ impl Survey {
         let (write, next_slot) = (logs[0], MemberSlot::FIRST);
         self.logs = logs;
         self.answers.begin(write.version);
-        self.request =
-            Some(SurveyRequest { nonce, write, asks_for_disk, own_ticket: None, next_slot, intervals: 0, sent: 0 });
+        self.request = Some(SurveyRequest {
+            nonce,
+            write,
+            asks_for_disk,
+            own_ticket: None,
+            next_slot,
+            intervals: 0,
+            sent: 0,
+            is_running: true,
+        });
+    }
+
+    /// Stops asking members. Their answers still count, and can be read.
+    pub(super) const fn end(&mut self) {
+        if let Some(request) = &mut self.request {
+            request.is_running = false;
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.request.is_some_and(|request| request.is_running)
     }
 
     /// Returns the logs that the members should hold, each up to a version.
@@ -160,7 +184,9 @@ impl Survey {
         mut send: impl FnMut(MemberSlot, Message) -> bool,
     ) -> bool {
         let Some(mut request) = self.request else { return false };
+        debug_assert!(request.is_running);
         request.intervals += 1;
+        request.is_running = request.intervals < INTERVALS_MAX;
         // Members that have joined since the last time may be in new slots.
         self.answers.extend_to(slots);
         let (end, mut asked) = (self.answers.slots() as u32, 0);
@@ -180,8 +206,7 @@ impl Survey {
         }
         request.sent += asked as u64;
         self.request = Some(request);
-        // Go on even if all members have confirmed, because another one may join.
-        request.intervals < INTERVALS_MAX
+        request.is_running
     }
 
     /// Returns the question for a member, or `None` if it has confirmed, or is known to be unable to store the writes.
@@ -352,6 +377,14 @@ mod tests {
         assert!(survey.ask_round(300, |_| Some(true), |_, _| true));
         assert_eq!(survey.sent(), 1 + ASKED_PER_INTERVAL as u64);
         assert!((3..INTERVALS_MAX).all(|_| survey.ask_round(300, |_| None, |_, _| true)));
-        assert!(!survey.ask_round(300, |_| None, |_, _| true));
+        assert!(!survey.ask_round(300, |_| None, |_, _| true) && !survey.is_running());
+    }
+
+    #[test]
+    fn an_answer_still_counts_after_the_end() {
+        let mut survey = begun(false);
+        survey.end();
+        survey.on_answer(Some(PEER), NONCE, &holding(7));
+        assert!(!survey.is_running() && survey.has_confirmed(PEER));
     }
 }
