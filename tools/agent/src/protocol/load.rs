@@ -277,7 +277,7 @@ pub struct Publishing {
     pub class: RumorClass,
 }
 
-/// The progress of an agent that publishes the rumors of a load test.
+/// The progress of a publisher in a load test. An agent that publishes sends it to its client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Published {
     /// The schema version: 1.
@@ -296,6 +296,19 @@ pub struct Published {
     pub latest_us: u64,
     /// The sequence number of the last rumor that was published.
     pub last: u64,
+}
+
+impl Published {
+    /// Returns how many rumors are published or refused.
+    pub const fn offered(&self) -> u64 {
+        self.published + self.refused
+    }
+
+    /// Counts a rumor that the node has refused. Keeps the first reason.
+    pub fn refuse(&mut self, why: impl ToString) {
+        self.refused += 1;
+        self.refused_because.get_or_insert_with(|| why.to_string());
+    }
 }
 
 #[cfg(test)]

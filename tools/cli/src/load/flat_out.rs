@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Handle};
 use bruit::{Class, Publication, RumorId};
+use bruit_agent::protocol::load::Published;
 use bruit_nodes::Nodes;
 
 use super::nodes::UNREAD_MAX;
-use super::publisher::Published;
 use super::{Load, Progress, STAMP, topic};
 
 /// The most rumors that are published together.
@@ -32,8 +32,19 @@ pub fn publish(load: &Load, nodes: &Nodes, start: Instant, progress: &Progress) 
             .take(load.publishers)
             .map(|node| scope.spawn(move || publish_at(load, node, start, progress)))
             .collect();
-        publishers.into_iter().fold(Published::default(), |all, one| all.and(one.join().expect("it does not panic")))
+        publishers.into_iter().fold(Published::default(), |all, one| sum(all, one.join().expect("it does not panic")))
     })
+}
+
+/// Combines the results of two publishers.
+fn sum(one: Published, other: Published) -> Published {
+    Published {
+        published: one.published + other.published,
+        refused: one.refused + other.refused,
+        refused_because: one.refused_because.or(other.refused_because),
+        given_up: one.given_up + other.given_up,
+        ..Published::default()
+    }
 }
 
 fn publish_at(load: &Load, node: &Handle, start: Instant, progress: &Progress) -> Published {
@@ -53,7 +64,7 @@ fn publish_at(load: &Load, node: &Handle, start: Instant, progress: &Progress) -
         let results = node.publish_all(
             &[Publication { topic: topic(), class, payload: &payload }; BATCH_MAX as usize][..batch as usize],
         );
-        let not_taken = published.take(&results);
+        let not_taken = count(&mut published, &results);
         if not_taken > 0 {
             progress.published.fetch_sub(not_taken, Ordering::Relaxed);
             std::thread::sleep(RETRY);
@@ -62,20 +73,15 @@ fn publish_at(load: &Load, node: &Handle, start: Instant, progress: &Progress) -
     published
 }
 
-impl Published {
-    /// Counts the results for rumors that were passed to a node together. Returns how many of them were not published.
-    fn take(&mut self, results: &[Result<RumorId, CommandError>]) -> u64 {
-        let before = self.refused + self.given_up;
-        for result in results {
-            match result {
-                Ok(_) => self.offered += 1,
-                Err(CommandError::Refused(refusal)) => {
-                    (self.offered, self.refused) = (self.offered + 1, self.refused + 1);
-                    self.refused_because.get_or_insert_with(|| refusal.to_string());
-                }
-                Err(_) => self.given_up += 1,
-            }
+/// Counts the results for rumors that were passed to a node together. Returns how many of them were not published.
+fn count(done: &mut Published, results: &[Result<RumorId, CommandError>]) -> u64 {
+    let before = done.refused + done.given_up;
+    for result in results {
+        match result {
+            Ok(_) => done.published += 1,
+            Err(CommandError::Refused(refusal)) => done.refuse(refusal),
+            Err(_) => done.given_up += 1,
         }
-        self.refused + self.given_up - before
     }
+    done.refused + done.given_up - before
 }

@@ -4,13 +4,13 @@ use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use bruit_agent::allocations;
+use bruit_agent::protocol::load::Published;
 use bruit_agent::protocol::measuring::counters;
 use bruit_nodes::Nodes;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::processor;
 use bruit_terminal::progress::Line;
 
-use super::publisher::Published;
 use super::reader::{Arrivals, Heard};
 use super::report::{Measured, Outcome};
 use super::{Load, Progress, flat_out, nodes, publisher, reader};
@@ -51,7 +51,7 @@ fn measure(load: &Load, nodes: &Nodes, name: &str) -> Measured {
                 nodes::refusal(nodes, load.class.into()).into_iter().for_each(|why| drop(because.set(why)));
             }
         });
-        progress.finish(load, || published.offered.saturating_sub(refused()));
+        progress.finish(load, || published.offered().saturating_sub(refused()));
         let heard: Vec<Heard> = readers.into_iter().map(|r| r.join().expect("a reader does not panic")).collect();
         (published, heard)
     });
@@ -63,7 +63,12 @@ fn measure(load: &Load, nodes: &Nodes, name: &str) -> Measured {
         agents: None,
         elapsed,
         cpu,
-        published: Published { refused, refused_because, ..published },
+        published: Published {
+            published: published.offered().saturating_sub(refused),
+            refused,
+            refused_because,
+            ..published
+        },
         counted,
         heard: Some(Arrivals::new(heard)),
         allocations: None,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit_agent::protocol::load::Figures;
+use bruit_agent::protocol::load::{Figures, Published};
 use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
@@ -10,7 +10,6 @@ use serde::Serialize;
 use super::Load;
 use super::ages::Ages;
 use super::cluster::Hosts;
-use super::publisher::Published;
 use super::reader::Arrivals;
 use crate::commands::stat;
 
@@ -140,7 +139,7 @@ impl Outcome {
         let is_heard = heard.is_some();
         let Arrivals { by_node, ages, agent_ages, last, lost, unread } = heard.unwrap_or_default();
         let delivered = ages.count();
-        let possible = published.taken() * load.readers();
+        let possible = published.published * load.readers();
         let arrived = counted.new + counted.known;
         let per_node_s = |n: u64| n as f64 / elapsed.as_secs_f64() / load.nodes as f64;
         let to_the_last = last.max(load.duration).as_secs_f64();
@@ -154,10 +153,10 @@ impl Outcome {
             encrypted: agents.is_none().then_some(load.encrypt),
             duration_s: load.duration.as_secs_f64(),
             elapsed_s: elapsed.as_secs_f64(),
-            published: published.taken(),
+            published: published.published,
             refused: published.refused + published.given_up,
             refused_because: published.refused_because,
-            latest_us: u64::try_from(published.latest.as_micros()).unwrap_or(u64::MAX),
+            latest_us: published.latest_us,
             delivered: is_heard.then_some(delivered),
             delivered_share: is_heard.then(|| ratio(delivered, possible)),
             arrived_per_s: is_heard.then(|| ratio(delivered, load.readers()) / to_the_last),

@@ -3,4 +3,4 @@
 pub mod counters;
 mod schedule;
 
-pub use schedule::{PAUSE_MAX, Schedule};
+pub use schedule::{PAUSE_MAX, Pacer, Schedule};

@@ -11,7 +11,7 @@ use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::Refused;
 use crate::protocol::load::{Published, Publishing, STAMP, Stamp, TOPIC};
-use crate::protocol::measuring::{PAUSE_MAX, Schedule};
+use crate::protocol::measuring::{PAUSE_MAX, Pacer, Schedule};
 use crate::protocol::sockets::Stream;
 use crate::running::clients::stream::send_document;
 use crate::running::convert;
@@ -34,82 +34,52 @@ pub fn publish(stream: &Stream, handle: &Handle, asked: &Publishing) -> std::io:
         let no = Failure::new(Code::Usage, cause);
         return send_document(&mut out, &Refused::from(&no));
     }
-    let mut work = Work { asked, start: Instant::now(), done: Published { schema: 1, ..Published::default() } };
+    let schedule = Schedule { rumors: asked.rumors, rate: asked.rate };
     let mut payloads = vec![vec![b'*'; asked.size as usize]; BATCH_MAX];
-    let mut told = Instant::now();
-    while !work.is_over() {
-        if let Err(no) = work.publish_next(handle, &mut payloads, told + TELL_EVERY) {
-            return send_document(&mut out, &Refused::from(&no));
+    let (mut pacer, mut told) = (Pacer::new(schedule, Instant::now()), Instant::now());
+    while !pacer.is_over() {
+        let is_due = pacer.wait(TELL_EVERY.saturating_sub(told.elapsed()));
+        if is_due && !pacer.give_up_after(schedule.due(schedule.rumors) * 2 + PAUSE_MAX) {
+            if let Err(no) = publish_batch(handle, asked, &mut pacer, &mut payloads) {
+                return send_document(&mut out, &Refused::from(&no));
+            }
         }
         if told.elapsed() >= TELL_EVERY {
-            send_document(&mut out, &work.done)?;
+            send_document(&mut out, &Published { schema: 1, ..pacer.done.clone() })?;
             told = Instant::now();
         }
     }
-    send_document(&mut out, &Published { over: true, ..work.done })
+    send_document(&mut out, &Published { schema: 1, over: true, ..pacer.done })
 }
 
-struct Work<'a> {
-    asked: &'a Publishing,
-    start: Instant,
-    done: Published,
+/// Publishes all rumors that are due.
+fn publish_batch(handle: &Handle, asked: &Publishing, pacer: &mut Pacer, room: &mut [Vec<u8>]) -> Result<(), Failure> {
+    let (topic, class) = (Topic::new(TOPIC), Class::from(asked.class));
+    let mut publications = Vec::with_capacity(room.len());
+    for (delay, payload) in pacer.batch(room.len() as u64).zip(room) {
+        let stamp = Stamp { run: asked.run, delay_us: u32::try_from(delay.as_micros()).unwrap_or(u32::MAX) };
+        payload[..STAMP].copy_from_slice(&stamp.encode());
+        publications.push(Publication { topic, class, payload });
+    }
+    let results = handle.publish_all(&publications);
+    pacer.note_delay();
+    results.into_iter().try_for_each(|result| count(&mut pacer.done, result))
 }
 
-impl Work<'_> {
-    /// Returns how many rumors are published or refused.
-    const fn offered(&self) -> u64 {
-        self.done.published + self.done.refused
-    }
-
-    const fn is_over(&self) -> bool {
-        self.offered() + self.done.given_up >= self.asked.rumors
-    }
-
-    /// Publishes all rumors that are due. If there are none, waits for the next one, or until `end` if that is earlier.
-    fn publish_next(&mut self, handle: &Handle, payloads: &mut [Vec<u8>], end: Instant) -> Result<(), Failure> {
-        let (next, schedule) = (self.offered(), Schedule { rumors: self.asked.rumors, rate: self.asked.rate });
-        let early = schedule.due(next).saturating_sub(self.start.elapsed());
-        if !early.is_zero() {
-            std::thread::sleep(early.min(end.saturating_duration_since(Instant::now())));
-            return Ok(());
-        }
-        let elapsed = self.start.elapsed();
-        if elapsed > schedule.due(schedule.rumors) * 2 + PAUSE_MAX {
-            self.done.given_up = self.asked.rumors - next;
-            return Ok(());
-        }
-        let batch = schedule.batch(next, elapsed, payloads.len() as u64);
-        let payloads = &mut payloads[..batch as usize];
-        for (n, payload) in (next..).zip(&mut *payloads) {
-            let delay = elapsed.saturating_sub(schedule.due(n)).as_micros();
-            let stamp = Stamp { run: self.asked.run, delay_us: u32::try_from(delay).unwrap_or(u32::MAX) };
-            payload[..STAMP].copy_from_slice(&stamp.encode());
-        }
-        let (topic, class) = (Topic::new(TOPIC), Class::from(self.asked.class));
-        let publications: Vec<Publication<'_>> =
-            payloads.iter().map(|payload| Publication { topic, class, payload }).collect();
-        let results = handle.publish_all(&publications);
-        let late = self.start.elapsed().saturating_sub(schedule.due(next));
-        self.done.latest_us = self.done.latest_us.max(u64::try_from(late.as_micros()).unwrap_or(u64::MAX));
-        results.into_iter().try_for_each(|result| self.take(result))
-    }
-
-    fn take(&mut self, result: Result<RumorId, CommandError>) -> Result<(), Failure> {
-        match result {
-            Ok(id) => (self.done.published, self.done.last) = (self.done.published + 1, id.sequence),
-            Err(CommandError::Stopped) => return Err(convert::refused(CommandError::Stopped)),
-            // The rumor did not get into the queue, so it is still due.
-            Err(CommandError::QueueFull) => {}
-            Err(error @ (CommandError::Refused(_) | CommandError::NoAnswer)) => {
-                if self.done.published == 0 {
-                    // The node has refused every rumor so far, so the load is not the reason for the refusal. It would
-                    // refuse all later rumors too.
-                    return Err(convert::refused(error));
-                }
-                self.done.refused += 1;
-                self.done.refused_because.get_or_insert_with(|| error.to_string());
+fn count(done: &mut Published, result: Result<RumorId, CommandError>) -> Result<(), Failure> {
+    match result {
+        Ok(id) => (done.published, done.last) = (done.published + 1, id.sequence),
+        Err(CommandError::Stopped) => return Err(convert::refused(CommandError::Stopped)),
+        // The rumor did not get into the queue, so it is still due.
+        Err(CommandError::QueueFull) => {}
+        Err(error @ (CommandError::Refused(_) | CommandError::NoAnswer)) => {
+            if done.published == 0 {
+                // The node has refused every rumor so far, so the load is not the reason for the refusal. It would
+                // refuse all later rumors too.
+                return Err(convert::refused(error));
             }
+            done.refuse(error);
         }
-        Ok(())
     }
+    Ok(())
 }

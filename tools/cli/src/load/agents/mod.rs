@@ -13,14 +13,13 @@ mod publisher;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use bruit_agent::protocol::load::Figures;
+use bruit_agent::protocol::load::{Figures, Published};
 use bruit_agent::protocol::measuring::counters;
 use bruit_agent::protocol::view::{Info, Members, Stat};
 use bruit_agent::protocol::{Client, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 
-use super::publisher::Published;
 use super::reader::{Arrivals, Heard};
 use super::report::{Measured, Outcome};
 use super::{Load, Progress, Show};
@@ -129,7 +128,7 @@ fn measure(
         let publisher = scope.spawn(move || ends_all(progress, publisher.publish(load, start, progress)));
         let line = Line::new("load");
         let published = progress.follow(publisher, &line, load, start, || ());
-        progress.finish(load, || published.as_ref().map_or(0, |(published, _)| published.taken()));
+        progress.finish(load, || published.as_ref().map_or(0, |(published, _)| published.published));
         let arrived: Result<Vec<_>, Failure> =
             listeners.into_iter().map(|one| one.join().expect("a listener does not panic")).collect();
         let (published, meant) = published?;

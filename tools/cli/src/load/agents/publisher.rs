@@ -4,13 +4,13 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bruit_agent::protocol::measuring::PAUSE_MAX;
+use bruit_agent::protocol::load::Published;
+use bruit_agent::protocol::measuring::{PAUSE_MAX, Pacer};
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Next, Publish, Refused, Request, Sender, line, parse};
 use bruit_terminal::failure::Failure;
 use serde::Deserialize;
 
 use super::Agent;
-use crate::load::publisher::Published;
 use crate::load::reader::PATIENCE;
 use crate::load::{Load, Progress, TOPIC};
 
@@ -79,13 +79,8 @@ impl Publisher {
             });
             let answers = super::ends_all(progress, read_answers(load, &mut client, sent, progress));
             let published = writer.join().expect("a writer does not panic");
-            let answers = answers?;
-            let published = Published {
-                refused: answers.refused,
-                refused_because: answers.refused_because.map(|no| no.cause),
-                ..published?
-            };
-            Ok((published, answers.meant))
+            let (Answers { meant, counts }, Published { given_up, latest_us, .. }) = (answers?, published?);
+            Ok((Published { given_up, latest_us, ..counts }, meant))
         })
     }
 }
@@ -98,34 +93,27 @@ fn send(
     progress: &Progress,
     sent: &Sent,
 ) -> Result<Published, Failure> {
-    let mut published = Published::default();
     let requests = request.repeat(TOGETHER_MAX as usize);
-    let (schedule, mut next) = (load.schedule(), 0);
-    while next < schedule.rumors && !progress.is_over() {
-        let early = schedule.due(next).saturating_sub(start.elapsed());
-        if !early.is_zero() {
-            std::thread::sleep(early);
-        }
-        if start.elapsed() > load.given_up_after() + PAUSE_MAX {
-            published.given_up = schedule.rumors - next;
+    let mut pacer = Pacer::new(load.schedule(), start);
+    while !pacer.is_over() && !progress.is_over() {
+        pacer.wait(Duration::MAX);
+        if pacer.give_up_after(load.given_up_after() + PAUSE_MAX) {
             break;
         }
-        let together = schedule.batch(next, start.elapsed(), TOGETHER_MAX);
-        sender.send(&requests[..request.len() * together as usize])?;
-        published.latest = published.latest.max(start.elapsed().saturating_sub(schedule.due(next)));
-        next += together;
-        published.offered = next;
-        sent.requests.store(next, Ordering::Release);
-        progress.published.store(next, Ordering::Relaxed);
+        let together = pacer.batch(TOGETHER_MAX).len();
+        sender.send(&requests[..request.len() * together])?;
+        pacer.note_delay();
+        pacer.done.published += together as u64;
+        sent.requests.store(pacer.done.published, Ordering::Release);
+        progress.published.store(pacer.done.published, Ordering::Relaxed);
     }
-    Ok(published)
+    Ok(pacer.done)
 }
 
 #[derive(Debug, Default)]
 struct Answers {
     meant: Meant,
-    refused: u64,
-    refused_because: Option<Failure>,
+    counts: Published,
 }
 
 fn read_answers(load: &Load, client: &mut Client, sent: &Sent, progress: &Progress) -> Result<Answers, Failure> {
@@ -154,16 +142,16 @@ impl Answers {
     fn take(&mut self, meant: Duration, line: &str) -> Result<(), Failure> {
         if let Ok(taken) = serde_json::from_str::<Taken>(line) {
             self.meant.0.push((taken.sequence, meant));
+            self.counts.published += 1;
             return Ok(());
         }
         let no = Failure::from(parse::<Refused>(line)?);
-        self.refused += 1;
         if self.meant.0.is_empty() {
             // The agent has not accepted any rumor yet, so the load is not the reason for the refusal. All later rumors
             // would be refused as well.
             return Err(no);
         }
-        self.refused_because.get_or_insert(no);
+        self.counts.refuse(no.cause);
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ mod older;
 use std::time::{Duration, Instant};
 
 use bruit::Sketch;
-use bruit_agent::protocol::load::{Figures, Published as Told, Publishing};
+use bruit_agent::protocol::load::{Figures, Published, Publishing};
 use bruit_agent::protocol::measuring::counters;
 use bruit_agent::protocol::view::Stat;
 use bruit_agent::protocol::{Client, Control, Request};
@@ -20,7 +20,6 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 
 use super::ages::Ages;
-use super::publisher::Published;
 use super::reader::Arrivals;
 use super::report::{Measured, Outcome};
 use super::{Load, Show};
@@ -80,7 +79,7 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, 
         heard: Some(arrivals(&answers)),
         allocations: None,
         hosts: Some(Hosts::new(&inquiry.info.name, &own, &told, &answers, silent, overhead)),
-        published: told.into(),
+        published: told,
     };
     drop(inquiry);
     show.show(&Outcome::new(&Load { nodes: answers.len() + 1, ..*load }, measured))?;
@@ -100,27 +99,15 @@ fn nobody(silent: &[Silent]) -> Failure {
 }
 
 /// Makes the agent that `control` names publish all rumors. Shows the progress.
-fn publish(inquiry: &mut Inquiry<'_>, control: &Control, publishing: Publishing) -> Result<Told, Failure> {
+fn publish(inquiry: &mut Inquiry<'_>, control: &Control, publishing: Publishing) -> Result<Published, Failure> {
     let mut client = Client::connect(control)?;
     client.sender()?.send(bruit_agent::protocol::line(&Request::Load(publishing)).as_bytes())?;
     let line = Line::new("load");
     inquiry::published(&mut client, |told| {
         let number = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
-        line.tell(number(told.published + told.refused), number(publishing.rumors));
+        line.tell(number(told.offered()), number(publishing.rumors));
         inquiry.renew()
     })
-}
-
-impl From<Told> for Published {
-    fn from(told: Told) -> Self {
-        Self {
-            offered: told.published + told.refused,
-            refused: told.refused,
-            refused_because: told.refused_because,
-            given_up: told.given_up,
-            latest: Duration::from_micros(told.latest_us),
-        }
-    }
 }
 
 /// Returns how much the counters of an agent have grown between two of its documents.
