@@ -25,6 +25,7 @@ use bruit::{
 };
 
 use crate::cast::{Actor, CAST, LABEL};
+use crate::common::params::smallest_limits;
 use crate::envelope::Envelope;
 use crate::generate;
 use crate::record::{Member, Record, Tone};
@@ -150,27 +151,18 @@ impl Stage {
     fn new(alone: bool, sealed: bool, fast: Option<FastSuspicion>) -> Self {
         let limits = Limits {
             members: 5,
-            profile_bytes: 64,
             text_bytes: 24,
-            suspects: 1,
-            probes: 2,
             relays: 2,
-            outbox: 64,
-            events: 16,
             seeds: 2,
             book: 2,
             origins: 3,
-            rumor_window: 64,
-            rumors: 64,
-            rumor_bytes: 2_400,
             rumor_payload: 64,
             topics: 2,
             state_owners: 4,
-            state_keys: 16,
-            state_bytes: 2_400,
             state_value: 64,
             watches: 2,
             averages: 2,
+            ..smallest_limits()
         };
         let config = Config {
             cold_start_wait: Duration::from_millis(100),

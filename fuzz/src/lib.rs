@@ -18,13 +18,15 @@ pub mod node;
 #[path = "../body/requests.rs"]
 pub mod requests;
 
-/// The part of the kit of the tests that writes and reads datagrams.
+/// The part of the kit of the tests that writes and reads datagrams, and has the limits of nodes.
+#[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/common"]
 mod common {
     pub mod cast;
     pub mod envelope;
     pub mod generate;
     pub mod open;
+    pub mod params;
     pub mod record;
     pub mod reseal;
     pub mod seal_bytes;

@@ -1,6 +1,6 @@
 //! Tests that averaging by gossip gives all members the right estimates, even if datagrams are lost.
 
-use super::support::{cluster, contribute, rounds, set_loss, worst};
+use super::support::{contribute, rounds, set_loss, two_zones, worst};
 
 const NODES: usize = if cfg!(debug_assertions) { 200 } else { 1_000 };
 /// The maximum number of gossip rounds until all members estimate the average correctly. Release builds test five times
@@ -12,7 +12,7 @@ const LOSSES: [u32; 4] = [0, 100, 200, 300];
 #[test]
 fn estimates_converge_despite_loss() {
     for loss in LOSSES {
-        let (mut world, hosts) = cluster(u64::from(loss) + 1, NODES);
+        let (mut world, hosts) = two_zones(u64::from(loss) + 1, NODES);
         set_loss(&mut world, loss);
         let numbers = contribute(&mut world, &hosts);
         let mut course = Vec::new();

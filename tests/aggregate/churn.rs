@@ -3,7 +3,7 @@
 use bruit::Span;
 use bruit::sim::{Death, HostId};
 
-use super::support::{Cluster, NAME, Numbers, cluster, contribute, rounds, set_loss, spec, worst};
+use super::support::{Cluster, NAME, Numbers, contribute, rounds, set_loss, spec, two_zones, worst};
 
 /// The maximum number of gossip rounds until all members estimate the average correctly again. It counts from the time
 /// at which all of them know that a member has joined or left.
@@ -21,7 +21,7 @@ fn all_know(world: &Cluster, hosts: &[HostId]) -> bool {
 
 #[test]
 fn averages_follow_crashes_and_joins() {
-    let (mut world, mut hosts) = cluster(1, 200);
+    let (mut world, mut hosts) = two_zones(1, 200);
     set_loss(&mut world, 100);
     let mut numbers: Numbers = contribute(&mut world, &hosts);
     rounds(&mut world, 30);
@@ -44,7 +44,7 @@ fn averages_follow_crashes_and_joins() {
 
 #[test]
 fn new_numbers_replace_old_ones() {
-    let (mut world, hosts) = cluster(2, 200);
+    let (mut world, hosts) = two_zones(2, 200);
     set_loss(&mut world, 200);
     let mut numbers = contribute(&mut world, &hosts);
     rounds(&mut world, 10);
@@ -63,7 +63,7 @@ fn new_numbers_replace_old_ones() {
 
 #[test]
 fn partitions_average_separately_until_healed() {
-    let (mut world, hosts) = cluster(3, 100);
+    let (mut world, hosts) = two_zones(3, 100);
     let numbers = contribute(&mut world, &hosts);
     rounds(&mut world, 30);
     let (left, right) = hosts.split_at(40);

@@ -2,7 +2,7 @@
 
 use bruit::{Refusal, Span};
 
-use super::support::{Cluster, NAME, cluster, contribute, rounds, set_loss};
+use super::support::{Cluster, NAME, contribute, rounds, set_loss, two_zones};
 
 /// Runs `n` gossip rounds in which the nodes average their numbers. Returns how many datagrams for this purpose, and how
 /// many bytes in all datagrams, a node sends per round.
@@ -15,7 +15,7 @@ fn cost(world: &mut Cluster, nodes: usize, n: u64) -> (f64, f64) {
 
 #[test]
 fn averaging_costs_two_datagrams_per_round() {
-    let (mut world, hosts) = cluster(1, 100);
+    let (mut world, hosts) = two_zones(1, 100);
     world.run_for(Span::secs(5));
     assert_eq!(cost(&mut world, 100, 50).0, 0.0, "off until somebody contributes");
     contribute(&mut world, &hosts);
@@ -39,7 +39,7 @@ fn averaging_costs_two_datagrams_per_round() {
 
 #[test]
 fn invalid_contributions_are_refused() {
-    let (mut world, hosts) = cluster(2, 3);
+    let (mut world, hosts) = two_zones(2, 3);
     let long = [b'n'; 65];
     let cases: [(&[u8], Option<f64>, Refusal); 4] = [
         (b"", Some(1.0), Refusal::KeyLength { got: 0, max: 64 }),
@@ -63,7 +63,7 @@ fn invalid_contributions_are_refused() {
 
 #[test]
 fn averages_of_others_use_slots() {
-    let (mut world, hosts) = cluster(3, 3);
+    let (mut world, hosts) = two_zones(3, 3);
     for nth in 0..8_u8 {
         world.contribute(hosts[usize::from(nth % 2)], &[nth], Some(1.0)).expect("room");
     }

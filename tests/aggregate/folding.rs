@@ -3,7 +3,7 @@
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Instant, Sketch, Span, Write};
 
-use super::support::{Cluster, cluster, set_loss};
+use super::support::{Cluster, set_loss, two_zones};
 
 fn write(world: &mut Cluster, host: HostId, value: &[u8], durable: bool) {
     let write = Write { key: b"load", value: Some(value), class: Class::Normal, durable, ttl: None };
@@ -23,7 +23,7 @@ fn reading(world: &Cluster, host: HostId, zone: Option<&str>) -> (u64, [u32; 2],
 
 #[test]
 fn all_members_fold_identically() {
-    let (mut world, hosts) = cluster(1, 60);
+    let (mut world, hosts) = two_zones(1, 60);
     set_loss(&mut world, 100);
     for (nth, host) in hosts.iter().enumerate() {
         let value = if nth == 7 { "none".to_owned() } else { format!("{}e{}", nth as f64 / 7.0, nth % 40) };
@@ -40,7 +40,7 @@ fn all_members_fold_identically() {
 
 #[test]
 fn folds_merge_sketches_of_living_members() {
-    let (mut world, hosts) = cluster(2, 10);
+    let (mut world, hosts) = two_zones(2, 10);
     let mut sketch = Sketch::new();
     (0..1_000).for_each(|n| assert!(sketch.record(f64::from(n))));
     let mut buf = [0; 1_024];

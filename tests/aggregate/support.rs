@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
+use bruit::sim::{HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Profile, Span};
 
-use crate::common::clusters::formed;
+use crate::common::clusters::{busy, formed};
 use crate::common::params::params;
 
 pub const NAME: &[u8] = b"load";
@@ -37,11 +37,10 @@ pub fn spec(nth: usize, zone: &str, room: u32) -> Spec {
 
 /// Forms a cluster of `nodes` idle members. Every third one is in zone `b`. The one-way latency is 100 to 400 µs, and
 /// nothing is lost.
-pub fn cluster(seed: u64, nodes: usize) -> (Cluster, Vec<HostId>) {
+pub fn two_zones(seed: u64, nodes: usize) -> (Cluster, Vec<HostId>) {
     let room = nodes as u32 + 32;
     let specs: Vec<Spec> = (0..nodes).map(|n| spec(n, if n % 3 == 0 { "b" } else { "a" }, room)).collect();
-    let bounds = Bounds { hosts: room, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    formed(seed, bounds, link(0), &specs)
+    formed(seed, busy(room), link(0), &specs)
 }
 
 fn link(loss_permille: u32) -> Link {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bruit::sim::{Bounds, Build, HostId, Latency, Link, Observer, Spec, World};
-use bruit::{Params, Span};
+use bruit::{Node, Params, Span};
 
 /// Returns the name of a node of [`cluster`].
 pub fn name(n: usize) -> String {
@@ -26,12 +26,23 @@ pub fn short_link(loss_permille: u32) -> Link {
     Link { latency: Latency::Constant(Span::micros(100)), loss_permille, ..Link::default() }
 }
 
+/// Returns bounds for `hosts` hosts with many datagrams in flight. The world keeps no events.
+pub fn busy(hosts: u32) -> Bounds {
+    Bounds { hosts, events: 0, in_flight: 1 << 20, ..Bounds::default() }
+}
+
+/// Forms a cluster, and runs it for the time `rest`.
+pub fn form<O: Observer>(world: &mut World<O>, specs: impl IntoIterator<Item = Spec>, rest: Span) -> Vec<HostId> {
+    let hosts = world.form(&Vec::from_iter(specs)).expect("good specs");
+    world.run_for(rest);
+    hosts
+}
+
 /// Returns a formed cluster that has run for 5 s, with `link` between all hosts.
 pub fn formed<O: Observer + Default>(seed: u64, bounds: Bounds, link: Link, specs: &[Spec]) -> (World<O>, Vec<HostId>) {
     let mut world = World::watched(seed, bounds, O::default());
     world.network.set_all(link);
-    let hosts = world.form(specs).expect("good specs");
-    world.run_for(Span::secs(5));
+    let hosts = form(&mut world, specs.to_vec(), Span::secs(5));
     (world, hosts)
 }
 
@@ -70,6 +81,13 @@ pub fn start_with_folders<O: Observer, const N: usize>(
     })
 }
 
+/// Starts nodes as [`start_all`] does, and runs until all see each other.
+pub fn join_all(world: &mut World, specs: impl IntoIterator<Item = Spec>, within: Span) -> Vec<HostId> {
+    let hosts = start_all(world, Build::default(), specs);
+    run_until_all_see(world, hosts.len(), within);
+    hosts
+}
+
 /// Starts a cluster of `n` nodes and waits until all see each other. The first node founds the cluster, and the others
 /// join through this node.
 pub fn cluster(world: &mut World, n: usize, params: &Params) -> Vec<HostId> {
@@ -96,6 +114,13 @@ pub fn settled(seed: u64, n: usize, params: &Params, rest: Span) -> (World, Vec<
 pub fn run_until_all_see(world: &mut World, n: usize, within: Span) -> Span {
     world.run_until(within, |w| w.all_see(n)).unwrap_or_else(|| {
         let seen: Vec<_> = world.running().map(|(host, _)| world.up_at(host)).collect();
-        panic!("not all see {n} within {within:?}: {seen:?}")
+        panic!("seed {}: not all see {n} within {within:?}: {seen:?}", world.seed())
     })
+}
+
+/// Returns whether `of` is the same for all running nodes.
+pub fn all_agree<O: Observer, T: PartialEq>(world: &World<O>, of: impl Fn(&Node) -> T) -> bool {
+    let mut all = world.running().map(|(_, node)| of(node));
+    let first = all.next();
+    all.all(|one| Some(one) == first)
 }

@@ -12,6 +12,7 @@ pub mod seal_bytes;
 
 // Nodes and clusters.
 pub mod clusters;
+pub mod in_memory;
 pub mod pair;
 pub mod params;
 pub mod real;

@@ -29,6 +29,42 @@ pub fn small_limits(members: u32) -> Limits {
     Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 64, state_bytes: 32 << 10, ..Limits::for_members(members) }
 }
 
+/// Returns limits for `members` members, with as little room for rumors and replicated state as possible. A test
+/// compares two such sizes to find out how much memory one member takes.
+pub fn members_alone(members: u32) -> Limits {
+    Limits {
+        origins: 1,
+        rumor_window: 64,
+        rumors: 64,
+        rumor_bytes: 2_400,
+        rumor_payload: 0,
+        topics: 1,
+        state_owners: 2,
+        state_keys: 16,
+        state_bytes: 2_400,
+        state_value: 8,
+        watches: 1,
+        ..Limits::for_members(members)
+    }
+}
+
+/// Returns the lowest limits that are permitted.
+pub fn smallest_limits() -> Limits {
+    Limits {
+        profile_bytes: 64,
+        text_bytes: 8,
+        suspects: 1,
+        probes: 2,
+        relays: 1,
+        outbox: 64,
+        events: 16,
+        seeds: 1,
+        book: 1,
+        averages: 1,
+        ..members_alone(2)
+    }
+}
+
 /// Returns the parameters with a key, if `is_sealed` is set. All nodes get the same key.
 pub fn sealed_if(is_sealed: bool, params: Params) -> Params {
     let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");

@@ -1,12 +1,14 @@
-//! Addresses, options and identities for nodes with real sockets, and the figures that their handles show.
+//! Starts nodes with real sockets and threads, waits for them, and reads the figures that their handles show.
 
+use std::borrow::Borrow;
 use std::net::SocketAddr;
 
-use bruit::Identity;
-use bruit::net::{self, Handle, Options, Stats};
+use bruit::net::{self, Builder, Handle, Options, Stats};
 use bruit::wire::State;
+use bruit::{Identity, Profile};
 
 use super::params::identity;
+use super::waiting::{PATIENCE, until};
 
 /// Returns the loopback address without a port.
 pub fn loopback() -> SocketAddr {
@@ -27,6 +29,47 @@ pub fn on_loopback() -> Options {
 /// Returns the identity of a new instance, without a zone or tags.
 pub fn fresh_identity<'a>(name: &str, cluster: &'a str, addr: SocketAddr) -> Identity<'a> {
     identity(name, cluster, addr, net::fresh_boot().expect("random bits"))
+}
+
+/// Returns the builder of a node on [`loopback`] with the `local` profile.
+pub fn local_builder(name: &str, cluster: &str) -> Builder {
+    Builder::new(name).expect("a name").bind(loopback()).cluster(cluster).profile(Profile::Local)
+}
+
+/// Starts a node, and waits until it is a member.
+pub fn joined(builder: Builder) -> Handle {
+    let node = builder.start().expect("it starts");
+    assert!(node.wait_joined(PATIENCE));
+    node
+}
+
+/// Starts a node, and waits until it holds the keys of its cluster.
+pub fn ready(builder: impl Borrow<Builder>) -> Handle {
+    let node = builder.borrow().start().expect("it starts");
+    assert!(node.wait_ready(PATIENCE));
+    node
+}
+
+/// Starts `count` nodes, and waits until each sees all up. `start` gets the number of a node and its seed, which is the
+/// first node.
+pub fn join_all(count: usize, start: impl Fn(usize, &[SocketAddr]) -> Handle) -> Vec<Handle> {
+    let mut nodes = vec![start(0, &[])];
+    let seed = [nodes[0].addr()];
+    nodes.extend((1..count).map(|nth| start(nth, &seed)));
+    until_all_see(&nodes, up);
+    nodes
+}
+
+/// Waits until each of the nodes sees as many members as there are nodes. `seen` counts them.
+#[track_caller]
+pub fn until_all_see<'a>(nodes: impl IntoIterator<Item = &'a Handle>, seen: fn(&Handle) -> usize) {
+    let nodes = Vec::from_iter(nodes);
+    until("all see all", || nodes.iter().all(|node| seen(node) == nodes.len()));
+}
+
+/// Returns how many members a node sees alive or suspected.
+pub fn up(node: &Handle) -> usize {
+    node.members().iter().filter(|member| member.state.is_up()).count()
 }
 
 /// Returns how many members a node sees alive.

@@ -36,7 +36,7 @@ fn all_vote() -> Voters {
 }
 
 /// Returns a new cluster. `params` returns the parameters of each node.
-fn cluster(seed: u64, params: impl Fn(usize) -> Arc<Params>) -> (Cluster, Vec<HostId>) {
+fn tagged_nodes(seed: u64, params: impl Fn(usize) -> Arc<Params>) -> (Cluster, Vec<HostId>) {
     let bounds = Bounds { hosts: NODES as u32, in_flight: 4_096, ..Bounds::default() };
     let mut world = Cluster::watched(seed, bounds, checker::Answers::default());
     let tags = |n| vec![("n".to_owned(), format!("{n}"))];
@@ -72,8 +72,8 @@ fn restart(world: &mut Cluster, checker: &mut Checker, host: HostId) {
 /// continues instead.
 fn disturb(world: &mut Cluster, checker: &mut Checker) {
     let running: Vec<HostId> = world.running().map(|(host, _)| host).collect();
-    let stopped = world.hosts().find(|host| !running.contains(host));
-    if let Some(host) = stopped.filter(|_| running.len() <= NODES - 2) {
+    if running.len() <= NODES - 2 {
+        let host = world.hosts().find(|host| !running.contains(host)).expect("two do not run");
         resume(world, checker, host);
         return;
     }
@@ -97,7 +97,7 @@ fn resume(world: &mut Cluster, checker: &mut Checker, host: HostId) {
 
 /// Plays the history of one graph, and returns the number of releases.
 fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> u32 {
-    let (mut world, hosts) = cluster(seed, |_| Arc::clone(params));
+    let (mut world, hosts) = tagged_nodes(seed, |_| Arc::clone(params));
     slew_clocks(&mut world, &hosts);
     let mut checker = Checker::default();
     checker.run(&mut world, TTL, TTL * 2);
@@ -146,7 +146,7 @@ fn one_side_holds_fences() {
 /// Isolates the first of five nodes after some time, and returns what the checker has found in the next 20 s. The
 /// clocks of the other nodes gain as much as Linux permits.
 fn isolate(params: impl Fn(usize) -> Arc<Params>, gains_ppm: i32, after: Span) -> Checker {
-    let (mut world, hosts) = cluster(1, params);
+    let (mut world, hosts) = tagged_nodes(1, params);
     hosts.iter().for_each(|host| world.set_clock_rate(*host, if *host == hosts[0] { gains_ppm } else { SLEW_PPM }));
     let mut checker = Checker::default();
     checker.run(&mut world, TTL, after);
@@ -165,7 +165,7 @@ fn the_slowest_clock_ends_its_fence_before_the_release() {
 
 #[test]
 fn votes_of_older_voters_keep_the_margin() {
-    let (mut world, hosts) = cluster(1, |_| params(all_vote(), TTL));
+    let (mut world, hosts) = tagged_nodes(1, |_| params(all_vote(), TTL));
     let mut checker = Checker::default();
     for host in &hosts[1..] {
         world.install(*host, Build::default().with_protocol(3));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bruit::sim::{Build, Death, HostId, Spec, World};
 use bruit::{Config, Instant, NodeId, Phase, Profile, Span, Standing, Voters, VotersError};
 
+use crate::common::clusters::form;
 use crate::common::params::{params_with, small_limits};
 
 const TTL: Span = Span::secs(2);
@@ -41,8 +42,7 @@ fn play(count: usize, scenario: impl Fn(&mut Site, &[HostId])) {
         let mut world = World::new(seed);
         let mut specs: Vec<Spec> = (0..count).map(|n| spec(n, (count as u32, has_fences), true)).collect();
         specs.push(spec(count, (count as u32, has_fences), false));
-        let watched = world.form(&specs).expect("good specs");
-        world.run_for(SEATED * 2);
+        let watched = form(&mut world, specs, SEATED * 2);
         let hosts = watched[..count].to_vec();
         scenario(&mut Site { world, has_fences, bystander: watched[count], watched }, &hosts);
     }
@@ -181,17 +181,20 @@ fn successors_replace_crashed_voters() {
     });
 }
 
+/// Replaces each of three voters by a new one, which starts before the old one leaves.
+fn replace_in_turn(site: &mut Site, old: &[HostId]) {
+    let replace = |host: &HostId| {
+        let new = site.add(3);
+        site.leave(*host);
+        new
+    };
+    let new: Vec<HostId> = old.iter().map(replace).collect();
+    site.expect_seats(&new);
+}
+
 #[test]
 fn a_rolling_update_has_one_voter_more() {
-    play(3, |site, old| {
-        let replace = |host: &HostId| {
-            let new = site.add(3);
-            site.leave(*host);
-            new
-        };
-        let new: Vec<HostId> = old.iter().map(replace).collect();
-        site.expect_seats(&new);
-    });
+    play(3, replace_in_turn);
 }
 
 #[test]
@@ -310,13 +313,7 @@ fn new_voters_replace_older_ones() {
     for older in 1..=3 {
         play(3, |site, old| {
             old[..older].iter().for_each(|host| site.downgrade(*host));
-            let replace = |host: &HostId| {
-                let new = site.add(3);
-                site.leave(*host);
-                new
-            };
-            let new: Vec<HostId> = old.iter().map(replace).collect();
-            site.expect_seats(&new);
+            replace_in_turn(site, old);
         });
     }
 }
@@ -338,8 +335,7 @@ fn voters_of_an_unreachable_zone_do_not_count() {
     for has_fences in [true, false] {
         let mut world = World::new(1);
         let zoned = |n: usize| Spec { zone: format!("z{}", n / 3), ..spec(n, (5, has_fences), n < 5) };
-        let hosts = world.form(&(0..6).map(zoned).collect::<Vec<_>>()).expect("good specs");
-        world.run_for(SEATED * 2);
+        let hosts = form(&mut world, (0..6).map(zoned), SEATED * 2);
         let (near, far) = hosts.split_at(3);
         world.network.partition(&[near, far]);
         let mut site = Site { world, has_fences, watched: near.to_vec(), bystander: hosts[5] };
@@ -371,8 +367,7 @@ fn wrong_declarations_are_refused() {
 fn restarts_give_a_minority_no_fence() {
     for seed in 0..8 {
         let mut world = World::new(seed);
-        let hosts = world.form(&(0..5).map(|n| spec(n, (5, true), true)).collect::<Vec<_>>()).expect("good specs");
-        world.run_for(SEATED * 2);
+        let hosts = form(&mut world, (0..5).map(|n| spec(n, (5, true), true)), SEATED * 2);
         let mut small = vec![hosts[3], hosts[4]];
         small.push(world.start(&spec(5, (5, true), true), &[world.addr(hosts[3])]).expect("a good spec"));
         world.network.partition(&[&hosts[..3], &small]);

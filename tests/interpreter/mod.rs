@@ -55,6 +55,8 @@ use bruit::wire::Kind;
 use bruit::{Class, Config, DropReason, Limits, Mode, NodeId, Order, Params, Profile, Publication, Span, Topic};
 use bruit::{MergeRule, RumorStart, SharedOp, SharedWrite, Write};
 
+use crate::common::clusters::all_agree;
+
 type World = bruit::sim::check::CheckedWorld;
 
 /// The lines that a command prints, or an error text if the command is invalid.
@@ -236,7 +238,7 @@ impl Interpreter {
     fn start(&mut self, rest: &[&str]) -> Printed {
         let names = rest.first().ok_or("whom?")?;
         // All hosts need an address before the first one starts, because each can have the others as seeds.
-        let at = after(rest, "at").filter(|_| rest.contains(&"foreign"));
+        let at = if rest.contains(&"foreign") { after(rest, "at") } else { None };
         let addrs: Vec<SocketAddr> =
             names.split(',').map(|name| self.addr(at.unwrap_or(name))).collect::<Result<_, _>>()?;
         let seeds = self.seeds(rest)?;
@@ -395,11 +397,7 @@ impl Interpreter {
     fn until(&mut self, rest: &[&str]) -> Printed {
         let limit = span(after(rest, "within").ok_or("until when? say: within TIME")?)?;
         let took = match *rest {
-            ["agree", ..] => self.world().run_until(limit, |w| {
-                let mut prints = w.running().map(|(_, node)| node.membership_fingerprint());
-                let first = prints.next();
-                prints.all(|print| Some(print) == first)
-            }),
+            ["agree", ..] => self.world().run_until(limit, |w| all_agree(w, |node| node.membership_fingerprint())),
             ["quiet", ..] => self.world().run_until(limit, |w| disquiet(w).is_empty()),
             ["all-see", n, "up", ..] => {
                 let n: usize = n.parse().map_err(|_| "how many?")?;

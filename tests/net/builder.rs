@@ -7,21 +7,14 @@ use std::time::Duration;
 use bruit::net::{self, Builder, CommandError, Handle, Loop, Options, Shutdown};
 use bruit::{Class, Config, Event, Identity, Params, Phase, Profile, Refusal, Topic, Write};
 
-use crate::common::real::{fresh_identity, loopback};
+use crate::common::real::{fresh_identity, joined, local_builder, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The environment variable that holds the seed for the process that a test starts.
 const SEED: &str = "BRUIT_TEST_SEED";
 
 fn builder(name: &str, seeds: &[SocketAddr]) -> Builder {
-    let builder = Builder::new(name).expect("a name").bind(loopback()).seeds(seeds.iter().copied());
-    builder.cluster("builder").profile(Profile::Local)
-}
-
-fn start(name: &str, seeds: &[SocketAddr]) -> Handle {
-    let node = builder(name, seeds).start().expect("a free port");
-    assert!(node.wait_joined(PATIENCE));
-    node
+    local_builder(name, "builder").seeds(seeds.iter().copied())
 }
 
 /// Returns how the other member of a cluster of two has gone.
@@ -44,7 +37,7 @@ fn fast_suspicion_and_the_priority_are_checked() {
 
 #[test]
 fn a_builder_needs_only_a_name() {
-    let seed = start("a", &[]);
+    let seed = joined(builder("a", &[]));
     let few = Builder::new("b").expect("a name").cluster("builder").bind(loopback()).seed(seed.addr());
     let node = few.zone("here").tag("role", "web").start().expect("a free port");
     assert!(node.wait_joined(PATIENCE));
@@ -59,7 +52,7 @@ fn a_builder_needs_only_a_name() {
 
 #[test]
 fn dropping_the_last_handle_leaves_the_cluster() {
-    let a = start("a", &[]);
+    let a = joined(builder("a", &[]));
     let b = builder("b", &[a.addr()]).bind(crate::address_of(6)).start().expect("a free port");
     assert!(b.wait_joined(PATIENCE));
     until("a knows b", || a.members().len() == 2);
@@ -82,7 +75,7 @@ fn parts(name: &str) -> (Params, Identity<'static>, Options) {
 
 #[test]
 fn a_node_may_end_without_leaving() {
-    let a = start("a", &[]);
+    let a = joined(builder("a", &[]));
     let b = builder("b", &[a.addr()]).leave_on_drop(false).start().expect("a free port");
     until("a knows b", || a.members().len() == 2);
     drop(b);
@@ -91,7 +84,7 @@ fn a_node_may_end_without_leaving() {
 
 #[test]
 fn without_a_builder_a_dropped_node_seems_to_crash() {
-    let a = start("a", &[]);
+    let a = joined(builder("a", &[]));
     let (params, identity, options) = parts("b");
     let b = net::start(params, &identity, &[a.addr()], &options).expect("a free port");
     until("a knows b", || a.members().len() == 2);
@@ -103,10 +96,10 @@ fn without_a_builder_a_dropped_node_seems_to_crash() {
 #[test]
 fn a_process_may_exit_right_after_the_drop() {
     if let Ok(seed) = std::env::var(SEED) {
-        drop(start("b", &[seed.parse().expect("an address")]));
+        drop(joined(builder("b", &[seed.parse().expect("an address")])));
         std::process::exit(0);
     }
-    let a = start("a", &[]);
+    let a = joined(builder("a", &[]));
     let this = std::env::current_exe().expect("the path of this program");
     let name = std::thread::current().name().expect("a test has a name").to_owned();
     let child = Command::new(this).args(["--exact", &name]).env(SEED, a.addr().to_string()).output();
@@ -116,15 +109,15 @@ fn a_process_may_exit_right_after_the_drop() {
 
 #[test]
 fn shutdown_says_how_it_ended() {
-    let a = start("a", &[]);
-    let b = start("b", &[a.addr()]);
+    let a = joined(builder("a", &[]));
+    let b = joined(builder("b", &[a.addr()]));
     until("a knows b", || a.members().len() == 2);
     assert_eq!(b.shutdown(PATIENCE), Shutdown::Left { told: 1 });
     assert!(matches!(departure(&a), Event::Left(_)));
     assert_eq!(b.shutdown(PATIENCE), Shutdown::Left { told: 1 }, "the answer stays the same");
     assert_eq!(b.members().len(), 2, "and the handle stays readable");
     assert_eq!(a.shutdown(PATIENCE), Shutdown::Left { told: 0 }, "nobody is left to be told");
-    let c = start("c", &[]);
+    let c = joined(builder("c", &[]));
     c.stop();
     assert!(c.wait_stopped(PATIENCE));
     assert_eq!(c.shutdown(PATIENCE), Shutdown::Stopped);
@@ -150,7 +143,7 @@ fn a_node_that_joins_refuses_to_write() {
     assert_eq!(node.write(&write), Err(refused));
     assert_eq!(node.publish(Topic::new("t"), Class::Normal, b"v"), Err(refused));
     assert!(!node.wait_joined(Duration::from_millis(20)));
-    let seed = start("b", &[]);
+    let seed = joined(builder("b", &[]));
     node.join(&[seed.addr()]).expect("room");
     assert!(node.wait_joined(PATIENCE));
     assert_eq!(node.write(&write), Ok(()));

@@ -5,15 +5,13 @@ use std::net::SocketAddr;
 use bruit::net::{Builder, Delivery, Handle, Options};
 use bruit::{Class, Config, Order, Params, Profile, Publication, Topic};
 
-use crate::common::real::{defaults, loopback};
+use crate::common::real::{defaults, joined, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 fn start(name: &str, seeds: &[SocketAddr], config: &Config, options: Options) -> Handle {
     let params = Params::try_from(config.clone()).expect("consistent");
     let builder = Builder::new(name).expect("a name").cluster("bursts").params(params).options(options);
-    let node = builder.bind(loopback()).seeds(seeds.iter().copied()).start().expect("a free port");
-    assert!(node.wait_joined(PATIENCE));
-    node
+    joined(builder.bind(loopback()).seeds(seeds.iter().copied()))
 }
 
 /// Starts a publisher, and a subscriber that has received its first rumor.

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use bruit::folder::{FILES, FolderError};
 use bruit::net::{Builder, Handle, Loops, Shutdown, StartError};
-use bruit::{Class, Config, Inability, Limits, Notice, Profile, RestoreError, Write};
+use bruit::{Class, Config, Inability, Limits, Notice, RestoreError, Write};
 
 use crate::common::params::params_with;
+use crate::common::real::{local_builder, ready};
 use crate::common::waiting::{PATIENCE, until};
 
 /// A folder for one test, which is removed afterwards.
@@ -39,13 +40,7 @@ fn address() -> SocketAddr {
 }
 
 fn plain(name: &str) -> Builder {
-    Builder::new(name).expect("a name").bind(address()).cluster("data").profile(Profile::Local)
-}
-
-fn start(builder: &Builder) -> Handle {
-    let node = builder.start().expect("a free port and a good folder");
-    assert!(node.wait_ready(PATIENCE));
-    node
+    local_builder(name, "data").bind(address())
 }
 
 fn write(node: &Handle, key: &str, value: &str) {
@@ -69,12 +64,12 @@ fn the_last_snapshot_is_written_however_a_node_is_ended() {
     let builder = scratch.builder("ends").loops(loops);
     let ends: [fn(Handle); 3] =
         [drop, |node| node.stop(), |node| assert_eq!(node.shutdown(PATIENCE), Shutdown::Left { told: 0 })];
-    let mut node = start(&builder);
+    let mut node = ready(&builder);
     for (round, end) in ends.into_iter().enumerate() {
         write(&node, "k", &round.to_string());
         node.set_tags([("round", &*round.to_string())]).expect("it is short");
         end(node);
-        node = start(&builder);
+        node = ready(&builder);
         assert_eq!(read(&node, "ends", "k"), Some(round.to_string().into_bytes()));
         assert_eq!(node.members()[0].tags, [("round".to_owned(), round.to_string())]);
         assert!(node.storage().is_some_and(|storage| storage.restored_keys == 1 && storage.stored_at.is_some()));
@@ -84,8 +79,8 @@ fn the_last_snapshot_is_written_however_a_node_is_ended() {
 #[test]
 fn a_confirmed_write_is_in_the_files() {
     let scratch = Scratch::new("confirmed");
-    let a = start(&scratch.builder("first"));
-    let (b, c) = (start(&scratch.builder("second").seed(a.addr())), start(&plain("third").seed(a.addr())));
+    let a = ready(&scratch.builder("first"));
+    let (b, c) = (ready(&scratch.builder("second").seed(a.addr())), ready(&plain("third").seed(a.addr())));
     until("all are members", || a.members().len() == 3);
     write(&a, "k", "v");
     assert_eq!(a.wait_stored(0.6, PATIENCE).expect("it runs").coverage.held, 2);
@@ -103,7 +98,7 @@ fn a_folder_is_refused_with_the_cause() {
     let scratch = Scratch::new("refused");
     let dir = scratch.0.join("owner");
     let refusal = |builder: Builder| -> StartError { builder.start().expect_err("the folder is refused") };
-    let node = start(&scratch.builder("owner"));
+    let node = ready(&scratch.builder("owner"));
     let error = refusal(scratch.builder("owner").loops(Loops::one_for_each_core()));
     assert!(matches!(error.folder_error(), Some(FolderError::InUse)));
     assert!(error.to_string().contains(&format!("{dir:?}: it is in use")), "{error}");
@@ -124,9 +119,9 @@ fn a_folder_is_refused_with_the_cause() {
 fn either_file_has_the_state_of_an_orderly_stop() {
     let scratch = Scratch::new("damaged");
     for file in FILES {
-        write(&start(&scratch.builder("damaged")), "k", file);
+        write(&ready(&scratch.builder("damaged")), "k", file);
         fs::write(scratch.0.join("damaged").join(file), "junk").expect("it is writable");
-        let node = start(&scratch.builder("damaged"));
+        let node = ready(&scratch.builder("damaged"));
         assert_eq!(read(&node, "damaged", "k"), Some(file.into()));
         assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file }));
         assert_eq!(fs::read(scratch.0.join(format!("damaged/{file}.damaged"))).expect("it is kept"), b"junk");
@@ -139,9 +134,9 @@ fn a_disk_that_fails_from_the_start_stops_nothing() {
     // Unlike missing permissions, a folder in place of the new file also stops the superuser.
     let obstacle = scratch.0.join("failing/state.new");
     fs::create_dir_all(&obstacle).expect("it is writable");
-    let node = start(&scratch.builder("failing"));
+    let node = ready(&scratch.builder("failing"));
     write(&node, "k", "v");
-    assert_eq!(read(&start(&plain("peer").seed(node.addr())), "failing", "k"), Some(b"v".into()));
+    assert_eq!(read(&ready(&plain("peer").seed(node.addr())), "failing", "k"), Some(b"v".into()));
     until("a notice", || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { os_error: Some(_), .. })));
     let storage = node.storage().expect("it has a folder");
     assert!(storage.is_failing && storage.failures > 0 && storage.last_error.is_some() && storage.stored_at.is_none());
@@ -155,7 +150,7 @@ fn a_disk_that_fails_from_the_start_stops_nothing() {
 #[test]
 fn a_folder_that_was_removed_is_made_again() {
     let scratch = Scratch::new("removed");
-    let node = start(&scratch.builder("removed"));
+    let node = ready(&scratch.builder("removed"));
     fs::rename(scratch.0.join("removed"), scratch.0.join("moved")).expect("it is writable");
     write(&node, "k", "v");
     assert_eq!(node.wait_stored(1.0, PATIENCE).expect("it runs").coverage.held, 1);
@@ -166,7 +161,7 @@ fn a_folder_that_was_removed_is_made_again() {
 
 /// Starts a node that has stored a key, and has nothing more to store.
 fn quiet(builder: &Builder, name: &str) -> Handle {
-    let node = start(builder);
+    let node = ready(builder);
     write(&node, "k", name);
     until("the key is stored", || is_stored(&node) && node.storage().is_some_and(|storage| storage.is_current));
     node
@@ -223,7 +218,7 @@ fn a_file_of_absurd_size_is_damaged() {
     let file = fs::File::options().write(true).open(scratch.0.join("absurd").join(FILES[0])).expect("it was written");
     // The file is sparse on Unix.
     file.set_len(if cfg!(unix) { 1 << 40 } else { 100 << 20 }).expect("it is writable");
-    let node = start(&scratch.builder("absurd"));
+    let node = ready(&scratch.builder("absurd"));
     assert_eq!(read(&node, "absurd", "k"), Some(b"absurd".into()));
     assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file: FILES[0] }));
 }
@@ -238,7 +233,7 @@ fn either_lock_excludes_a_second_node() {
     let scratch = Scratch::new("locks");
     let dir = scratch.0.join("locks");
     for path in [dir.clone(), dir.join("lock")] {
-        let node = start(&scratch.builder("locks"));
+        let node = ready(&scratch.builder("locks"));
         let status = Command::new("flock").arg("--nonblock").arg(&path).arg("true").status().expect("flock(1)");
         assert_eq!(status.code(), Some(1), "{path:?}");
         drop(node);
@@ -260,7 +255,7 @@ fn a_large_store_is_kept_while_it_changes() {
     let scratch = Scratch::new("large");
     let limits = Limits { state_keys: KEYS, state_bytes: 8 << 20, ..Limits::for_members(8) };
     let builder = scratch.builder("large").params(params_with(&Config::default(), &limits));
-    let node = start(&builder);
+    let node = ready(&builder);
     let value = "v".repeat(300);
     (0..KEYS).for_each(|nth| write(&node, &format!("k{nth}"), &value));
     std::thread::scope(|scope| {
@@ -273,7 +268,7 @@ fn a_large_store_is_kept_while_it_changes() {
     });
     drop(node);
     let began = Instant::now();
-    let node = start(&builder);
+    let node = ready(&builder);
     println!("ready after {:?}", began.elapsed());
     assert_eq!(node.storage().map(|storage| storage.restored_keys), Some(KEYS));
 }

@@ -11,7 +11,7 @@ use bruit::wire::{MAX_MAX_DATAGRAM, State};
 use bruit::{Config, DropReason, Event, Identity, Limits, NodeId, Params, Phase, Profile, Refusal};
 
 use crate::common::params::{params, params_with};
-use crate::common::real::{alive, counter, fresh_identity, io, loopback, on_loopback};
+use crate::common::real::{alive, counter, fresh_identity, io, loopback, on_loopback, until_all_see};
 use crate::common::waiting::{PATIENCE, until};
 
 fn addr(text: &str) -> SocketAddr {
@@ -34,8 +34,12 @@ fn start(name: &str, seeds: &[SocketAddr], options: &Options) -> Handle {
     try_start(name, seeds, options).expect("a free port")
 }
 
-fn wait_alive(nodes: &[&Handle]) {
-    until("all see all", || nodes.iter().all(|n| alive(n) == nodes.len()));
+/// Starts the nodes `a` and `b`, and waits until they see each other alive.
+fn two() -> [Handle; 2] {
+    let a = start("a", &[], &on_loopback());
+    let b = start("b", &[a.addr()], &on_loopback());
+    until_all_see([&a, &b], alive);
+    [a, b]
 }
 
 fn wait_event(node: &Handle, what: &str, is: impl Fn(&Event) -> bool) -> Event {
@@ -65,7 +69,7 @@ fn nodes_join_in_every_io_mode() {
         let a = start("a", &[], &options);
         assert_eq!(a.addr(), a.local_addr(), "the port that the kernel gave is advertised");
         let b = start("b", &[a.addr()], &options);
-        wait_alive(&[&a, &b]);
+        until_all_see([&a, &b], alive);
         let members = a.members();
         let other = members.iter().find(|m| !m.is_self).expect("two members");
         assert_eq!((other.name, other.id, other.boot, other.addr), (b.name(), b.id(), b.boot(), b.addr()), "{way}");
@@ -87,7 +91,7 @@ fn only_received_datagrams_count_as_heard() {
     let a = start("a", &[], &on_loopback());
     assert_eq!(a.last_heard(), [], "neither itself nor anybody else");
     let b = start("b", &[a.addr()], &on_loopback());
-    wait_alive(&[&a, &b]);
+    until_all_see([&a, &b], alive);
     until("a has heard from b", || a.last_heard().iter().any(|(id, _)| *id == b.id()));
     b.stop();
     assert!(b.wait_stopped(PATIENCE));
@@ -137,8 +141,8 @@ fn ports_are_reusable_immediately() {
             }
         });
         let error = (0..200).find_map(|round| {
-            if let Some(former) = node.as_ref().filter(|_| round % 2 == 0) {
-                former.stop();
+            if round % 2 == 0 {
+                node.iter().for_each(Handle::stop);
             }
             // This drops the last handle of the former node before the start of the next one.
             node = None;
@@ -155,9 +159,7 @@ fn ports_are_reusable_immediately() {
 
 #[test]
 fn a_handle_prints_one_line() {
-    let a = start("a", &[], &on_loopback());
-    let b = start("b", &[a.addr()], &on_loopback());
-    wait_alive(&[&a, &b]);
+    let [a, _b] = two();
     until("the phase is shown", || a.info().phase == Phase::Joined);
     let expected = format!("Handle {{ name: {:?}, addr: {:?}, phase: Joined, members: 2, .. }}", a.name(), a.addr());
     assert_eq!(format!("{a:?}"), expected);
@@ -165,9 +167,7 @@ fn a_handle_prints_one_line() {
 
 #[test]
 fn refusals_reach_the_caller() {
-    let a = start("a", &[], &on_loopback());
-    let b = start("b", &[a.addr()], &on_loopback());
-    wait_alive(&[&a, &b]);
+    let [a, b] = two();
     assert_eq!(a.remove(NodeId::from_name("nobody")), Err(CommandError::Refused(Refusal::UnknownMember)));
     assert_eq!(a.remove(b.id()), Err(CommandError::Refused(Refusal::StillAlive)));
     let many: Vec<_> = (1..=100).map(|i| SocketAddr::new([127, 0, 1, i].into(), 9)).collect();
@@ -176,9 +176,7 @@ fn refusals_reach_the_caller() {
 
 #[test]
 fn a_departed_node_stays_readable() {
-    let a = start("a", &[], &on_loopback());
-    let b = start("b", &[a.addr()], &on_loopback());
-    wait_alive(&[&a, &b]);
+    let [a, b] = two();
     assert_eq!(b.leave(), Ok(()));
     wait_event(&b, "told", |e| matches!(e, Event::LeaveDone { .. }));
     wait_event(&a, "heard", |e| matches!(e, Event::Left(m) if m.id == b.id()));
@@ -191,7 +189,7 @@ fn a_departed_node_stays_readable() {
 fn closed_ports_reveal_dead_nodes() {
     let a = start("a", &[], &on_loopback());
     let b = start("b", &[a.addr()], &Options { bind: crate::address_of(7), ..on_loopback() });
-    wait_alive(&[&a, &b]);
+    until_all_see([&a, &b], alive);
     b.stop();
     assert!(b.wait_stopped(PATIENCE));
     wait_event(&a, "failed", |e| matches!(e, Event::Failed(m) if m.id == b.id()));
@@ -208,7 +206,7 @@ fn lost_events_leave_one_marker() {
     let others: Vec<_> = (0..6).map(|i| start(&format!("n{i}"), &[a.addr()], &on_loopback())).collect();
     let mut all: Vec<_> = others.iter().collect();
     all.push(&a);
-    wait_alive(&all);
+    until_all_see(all.iter().copied(), alive);
     until("one founding and six arrivals do not fit into two places", || io(&a.stats(), "events_lost") >= 5);
     let lost = io(&a.stats(), "events_lost");
     assert!(a.try_event().is_some_and(|e| !matches!(e, Event::Resync { .. })), "the oldest stay");
@@ -273,7 +271,7 @@ fn one_socket_serves_ipv4_and_ipv6() {
         Err(error) => panic!("{error}"),
     };
     let b = start("b", &[a.addr()], &on_loopback());
-    wait_alive(&[&a, &b]);
+    until_all_see([&a, &b], alive);
     assert!(a.members().iter().chain(&b.members()).all(|m| m.addr.is_ipv4()), "IPv4 has one form");
     let c = net::start(local(), &identity("c", addr("[::1]:0")), &[a.addr()], &both).expect("as a did");
     // Node `a` reaches node `c` over IPv6. Node `b` has only IPv4, so it cannot send to `c`, and counts these datagrams
@@ -318,7 +316,7 @@ fn start_errors_say_what_to_change() {
 fn ranges_count_the_same_durations_as_summaries() {
     let a = start("a", &[], &on_loopback());
     let b = start("b", &[a.local_addr()], &on_loopback());
-    wait_alive(&[&a, &b]);
+    until_all_see([&a, &b], alive);
     until("pings have been answered", || {
         let stats = a.stats();
         let summary =
@@ -342,7 +340,7 @@ fn suspicions_name_the_accusers() {
     };
     let a = start("a", &[]);
     let [b, c] = ["b", "c"].map(|name| start(name, &[a.local_addr()]));
-    wait_alive(&[&a, &b, &c]);
+    until_all_see([&a, &b, &c], alive);
     c.stop();
     until("c is accused", || {
         let all = a.suspicions().expect("the loop runs");

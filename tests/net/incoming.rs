@@ -7,20 +7,17 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use bruit::net::{Builder, Change, Delivery, Handle, Incoming, Options};
-use bruit::{Class, Event, FastSuspicion, Order, Profile, Topic, Write};
+use bruit::{Class, Event, FastSuspicion, Order, Topic, Write};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
-use crate::common::real::loopback;
+use crate::common::real::{joined, local_builder, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 const TOPIC: &str = "incoming";
 
 fn start(name: &str, seeds: &[SocketAddr], options: Options) -> Handle {
-    let builder = Builder::new(name).expect("a name").cluster("incoming").profile(Profile::Local).options(options);
-    let node = builder.bind(loopback()).seeds(seeds.iter().copied()).start().expect("a free port");
-    assert!(node.wait_joined(PATIENCE));
-    node
+    joined(local_builder(name, "incoming").options(options).bind(loopback()).seeds(seeds.iter().copied()))
 }
 
 /// Starts a node that publishes and writes, and one that hears and watches.

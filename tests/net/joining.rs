@@ -9,11 +9,11 @@ use bruit::net::{Builder, Handle, Incoming};
 use bruit::{Config, Limits, Notice, Phase, Profile};
 
 use crate::common::params::params_with;
-use crate::common::real::loopback;
+use crate::common::real::{local_builder, up};
 use crate::common::waiting::{PATIENCE, until};
 
 fn builder(name: &str) -> Builder {
-    Builder::new(name).expect("a name").bind(loopback()).cluster("joining").profile(Profile::Local)
+    local_builder(name, "joining")
 }
 
 fn joined(builder: Builder) -> Handle {
@@ -69,7 +69,7 @@ fn a_node_waits_for_its_name_and_founds_no_cluster() {
     registry.set(&seed);
     until("all meet", || nodes.iter().all(|node| node.members().len() == 3));
     drop(nodes);
-    until("both leave with their handles", || seed.members().iter().filter(|it| it.state.is_up()).count() == 1);
+    until("both leave with their handles", || up(&seed) == 1);
     until("the lookups end", || Arc::strong_count(&registry.0) == 1);
 }
 

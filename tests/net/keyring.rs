@@ -1,14 +1,14 @@
 //! Tests the rotation of keys by programs, on a network in memory.
 
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bruit::net::{ClusterKeys, ClusterKeysError, Handle, KeyReport};
 use bruit::seal::{Key, KeyId, Keyring, Sealing};
 use bruit::testing::{self, Network};
 use bruit::{Name, Params};
 
-use crate::common::waiting::PATIENCE;
+use crate::common::waiting::{PATIENCE, until};
 
 const OLD: u8 = 1;
 const NEW: u8 = 2;
@@ -31,15 +31,6 @@ fn params(numbers: &[u8]) -> Params {
 
 fn names(names: &[&str]) -> Vec<Name> {
     names.iter().map(|name| name.parse().expect("a name")).collect()
-}
-
-#[track_caller]
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < PATIENCE, "waited in vain: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
 }
 
 fn start(network: &Network, name: &str, numbers: &[u8]) -> (Handle, ClusterKeys) {

@@ -1,7 +1,7 @@
 //! Tests of nodes on imperfect networks: slow links, firewalls, outages, and a path that drops long datagrams.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bruit::net::{self, Delivery, Handle, Options};
 use bruit::wire::State;
@@ -10,7 +10,7 @@ use bruit::{Class, Config, Event, Limits, Notice, Order, Profile, Topic, Write};
 use super::hosts::Host;
 use crate::common::params::params_with;
 use crate::common::real::{alive, defaults, fresh_identity, io};
-use crate::common::waiting::PATIENCE;
+use crate::common::waiting::until;
 
 /// Starts a node on a host.
 fn start(host: &Host, name: &'static str, at: &str, seeds: &[&str], options: &Options) -> Handle {
@@ -33,14 +33,6 @@ fn start_with(
         let params = params_with(&config, &limits);
         net::start(params, &identity, &seeds, &Options { bind: at, ..options }).expect("a free port")
     })
-}
-
-fn until(what: &str, mut come_true: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !come_true() {
-        assert!(began.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// Publishes far more at once than a link carries in a second. Datagrams for which the kernel has no room must wait,

@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 use bruit::net::{Answers, Builder, Handle, Loops};
 use bruit::{Profile, QUESTION_PAYLOAD_MAX, Question, QuestionError, Unanswered};
 
-use crate::common::waiting::{PATIENCE, until};
+use crate::common::real::join_all;
+use crate::common::waiting::PATIENCE;
 
 /// Starts the nodes `n0`, `n1` and so on. The odd ones have the tag `odd`, and `n1` has two event loops.
-fn cluster(count: usize) -> Vec<Handle> {
-    let mut nodes: Vec<Handle> = Vec::new();
-    for i in 0..count {
+fn odd_and_even(count: usize) -> Vec<Handle> {
+    let nodes = join_all(count, |i, seeds| {
         let builder = Builder::new(&format!("n{i}")).expect("a name").profile(Profile::Lan).bind(crate::address_of(78));
         let builder = builder.tag("odd", &(i % 2).to_string()).loops(Loops::new(1 + usize::from(i == 1)).expect("few"));
-        nodes.push(nodes.iter().take(1).fold(builder, |b, first| b.seed(first.addr())).start().expect("a free port"));
-    }
-    until("the nodes meet", || nodes.iter().all(|node| node.wait_joined(PATIENCE) && node.members().len() == count));
+        builder.seeds(seeds.iter().copied()).start().expect("a free port")
+    });
+    assert!(nodes.iter().all(|node| node.wait_joined(PATIENCE)));
     nodes
 }
 
@@ -38,7 +38,7 @@ fn by_name(answers: Answers) -> BTreeMap<String, Result<Vec<u8>, Unanswered>> {
 
 #[test]
 fn each_member_answers_or_is_named() {
-    let nodes = cluster(4);
+    let nodes = odd_and_even(4);
     nodes[..2].iter().for_each(|node| echo(node, "echo"));
     let dropping = nodes[2].answer("echo").expect("a new topic");
     thread::spawn(move || dropping.for_each(drop));
@@ -66,7 +66,7 @@ fn each_member_answers_or_is_named() {
 
 #[test]
 fn a_message_has_its_receipt_when_it_is_taken() {
-    let nodes = cluster(2);
+    let nodes = odd_and_even(2);
     assert_eq!(nodes[0].send("n1", "mail", "early"), Err(QuestionError::Unanswered(Unanswered::NoHandler)));
     let mail = nodes[1].answer("mail").expect("a new topic");
     assert_eq!(nodes[1].answer("mail").err(), Some(QuestionError::TopicTaken));
@@ -82,7 +82,7 @@ fn a_message_has_its_receipt_when_it_is_taken() {
 
 #[test]
 fn many_threads_wait_for_room() {
-    let nodes = cluster(3);
+    let nodes = odd_and_even(3);
     nodes.iter().for_each(|node| echo(node, "echo"));
     thread::scope(|scope| {
         for i in 0..200 {
@@ -99,7 +99,7 @@ fn many_threads_wait_for_room() {
 
 #[test]
 fn a_slow_handler_holds_up_no_other_topic() {
-    let nodes = cluster(2);
+    let nodes = odd_and_even(2);
     let slow = nodes[1].answer("slow").expect("a new topic");
     ["echo", "bruit.echo"].iter().for_each(|topic| echo(&nodes[1], topic));
     let question = |topic| Question::new(topic, "x").to("n1").timeout(PATIENCE);
@@ -116,7 +116,7 @@ fn a_slow_handler_holds_up_no_other_topic() {
 
 #[test]
 fn readers_end_with_their_node() {
-    let node = cluster(1).remove(0);
+    let node = odd_and_even(1).remove(0);
     let mut questions = node.answer("never").expect("a new topic");
     let mut answers = node.ask(Question::new("never", "").timeout(PATIENCE * 10)).expect("room");
     let asked = questions.next().expect("its own question");
@@ -129,7 +129,7 @@ fn readers_end_with_their_node() {
 /// Prints how long a question to 32 nodes takes.
 #[test]
 fn a_question_reaches_32_nodes() {
-    let nodes = cluster(32);
+    let nodes = odd_and_even(32);
     nodes.iter().for_each(|node| echo(node, "echo"));
     let time = |_| {
         let began = Instant::now();

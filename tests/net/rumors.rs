@@ -8,7 +8,7 @@ use bruit::wire::{Kind, State};
 use bruit::{Class, Config, Event, Limits, NodeId, Order, Params, Profile, Publication, Refusal, RumorId, Topic};
 
 use crate::common::params::params_with;
-use crate::common::real::{fresh_identity, io, loopback, on_loopback};
+use crate::common::real::{fresh_identity, io, loopback, on_loopback, until_all_see, up};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The longest payload that the nodes accept. It is short, so that the test can cheaply exceed it.
@@ -31,21 +31,16 @@ fn start(name: &str, seeds: &[SocketAddr], options: &Options) -> Handle {
 }
 
 /// Starts `N` nodes, and waits until all see each other.
-fn cluster<const N: usize>(options: [Options; N]) -> [Handle; N] {
+fn with_options<const N: usize>(options: [Options; N]) -> [Handle; N] {
     let mut seeds = Vec::new();
-    let nodes: Vec<Handle> = options
-        .iter()
-        .enumerate()
-        .map(|(i, options)| {
-            let node = start(&format!("n{i}"), &seeds, options);
-            seeds.truncate(1);
-            seeds.push(node.addr());
-            node
-        })
-        .collect();
-    let joined = |node: &Handle| node.members().iter().filter(|m| m.state.is_up()).count() == N;
-    until("all see all", || nodes.iter().all(joined));
-    nodes.try_into().expect("as many as options")
+    let nodes = std::array::from_fn(|i| {
+        let node = start(&format!("n{i}"), &seeds, &options[i]);
+        seeds.truncate(1);
+        seeds.push(node.addr());
+        node
+    });
+    until_all_see(&nodes, up);
+    nodes
 }
 
 fn count<K: PartialEq>(counts: &[(K, u64)], of: &K) -> u64 {
@@ -65,7 +60,7 @@ fn next_rumor(node: &Handle) -> Rumor {
 
 #[test]
 fn subscribers_receive_each_rumor_once() {
-    let [a, b, c] = cluster([on_loopback(), on_loopback(), on_loopback()]);
+    let [a, b, c] = with_options([on_loopback(), on_loopback(), on_loopback()]);
     let (prices, other) = (Topic::new("prices"), Topic::new("other"));
     b.subscribe(Some(prices), Order::Origin).expect("room");
     c.subscribe(None, Order::Arrival).expect("room");
@@ -130,7 +125,7 @@ fn a_full_queue_refuses_publications() {
 
 #[test]
 fn batches_of_any_length_wake_the_event_loop() {
-    let [a, b] = cluster([Options { publications: 1_024, ..on_loopback() }, on_loopback()]);
+    let [a, b] = with_options([Options { publications: 1_024, ..on_loopback() }, on_loopback()]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
     // The event loop takes 256 publications in a round.
@@ -152,7 +147,7 @@ fn batches_of_any_length_wake_the_event_loop() {
 
 #[test]
 fn batches_may_exceed_the_queue() {
-    let [a, b] = cluster([Options { publications: 3, ..on_loopback() }, on_loopback()]);
+    let [a, b] = with_options([Options { publications: 3, ..on_loopback() }, on_loopback()]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
     let too_long = [0; PAYLOAD_MAX as usize + 1];
@@ -173,7 +168,7 @@ fn batches_may_exceed_the_queue() {
 
 #[test]
 fn full_nodes_let_no_rumor_overtake_another() {
-    let [a, _b] = cluster([on_loopback(), on_loopback()]);
+    let [a, _b] = with_options([on_loopback(), on_loopback()]);
     // A bulk rumor evicts none that is still queued, whereas an urgent one may.
     let of =
         |n: usize| Publication { topic: Topic::new("t"), class: [Class::Bulk, Class::Urgent][n % 2], payload: b"x" };
@@ -189,7 +184,7 @@ fn full_nodes_let_no_rumor_overtake_another() {
 #[test]
 fn slow_readers_can_reread_lost_rumors() {
     const N: u64 = 20;
-    let [a, b] = cluster([on_loopback(), Options { rumors: 4, ..on_loopback() }]);
+    let [a, b] = with_options([on_loopback(), Options { rumors: 4, ..on_loopback() }]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
     // Node `b` has just joined. It never delivers rumors that `a` published before the first one that `b` receives. So
@@ -231,7 +226,7 @@ fn a_sleeping_reader_harms_no_member() {
     const PROBES: u64 = 16;
     // The maximum number of rumors. The nodes can store all of them, so none is dropped to make room.
     const MOST: u64 = 3_000;
-    let nodes = cluster([on_loopback(), Options { rumors: 16, ..on_loopback() }, on_loopback(), on_loopback()]);
+    let nodes = with_options([on_loopback(), Options { rumors: 16, ..on_loopback() }, on_loopback(), on_loopback()]);
     let [a, asleep] = [&nodes[0], &nodes[1]];
     let topic = Topic::new("t");
     asleep.subscribe(Some(topic), Order::Origin).expect("room");

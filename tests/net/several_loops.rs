@@ -11,7 +11,7 @@ use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{Class, Config, Event, Limits, NodeId, Notice, Order, Params, Phase, Profile, Topic};
 
 use crate::common::params::{params_with, sealed_if};
-use crate::common::real::{defaults, fresh_identity, io, loopback, on_loopback};
+use crate::common::real::{defaults, fresh_identity, io, join_all, loopback, on_loopback, up};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The number of rumors that each node publishes.
@@ -31,14 +31,9 @@ fn start(name: &str, bind: SocketAddr, seeds: &[SocketAddr], params: Params, loo
 }
 
 /// Starts nodes with these numbers of event loops, and waits until all see each other. All subscribe to all rumors.
-fn cluster(is_sealed: bool, loops: &[usize]) -> Vec<Handle> {
-    let mut nodes: Vec<Handle> = Vec::new();
-    for (i, loops) in loops.iter().enumerate() {
-        let seeds: Vec<SocketAddr> = nodes.iter().take(1).map(Handle::addr).collect();
-        nodes.push(start(&format!("node-{i}"), loopback(), &seeds, params(is_sealed), *loops));
-    }
-    let sees_all = |node: &Handle| node.members().iter().filter(|member| member.state.is_up()).count() == loops.len();
-    until("all see all", || nodes.iter().all(sees_all));
+fn with_loops(is_sealed: bool, loops: &[usize]) -> Vec<Handle> {
+    let nodes =
+        join_all(loops.len(), |i, seeds| start(&format!("node-{i}"), loopback(), seeds, params(is_sealed), loops[i]));
     nodes.iter().for_each(|node| node.subscribe(None, Order::Origin).expect("room"));
     nodes
 }
@@ -80,12 +75,12 @@ fn go_straight(nodes: &[Handle]) -> bool {
 
 #[test]
 fn every_loop_delivers_its_rumors_in_order() {
-    publish_and_read(&cluster(false, &[2, 3, 1, 4, 1]));
+    publish_and_read(&with_loops(false, &[2, 3, 1, 4, 1]));
 }
 
 #[test]
 fn sealed_datagrams_count_once_for_all_loops() {
-    let nodes = cluster(true, &[3, 1, 2]);
+    let nodes = with_loops(true, &[3, 1, 2]);
     publish_and_read(&nodes);
     for node in &nodes {
         let stats = node.stats();
@@ -264,7 +259,7 @@ fn no_loop_reports_losses_from_before_the_start() {
     // The rumors expire. After so long, only the answers of their origins show that they are older than the node.
     std::thread::sleep(RETENTION + Duration::from_millis(200));
     late.join(&[publishers[0].addr()]).expect("one seed");
-    until("it sees all", || late.members().iter().filter(|member| member.state.is_up()).count() == 4);
+    until("it sees all", || up(&late) == 4);
     for publisher in &publishers {
         let id = publisher.publish(Topic::new("t"), Class::Urgent, b"after").expect("a member publishes");
         let heard = late.next_rumor(PATIENCE);
@@ -274,7 +269,7 @@ fn no_loop_reports_losses_from_before_the_start() {
 
 #[test]
 fn all_event_loops_take_a_new_label() {
-    let nodes = cluster(true, &[3, 2, 1]);
+    let nodes = with_loops(true, &[3, 2, 1]);
     for (label, also_accepted) in [("several_loops", Some("new")), ("new", Some("several_loops")), ("new", None)] {
         nodes.iter().for_each(|node| node.set_cluster(label, also_accepted).expect("it runs"));
     }
@@ -291,7 +286,7 @@ fn all_event_loops_take_a_new_label() {
 fn all_event_loops_seal_with_an_adopted_key() {
     let key = |first: u8| Key::from_bytes(&core::array::from_fn(|n| first + n as u8));
     let sealing = |firsts: &[u8]| Sealing::new(Keyring::new(firsts.iter().copied().map(key)).expect("different ids"));
-    let nodes = cluster(true, &[4, 1, 1, 1, 1]);
+    let nodes = with_loops(true, &[4, 1, 1, 1, 1]);
     let (late, others) = (&nodes[0], &nodes[1..]);
     nodes.iter().for_each(|node| node.set_sealing(sealing(&[0, 1])).expect("it has keys"));
     for step in [&[1, 0][..], &[1]] {

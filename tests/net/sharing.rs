@@ -10,7 +10,7 @@ use bruit::wire::MAX_MAX_DATAGRAM;
 use bruit::{Class, Config, DropReason, Event, Identity, Order, Params, Phase, Profile, Topic};
 
 use crate::common::params::{params, tuned};
-use crate::common::real::{alive, counter, fresh_identity, io, loopback, on_loopback};
+use crate::common::real::{alive, counter, fresh_identity, io, loopback, on_loopback, until_all_see};
 use crate::common::waiting::{PATIENCE, until};
 
 fn local() -> Params {
@@ -38,10 +38,6 @@ fn run(looped: Loop) -> JoinHandle<std::io::Result<()>> {
     std::thread::spawn(move || looped.run())
 }
 
-fn wait_alive(nodes: &[Handle]) {
-    until("all see all", || nodes.iter().all(|node| alive(node) == nodes.len()));
-}
-
 #[test]
 fn nodes_sharing_a_loop_are_members() {
     for spin in [Duration::ZERO, Duration::from_millis(2)] {
@@ -49,7 +45,7 @@ fn nodes_sharing_a_loop_are_members() {
         let running = run(looped);
         let seeds = [nodes[0].local_addr()];
         nodes.push(net::start(local(), &identity("alone"), &seeds, &on_loopback()).expect("a free port"));
-        wait_alive(&nodes);
+        until_all_see(&nodes, alive);
         for node in &nodes {
             until("a probe is answered", || counter(&node.stats(), "probes_answered") > 0);
             assert_eq!(node.info().phase, Phase::Joined, "{}", node.name());
@@ -74,7 +70,7 @@ fn nodes_sharing_a_loop_are_members() {
 fn loops_end_with_their_last_node() {
     let (looped, mut nodes) = shared(4, &Options { bind: crate::address_of(4), ..on_loopback() });
     let running = run(looped);
-    wait_alive(&nodes);
+    until_all_see(&nodes, alive);
     let gone = nodes.remove(1);
     gone.stop();
     assert!(gone.wait_stopped(PATIENCE));
@@ -102,7 +98,7 @@ fn failed_additions_change_nothing() {
     let seeds = [nodes[0].local_addr()];
     nodes.push(looped.add(local(), &identity("n2"), &seeds, &on_loopback()).expect("a free port"));
     let running = run(looped);
-    wait_alive(&nodes);
+    until_all_see(&nodes, alive);
     drop(nodes);
     assert!(running.join().expect("no panic").is_ok());
 }
@@ -146,7 +142,7 @@ fn nodes_of_a_loop_share_buffers() {
 fn events_reach_the_right_handle() {
     let (looped, nodes) = shared(3, &on_loopback());
     let running = run(looped);
-    wait_alive(&nodes);
+    until_all_see(&nodes, alive);
     nodes[2].stop();
     for node in &nodes[..2] {
         let began = Instant::now();

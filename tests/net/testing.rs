@@ -8,33 +8,11 @@ use bruit::seal::{Key, Keyring, Sealing};
 use bruit::testing::{self, Network};
 use bruit::{Class, Phase, SharedOp, SharedWrite, Voters};
 
+use crate::common::in_memory::{agree, in_memory, start};
 use crate::common::real::io;
 use crate::common::waiting::{PATIENCE, until};
 
 const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
-
-/// Waits until each of the nodes is ready, and counts exactly these nodes as up.
-#[track_caller]
-fn agree<'a>(nodes: impl IntoIterator<Item = &'a Handle>) {
-    let nodes: Vec<_> = nodes.into_iter().collect();
-    let is_right = |node: &&Handle| {
-        let up: Vec<_> = node.members().into_iter().filter(|member| member.state.is_up()).collect();
-        let is_up = |other: &&Handle| up.iter().any(|member| member.boot == other.boot());
-        node.is_ready() && up.len() == nodes.len() && nodes.iter().all(is_up)
-    };
-    until("the nodes agree", || nodes.iter().all(is_right));
-}
-
-fn start(network: &Network, name: &str) -> Handle {
-    network.builder(name).start().expect("it starts")
-}
-
-fn cluster<const N: usize>(names: [&str; N]) -> (Network, [Handle; N]) {
-    let network = Network::new();
-    let nodes = names.map(|name| start(&network, name));
-    agree(&nodes);
-    (network, nodes)
-}
 
 fn add(node: &Handle, n: i64) {
     let write = SharedWrite { key: b"hits", op: SharedOp::Add(n), rule: None, class: Class::Urgent, wall_ms: 0 };
@@ -47,7 +25,7 @@ fn has_hits(node: &Handle, n: i64) -> bool {
 
 #[test]
 fn a_partition_heals() {
-    let (network, nodes) = cluster(FIVE);
+    let (network, nodes) = in_memory(FIVE);
     network.partition(["a", "b"]);
     agree(&nodes[..2]);
     agree(&nodes[2..]);
@@ -84,7 +62,7 @@ fn nodes_start_at_once_without_the_first_name() {
 
 #[test]
 fn the_founder_crashes_in_silence_and_returns() {
-    let (network, mut nodes) = cluster(FIVE);
+    let (network, mut nodes) = in_memory(FIVE);
     add(&nodes[0], 7);
     until("the write has spread", || has_hits(&nodes[1], 7));
     network.crash("a");
@@ -98,7 +76,7 @@ fn the_founder_crashes_in_silence_and_returns() {
 
 #[test]
 fn the_port_of_a_killed_node_is_closed() {
-    let (network, nodes) = cluster(["a", "b", "c"]);
+    let (network, nodes) = in_memory(["a", "b", "c"]);
     network.kill("c");
     agree(&nodes[..2]);
     until("the closed port is reported", || io(&nodes[0].stats(), "port_unreachable") > 0);
@@ -106,7 +84,7 @@ fn the_port_of_a_killed_node_is_closed() {
 
 #[test]
 fn a_name_restarts_as_soon_as_its_handle_is_dropped() {
-    let (network, [a, mut b]) = cluster(["a", "b"]);
+    let (network, [a, mut b]) = in_memory(["a", "b"]);
     for _ in 0..3 {
         drop(b);
         b = start(&network, "b");
@@ -116,7 +94,7 @@ fn a_name_restarts_as_soon_as_its_handle_is_dropped() {
 
 #[test]
 fn a_paused_node_is_declared_dead_and_returns() {
-    let (network, nodes) = cluster(["a", "b", "c"]);
+    let (network, nodes) = in_memory(["a", "b", "c"]);
     network.pause("c");
     assert!(matches!(nodes[2].shared(b"hits"), Err(CommandError::NoAnswer)));
     agree(&nodes[..2]);
@@ -202,7 +180,7 @@ fn settings_for_real_networks_are_ignored() {
 
 #[test]
 fn own_seeds_and_labels_make_separate_clusters() {
-    let (network, first) = cluster(["a", "b"]);
+    let (network, first) = in_memory(["a", "b"]);
     let c = network.builder("c").seed(network.addr("c")).start().expect("it starts");
     let d = network.builder("d").seed(c.addr()).start().expect("it starts");
     let e = network.builder("e").cluster("other").start().expect("it starts");
@@ -213,7 +191,7 @@ fn own_seeds_and_labels_make_separate_clusters() {
 
 #[test]
 fn dropping_the_network_ends_all_nodes() {
-    let (network, nodes) = cluster(["a", "b"]);
+    let (network, nodes) = in_memory(["a", "b"]);
     let builder = network.builder("c");
     network.pause("b");
     drop(network);
@@ -223,7 +201,7 @@ fn dropping_the_network_ends_all_nodes() {
 
 #[test]
 fn mistakes_are_explained() {
-    let (network, [a]) = cluster(["a"]);
+    let (network, [a]) = in_memory(["a"]);
     let _never_started = network.builder("b");
     type Mistake = fn(&Network);
     let cases: [(Mistake, &str); 5] = [

@@ -7,7 +7,7 @@ use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Config, Limits, Profile, Span};
 
-use crate::common::clusters::{cluster, name, run_until_all_see};
+use crate::common::clusters::{busy, cluster, form, name, run_until_all_see};
 use crate::common::large_cluster;
 use crate::common::params::{params, params_with, small_limits};
 use crate::rules::support::{conflicts, incarnation_at, own_incarnation};
@@ -52,13 +52,11 @@ fn long_partition_with_restarts_heals() {
 #[test]
 fn false_deaths_end_within_3_s() {
     let _turn = large_cluster::wait_for_turn();
-    let bounds = Bounds { hosts: NODES as u32, in_flight: 1 << 20, events: 0, ..Bounds::default() };
-    let mut world = World::with_bounds(92, bounds);
+    let mut world = World::with_bounds(92, busy(NODES as u32));
     let limits = Limits { origins: 8, state_owners: 8, ..small_limits(NODES as u32) };
     let params = params_with(&Config::default(), &limits);
     let specs: Vec<Spec> = (0..NODES).map(|n| Spec::new(&name(n), params.clone())).collect();
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(5));
+    let hosts = form(&mut world, specs, Span::secs(5));
     let mut took = back_from_false_deaths(&mut world, &hosts);
     took.sort();
     let p99 = took[(took.len() * 99).div_ceil(100) - 1];

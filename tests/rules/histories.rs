@@ -8,7 +8,7 @@ use std::time::Duration;
 use bruit::sim::{Death, HostId, Latency, Link, World};
 use bruit::{Event, Profile, Span};
 
-use crate::common::clusters::{cluster, joined, run_until_all_see};
+use crate::common::clusters::{all_agree, cluster, joined, run_until_all_see};
 use crate::common::params::{params, tuned};
 use crate::rules::support::{conflicts, events};
 
@@ -124,11 +124,7 @@ fn play(seed: u64, profile: Profile) -> (usize, usize) {
     let History { mut world, hosts, .. } = history;
     run_until_all_see(&mut world, hosts.len(), TOGETHER_WITHIN);
     assert_eq!(conflicts(&world), 0, "every name was used by one process at a time");
-    let agree = |w: &World| {
-        let mut prints = w.running().map(|(_, node)| node.membership_fingerprint());
-        let first = prints.next();
-        prints.all(|print| Some(print) == first)
-    };
+    let agree = |w: &World| all_agree(w, |node| node.membership_fingerprint());
     assert!(world.run_until(Span::secs(30), agree).is_some(), "fingerprints differ");
     world.run_for(Span::secs(10));
     assert!(world.all_see(hosts.len()), "they do not stay together");

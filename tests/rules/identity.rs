@@ -10,7 +10,7 @@ use bruit::sim::{Build, Death, Fate, HostId, Spec, World};
 use bruit::wire::{Section, State};
 use bruit::{DropReason, Incarnation, Instant, Name, NodeId, Notice, PLAUSIBLE_LIVES, Profile, Span};
 
-use crate::common::clusters::{cluster, join_one, name, run_until_all_see, start_all};
+use crate::common::clusters::{cluster, join_one, joined, name, run_until_all_see, settled, start_all};
 use crate::common::params::{params, tuned};
 use crate::rules::support::{
     boot, claim, conflicts, events, failures, incarnation_at, own_incarnation, send_claims, send_profile, sum, table,
@@ -78,8 +78,7 @@ fn clock_differences_have_no_effect() {
 #[test]
 fn implausible_incarnations_are_refused() {
     for state in State::ALL {
-        let mut world = World::new(3);
-        let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
+        let (mut world, hosts) = joined(3, 4, &params(Profile::Lan, 8));
         let poison = Incarnation::from_u64(u64::MAX - 3);
         for to in [0, 2, 3] {
             let planted = claim(&world, hosts[1], poison, *state, hosts[0]);
@@ -99,8 +98,7 @@ fn implausible_incarnations_are_refused() {
 /// The operator learns which member has sent an impossible incarnation, and no other member hears of it.
 #[test]
 fn senders_of_implausible_incarnations_are_named() {
-    let mut world = World::new(3);
-    let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(3, 4, &params(Profile::Lan, 8));
     let [reader, subject, _, liar] = hosts[..] else { panic!("four hosts") };
     let planted = claim(&world, subject, Incarnation::new(2 + PLAUSIBLE_LIVES, 0), State::Dead, liar);
     for _ in 0..10 {
@@ -120,8 +118,7 @@ fn senders_of_implausible_incarnations_are_named() {
 /// If a node hears of its own name with a higher incarnation, it takes an incarnation above that one (R1).
 #[test]
 fn plausible_incarnations_are_refuted() {
-    let mut world = World::new(4);
-    let hosts = cluster(&mut world, 4, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(4, 4, &params(Profile::Lan, 8));
     let high = Incarnation::new(1 + PLAUSIBLE_LIVES, 9);
     for (to, state) in [(0, State::Suspect), (2, State::Dead), (3, State::Alive)] {
         let planted = claim(&world, hosts[1], high, state, hosts[0]);
@@ -149,8 +146,7 @@ fn incarnations_have_a_total_order() {
 /// If the announcement that a node leaves arrives after the node's restart, it does not remove the new instance (R3).
 #[test]
 fn late_leaves_spare_the_next_generation() {
-    let mut world = World::new(5);
-    let hosts = cluster(&mut world, 5, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(5, 5, &params(Profile::Lan, 8));
     let leaver = hosts[4];
     let id = world.id(leaver);
     world.meddle(Some(Box::new(move |p| {
@@ -185,8 +181,7 @@ fn late_leaves_spare_the_next_generation() {
 /// in another way (R4).
 #[test]
 fn claims_only_make_the_subject_refute() {
-    let mut world = World::new(7);
-    let hosts = cluster(&mut world, 3, &params(Profile::Lan, 8));
+    let (mut world, hosts) = joined(7, 3, &params(Profile::Lan, 8));
     let (me, other) = (hosts[1], hosts[2]);
     let (addr, start) = (world.addr(me), boot(&world, me));
     for state in State::ALL {
@@ -211,10 +206,8 @@ fn claims_only_make_the_subject_refute() {
 /// Lets a fourth node join, and crashes it after it has sent or received `step` datagrams. Returns `None` if the node
 /// had become a member by then.
 fn killed_at(step: u32, seed: u64) -> Option<(World, HostId)> {
-    let mut world = World::new(seed);
     let params = params(Profile::Lan, 8);
-    cluster(&mut world, 3, &params);
-    world.run_for(Span::secs(2));
+    let (mut world, _) = settled(seed, 3, &params, Span::secs(2));
     let steps = Rc::new(Cell::new(0));
     let seen = Rc::clone(&steps);
     world.meddle(Some(Box::new(move |p| {
@@ -267,8 +260,7 @@ fn interrupted_joins_can_be_repeated() {
 #[test]
 fn nodes_can_swap_addresses() {
     for (seed, quick) in [(9, true), (10, false)] {
-        let mut world = World::new(seed);
-        let hosts = cluster(&mut world, 5, &params(Profile::Lan, 8));
+        let (mut world, hosts) = joined(seed, 5, &params(Profile::Lan, 8));
         let (a, b) = (hosts[2], hosts[4]);
         let (at_a, at_b, first) = (world.addr(a), world.addr(b), world.addr(hosts[0]));
         world.crash(a, Death::Refusing);
@@ -331,10 +323,8 @@ fn clusters_swapping_addresses_never_mix() {
 
 #[test]
 fn longest_running_process_keeps_the_name() {
-    let mut world = World::new(12);
     let params = params(Profile::Lan, 16);
-    let hosts = cluster(&mut world, 6, &params);
-    world.run_for(Span::secs(5));
+    let (mut world, hosts) = settled(12, 6, &params, Span::secs(5));
     let older = hosts[3];
     let before = table(&world, hosts[0]);
     let twin = join_one(&mut world, &name(3), &params);
@@ -356,8 +346,7 @@ fn longest_running_process_keeps_the_name() {
 /// (R3).
 #[test]
 fn quick_restarts_replace_the_old_generation() {
-    let mut world = World::new(13);
-    let hosts = cluster(&mut world, 8, &params(Profile::Lan, 16));
+    let (mut world, hosts) = joined(13, 8, &params(Profile::Lan, 16));
     let id: NodeId = world.id(hosts[5]);
     for generation in 2..6 {
         restart_and_be_seen(&mut world, hosts[5], hosts[0]);

@@ -9,7 +9,7 @@ use bruit::sim::{Death, Fate, HostId, Link, Spec, World};
 use bruit::wire::Kind;
 use bruit::{BootId, Event, Input, Instant, Node, Phase, Profile, Span};
 
-use crate::common::clusters::{cluster, join_one, name, run_until_all_see};
+use crate::common::clusters::{join_one, joined, name, run_until_all_see, settled};
 use crate::common::params::{identity, params};
 use crate::rules::support::{conflicts, events, failures, sum, table};
 
@@ -23,10 +23,8 @@ const JOINED_WITHIN: Span = Span::secs(1);
 ///
 /// Returns the final member tables of all nodes, and whether an answer was held back.
 fn with_a_late_answer(kind: Kind, nth: u32, fate: Fate, hold: Span, restart: bool) -> (Vec<Vec<String>>, bool) {
-    let mut world = World::new(21);
     let params = params(Profile::Lan, 8);
-    cluster(&mut world, 3, &params);
-    world.run_for(Span::secs(2));
+    let (mut world, _) = settled(21, 3, &params, Span::secs(2));
     let count = Cell::new(0);
     let joins: fn(HostId) -> bool = |host| host.index() == 3;
     world.meddle(Some(Box::new(move |p| {
@@ -79,9 +77,8 @@ fn late_answers_act_like_lost_ones() {
 /// No other node sees a joining node until its join is complete (R30).
 #[test]
 fn joiners_are_invisible_until_complete() {
-    let mut world = World::new(22);
     let params = params(Profile::Lan, 64);
-    cluster(&mut world, 30, &params);
+    let (mut world, _) = joined(22, 30, &params);
     // Two of three pages of the member list are lost, so that the join takes a while.
     let n = Cell::new(0);
     world.meddle(Some(Box::new(move |p| {
@@ -139,9 +136,8 @@ fn visible_members_have_complete_profiles() {
 fn one_live_seed_is_enough() {
     let dead: Vec<SocketAddr> = (1..=4).map(|i| ([10, 8, 0, i], 4_100).into()).collect();
     for at in 0..=dead.len() {
-        let mut world = World::new(24);
         let params = params(Profile::Lan, 8);
-        let hosts = cluster(&mut world, 2, &params);
+        let (mut world, hosts) = joined(24, 2, &params);
         let mut seeds = dead.clone();
         seeds.insert(at, world.addr(hosts[1]));
         world.start(&Spec::new("joiner", params.clone()), &seeds).expect("a good spec");
@@ -216,9 +212,8 @@ fn cold_start_tolerates_absent_nodes() {
 
 #[test]
 fn unverified_addresses_get_no_amplification() {
-    let mut world = World::new(26);
     let params = params(Profile::Lan, 64);
-    let hosts = cluster(&mut world, 20, &params);
+    let (mut world, hosts) = joined(26, 20, &params);
     let (asked, answered) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
     let (a, b) = (Rc::clone(&asked), Rc::clone(&answered));
     world.meddle(Some(Box::new(move |p| {

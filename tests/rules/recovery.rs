@@ -8,7 +8,7 @@ use bruit::sim::{Death, HostId, Link, Spec, World};
 use bruit::wire::State;
 use bruit::{BootId, Class, Event, Incarnation, NodeId, Phase, Profile, Publication, Refusal, Span, Topic};
 
-use crate::common::clusters::{cluster, joined, run_until_all_see, settled};
+use crate::common::clusters::{all_agree, cluster, joined, run_until_all_see, settled};
 use crate::common::params::{params, tuned};
 use crate::rules::support::{
     boot, conflicts, events, failures, incarnation_at, own_incarnation, run_until_all_hold, sum,
@@ -254,11 +254,7 @@ fn membership_fingerprints_converge() {
         world.restart(host, None, &[seed]).expect("a good spec");
         run_until_all_see(&mut world, 30, Span::secs(30));
     }
-    let agree = |w: &World| {
-        let mut prints = w.running().map(|(_, node)| node.membership_fingerprint());
-        let first = prints.next();
-        prints.all(|print| Some(print) == first)
-    };
+    let agree = |w: &World| all_agree(w, |node| node.membership_fingerprint());
     assert!(world.run_until(Span::secs(30), agree).is_some(), "fingerprints differ long after");
     let repairs = sum(&world, |c| c.repairs_begun);
     world.network.set_all(Link::default());

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Build, Death, HostId, Link, Spec, World};
+use bruit::sim::{Death, HostId, Link, Spec, World};
 use bruit::{Class, Config, Handover, Limits, Node, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
 
-use crate::common::clusters::{name, run_until_all_see, start_all};
+use crate::common::clusters::{join_all, name};
 use crate::common::params::{params_with, sealed_if, smallest_budget};
 
 fn limits() -> Limits {
@@ -13,15 +13,15 @@ fn limits() -> Limits {
 }
 
 /// Starts `n` nodes. The first has no seeds, and is the only seed of the others.
-fn cluster(world: &mut World, n: usize, (is_sealed, has_zones): (bool, bool)) -> (Vec<HostId>, SocketAddr) {
+fn with_one_seed(seed: u64, n: usize, (is_sealed, has_zones): (bool, bool)) -> (World, Vec<HostId>, SocketAddr) {
     let spec = |nth: usize| {
         let zone = if has_zones { format!("z{}", nth / 3) } else { String::new() };
         Spec { zone, ..Spec::new(&name(nth), sealed_if(is_sealed, params_with(&Config::default(), &limits()))) }
     };
-    let hosts = start_all(world, Build::default(), (0..n).map(spec));
-    run_until_all_see(world, n, Span::secs(10));
-    let seed = world.addr(hosts[0]);
-    (hosts, seed)
+    let mut world = World::new(seed);
+    let hosts = join_all(&mut world, (0..n).map(spec), Span::secs(10));
+    let first = world.addr(hosts[0]);
+    (world, hosts, first)
 }
 
 fn start_joiner(world: &mut World, limits: &Limits, seed: SocketAddr) -> HostId {
@@ -91,8 +91,7 @@ fn restarted_nodes_are_ready_only_with_all_keys() {
         for pause in [0, 1, 5, 45, 900].map(Span::secs) {
             for leaves in [false, true] {
                 seed += 1;
-                let mut world = World::new(seed / 2 + seed % 2 * 101);
-                let (hosts, first) = cluster(&mut world, n, features);
+                let (mut world, hosts, first) = with_one_seed(seed / 2 + seed % 2 * 101, n, features);
                 hosts.iter().enumerate().for_each(|(nth, host)| write(&mut world, *host, [nth], 10));
                 spread(&mut world, n);
                 for host in &hosts {
@@ -116,8 +115,7 @@ fn restarted_nodes_are_ready_only_with_all_keys() {
 #[test]
 fn a_first_node_is_found_although_it_is_no_seed() {
     for (pause, leaves) in [(0, false), (100, true), (900, false)] {
-        let mut world = World::new(1);
-        let (hosts, _) = cluster(&mut world, 3, (false, false));
+        let (mut world, hosts, _) = with_one_seed(1, 3, (false, false));
         write(&mut world, hosts[0], [0], 10);
         spread(&mut world, 1);
         stop(&mut world, hosts[2], leaves);
@@ -130,8 +128,7 @@ fn a_first_node_is_found_although_it_is_no_seed() {
 
 #[test]
 fn a_node_that_joins_an_empty_founder_waits_for_the_keys_too() {
-    let mut world = World::new(1);
-    let (hosts, first) = cluster(&mut world, 2, (false, false));
+    let (mut world, hosts, first) = with_one_seed(1, 2, (false, false));
     write(&mut world, hosts[0], [0], 10);
     spread(&mut world, 1);
     stop(&mut world, hosts[0], true);
@@ -144,8 +141,7 @@ fn a_node_that_joins_an_empty_founder_waits_for_the_keys_too() {
 
 #[test]
 fn a_lone_founder_writes_at_once_and_is_ready_after_3_s() {
-    let mut world = World::new(1);
-    let (hosts, _) = cluster(&mut world, 1, (false, false));
+    let (mut world, hosts, _) = with_one_seed(1, 1, (false, false));
     write(&mut world, hosts[0], [0], 10);
     let took = until_ready(&mut world, hosts[0], Span::millis(3_001));
     assert!(took >= Span::millis(2_900), "{took:?}");
@@ -153,8 +149,7 @@ fn a_lone_founder_writes_at_once_and_is_ready_after_3_s() {
 
 #[test]
 fn joiners_copy_keys_that_no_fingerprint_shows_yet() {
-    let mut world = World::new(1);
-    let (hosts, first) = cluster(&mut world, 1, (false, false));
+    let (mut world, hosts, first) = with_one_seed(1, 1, (false, false));
     write(&mut world, hosts[0], 0..50, 100);
     assert_eq!(node(&world, hosts[0]).state_root(), 0);
     let joiner = start_joiner(&mut world, &limits(), first);
@@ -170,8 +165,7 @@ fn joiners_are_ready_only_with_all_keys() {
     // Long values are not part of the copy that a node makes before it joins.
     for (loss_permille, keys, len) in [(400, 600, 400), (0, 5, 3_000), (400, 5, 3_000)] {
         for seed in 0..4 {
-            let mut world = World::new(seed);
-            let (hosts, first) = cluster(&mut world, 2, (false, false));
+            let (mut world, hosts, first) = with_one_seed(seed, 2, (false, false));
             write(&mut world, hosts[0], 0..keys, len);
             spread(&mut world, keys);
             world.network.set_all(Link { loss_permille, ..world.network.everywhere() });
@@ -186,8 +180,7 @@ fn joiners_are_ready_only_with_all_keys() {
 #[test]
 fn joiners_that_cannot_get_all_keys_say_so_and_become_ready() {
     for has_room in [false, true] {
-        let mut world = World::new(1);
-        let (hosts, first) = cluster(&mut world, 2, (false, false));
+        let (mut world, hosts, first) = with_one_seed(1, 2, (false, false));
         write(&mut world, hosts[0], 0..600, 400);
         spread(&mut world, 600);
         let limits = Limits { state_keys: if has_room { 1_024 } else { 64 }, ..limits() };
@@ -204,8 +197,7 @@ fn joiners_that_cannot_get_all_keys_say_so_and_become_ready() {
 #[test]
 fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
     for (leaves, age) in [(false, 0), (true, 0), (false, 60), (true, 60)] {
-        let mut world = World::new(1);
-        let (hosts, _) = cluster(&mut world, 2, (true, false));
+        let (mut world, hosts, _) = with_one_seed(1, 2, (true, false));
         write(&mut world, hosts[0], 0..100, 400);
         spread(&mut world, 100);
         stop(&mut world, hosts[0], leaves);
@@ -244,8 +236,7 @@ fn a_handover_fits_into_the_smallest_budget() {
             Spec { zone, ..Spec::new(&name(nth), params.clone()) }
         };
         let mut world = World::new(1);
-        let hosts = start_all(&mut world, Build::default(), (0..n).map(spec));
-        run_until_all_see(&mut world, n, Span::secs(10));
+        let hosts = join_all(&mut world, (0..n).map(spec), Span::secs(10));
         world.run_for(Span::secs(5));
         // The keys fill 20 datagrams, and several members ask for them at once.
         write(&mut world, hosts[0], 0..150, 120);
@@ -257,8 +248,7 @@ fn a_handover_fits_into_the_smallest_budget() {
 
 #[test]
 fn handovers_are_short() {
-    let mut world = World::new(1);
-    let (hosts, _) = cluster(&mut world, 3, (false, false));
+    let (mut world, hosts, _) = with_one_seed(1, 3, (false, false));
     assert_eq!(hand_over(&mut world, hosts[1]), (Some(Handover::Done), Span::ZERO), "without keys");
     write(&mut world, hosts[1], [0], 10);
     world.run_for(Span::secs(5));

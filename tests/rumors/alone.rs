@@ -3,7 +3,7 @@
 use bruit::sim::{Death, Spec};
 use bruit::{Class, Config, Limits, Order, Span};
 
-use super::support::{cluster_with, publish};
+use super::support::{publish, subscribers_with};
 use crate::common::params::params_with;
 
 fn limits() -> Limits {
@@ -13,7 +13,7 @@ fn limits() -> Limits {
 #[test]
 fn a_founder_accepts_any_number_of_rumors() {
     for &class in Class::ALL {
-        let (mut world, hosts) = cluster_with(1, 1, &Config::default(), &limits(), 0, Order::Arrival);
+        let (mut world, hosts) = subscribers_with(1, 1, &Config::default(), &limits(), 0, Order::Arrival);
         for n in 0..2_000 {
             publish(&mut world, hosts[0], class);
             // The first half comes at once.
@@ -34,7 +34,7 @@ fn a_founder_accepts_any_number_of_rumors() {
 #[test]
 fn the_last_survivor_accepts_any_number_of_rumors() {
     for &class in Class::ALL {
-        let (mut world, hosts) = cluster_with(1, 3, &Config::default(), &limits(), 0, Order::Arrival);
+        let (mut world, hosts) = subscribers_with(1, 3, &Config::default(), &limits(), 0, Order::Arrival);
         world.leave(hosts[1]).expect("it leaves");
         world.crash(hosts[2], Death::Refusing);
         world.run_for(Span::secs(30));
@@ -45,7 +45,7 @@ fn the_last_survivor_accepts_any_number_of_rumors() {
 
 #[test]
 fn rumors_of_a_node_that_was_cut_off_are_delivered_or_reported() {
-    let (mut world, hosts) = cluster_with(1, 3, &Config::default(), &limits(), 0, Order::Origin);
+    let (mut world, hosts) = subscribers_with(1, 3, &Config::default(), &limits(), 0, Order::Origin);
     world.network.partition(&[&hosts[..1], &hosts[1..]]);
     for _ in 0..2_000 {
         publish(&mut world, hosts[0], Class::Bulk);

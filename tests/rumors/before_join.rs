@@ -8,7 +8,7 @@ use bruit::sim::{Death, Fate, HostId, Passing, Spec};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Order, RumorStart, Span};
 
-use super::support::{Cluster, cluster_with, publish};
+use super::support::{Cluster, publish, subscribers_with};
 use crate::common::params::params_with;
 
 fn config(rumor_start: RumorStart) -> Config {
@@ -49,7 +49,7 @@ fn a_founder_that_meets_its_cluster_reports_nothing_from_before_its_start() {
         for (rumor_start, are_older) in
             [(RumorStart::Now, false), (RumorStart::Retained, false), (RumorStart::Now, true)]
         {
-            let (mut world, hosts) = cluster_with(1, 3, &config(rumor_start), &limits(), 0, Order::Arrival);
+            let (mut world, hosts) = subscribers_with(1, 3, &config(rumor_start), &limits(), 0, Order::Arrival);
             if are_older {
                 world.meddle(Some(Box::new(drop_answers)));
             }
@@ -73,7 +73,7 @@ fn a_node_that_joins_during_a_partition_reports_only_later_losses() {
     // With 1,000 rumors, those from the time of the join have left the store of the origin.
     for (during, loss_permille) in [(0, 0), (40, 0), (1_000, 0), (40, 100)] {
         let config = config(RumorStart::Now);
-        let (mut world, hosts) = cluster_with(2, 3, &config, &limits(), loss_permille, Order::Arrival);
+        let (mut world, hosts) = subscribers_with(2, 3, &config, &limits(), loss_permille, Order::Arrival);
         publish_many(&mut world, hosts[0], 10, 100);
         let spec = Spec::new("late", params_with(&config, &limits()));
         world.network.partition(&[&hosts[..1], &hosts[1..]]);
@@ -103,7 +103,7 @@ fn found(world: &mut Cluster, name: &str, config: &Config, limits: &Limits) -> H
 /// Returns a cluster of three and a founder that has not met it. The first member has published rumors 1 to 20 before
 /// the start of the founder, and 21 to 25 after it. All have expired.
 fn founder_that_has_missed_five(config: &Config, limits: &Limits) -> (Cluster, Vec<HostId>, HostId) {
-    let (mut world, hosts) = cluster_with(3, 3, config, limits, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(3, 3, config, limits, 0, Order::Arrival);
     publish_many(&mut world, hosts[0], 20, 100);
     world.run_for(Span::secs(1));
     let late = found(&mut world, "late", config, limits);
@@ -137,7 +137,7 @@ fn a_report_waits_for_a_late_answer_and_later_rumors_do_not() {
 #[test]
 fn evicted_rumors_are_not_taken_for_expired_ones() {
     let config = Config::default();
-    let (mut world, hosts) = cluster_with(6, 3, &config, &Limits { rumors: 64, ..limits() }, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(6, 3, &config, &Limits { rumors: 64, ..limits() }, 0, Order::Arrival);
     // Its own store has room for all, so it sees no reason for an eviction.
     let late = found(&mut world, "late", &config, &Limits::for_members(8));
     world.run_for(Span::secs(1));
@@ -187,7 +187,7 @@ fn losses_are_reported_if_the_answer_never_comes() {
 #[test]
 fn members_answer_for_rumors_that_they_have_evicted() {
     let config = config(RumorStart::Now);
-    let (mut world, hosts) = cluster_with(4, 3, &config, &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(4, 3, &config, &limits(), 0, Order::Arrival);
     publish_many(&mut world, hosts[0], 20, 100);
     publish_many(&mut world, hosts[1], 300, 10);
     let late = found(&mut world, "late", &config, &limits());
@@ -205,7 +205,7 @@ fn members_answer_for_rumors_that_they_have_evicted() {
 #[test]
 fn a_fast_clock_of_the_origin_hides_no_loss() {
     let config = config(RumorStart::Now);
-    let (mut world, hosts) = cluster_with(5, 3, &config, &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(5, 3, &config, &limits(), 0, Order::Arrival);
     world.set_clock_rate(hosts[0], 500);
     let late = found(&mut world, "late", &config, &limits());
     world.run_for(Span::millis(100));
@@ -218,7 +218,7 @@ fn a_fast_clock_of_the_origin_hides_no_loss() {
 #[test]
 fn a_rumor_from_before_the_start_is_not_reported_as_too_long() {
     let config = config(RumorStart::Now);
-    let (mut world, hosts) = cluster_with(6, 3, &config, &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(6, 3, &config, &limits(), 0, Order::Arrival);
     publish_many(&mut world, hosts[0], 1, 1_000);
     let late = found(&mut world, "late", &config, &Limits { rumor_payload: 32, ..limits() });
     world.run_for(Span::millis(200));
@@ -231,7 +231,7 @@ fn a_rumor_from_before_the_start_is_not_reported_as_too_long() {
 #[test]
 fn the_guessed_age_of_an_end_is_no_loss_of_a_predecessor() {
     let config = config(RumorStart::Now);
-    let (mut world, hosts) = cluster_with(7, 2, &config, &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(7, 2, &config, &limits(), 0, Order::Arrival);
     publish_many(&mut world, hosts[0], 3, 100);
     world.crash(hosts[1], Death::Silent);
     world.run_for(Span::secs(10));
@@ -253,7 +253,7 @@ fn the_guessed_age_of_an_end_is_no_loss_of_a_predecessor() {
 fn members_answer_for_an_origin_that_the_newcomer_has_never_met() {
     for seed in 0..8 {
         let config = config(RumorStart::Now);
-        let (mut world, hosts) = cluster_with(seed, 4, &config, &limits(), 0, Order::Arrival);
+        let (mut world, hosts) = subscribers_with(seed, 4, &config, &limits(), 0, Order::Arrival);
         let origin = hosts[0];
         publish_many(&mut world, origin, 3, 100);
         world.run_for(Span::secs(10));

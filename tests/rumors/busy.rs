@@ -18,7 +18,7 @@ enum Origin {
 }
 
 /// Returns a running cluster with one member for each of `zones`.
-fn cluster_in(seed: u64, zones: &[&str]) -> (Cluster, Vec<HostId>) {
+fn subscribers_in(seed: u64, zones: &[&str]) -> (Cluster, Vec<HostId>) {
     let params = params(Profile::Lan, 24);
     let spec = |(n, zone): (usize, &&str)| in_zone(&format!("n{n}"), zone, &params);
     let specs: Vec<Spec> = zones.iter().enumerate().map(spec).collect();
@@ -82,7 +82,7 @@ const ORIGINS: [Origin; 4] = [Origin::Stays, Origin::Restarts, Origin::Leaves, O
 fn missed_rumors_are_fetched_at_any_rate_of_others() {
     for (seed, millis) in (0..).zip([30, 300, 600, 800, 1_000, 1_500, 2_500, 7_000]) {
         for (publishers, origin) in [1, 4, 1, 4].into_iter().cycle().skip(seed as usize).zip(ORIGINS) {
-            let (mut world, hosts) = cluster_in(seed, &[""; 7]);
+            let (mut world, hosts) = subscribers_in(seed, &[""; 7]);
             let traffic = Traffic { publishers: &hosts[1..=publishers], period: Span::millis(millis) };
             // The two members agree with each other all the time.
             miss_and_fetch(&mut world, &hosts, &hosts[5..], &traffic, (origin, 5));
@@ -93,7 +93,7 @@ fn missed_rumors_are_fetched_at_any_rate_of_others() {
 #[test]
 fn a_zone_fetches_missed_rumors_while_both_zones_publish() {
     for (seed, origin) in (0..).zip(ORIGINS) {
-        let (mut world, hosts) = cluster_in(seed, &["a", "a", "a", "a", "b", "b", "b"]);
+        let (mut world, hosts) = subscribers_in(seed, &["a", "a", "a", "a", "b", "b", "b"]);
         let traffic = Traffic { publishers: &[hosts[1], hosts[4]], period: Span::millis(1_000) };
         // One request names at most 256 rumors.
         miss_and_fetch(&mut world, &hosts, &hosts[4..], &traffic, (origin, 1_500));
@@ -103,7 +103,7 @@ fn a_zone_fetches_missed_rumors_while_both_zones_publish() {
 #[test]
 fn rumors_of_a_member_that_was_cut_off_reach_all() {
     for seed in 0..4 {
-        let (mut world, hosts) = cluster_in(seed, &[""; 12]);
+        let (mut world, hosts) = subscribers_in(seed, &[""; 12]);
         let traffic = Traffic { publishers: &hosts[1..6], period: Span::millis(1_000) };
         world.network.partition(&[&hosts[..1], &hosts[1..]]);
         let id = publish(&mut world, hosts[0], Class::Normal);
@@ -116,7 +116,7 @@ fn rumors_of_a_member_that_was_cut_off_reach_all() {
 
 #[test]
 fn a_gap_that_nobody_can_close_hides_no_other_rumor() {
-    let (mut world, hosts) = cluster_in(1, &[""; 5]);
+    let (mut world, hosts) = subscribers_in(1, &[""; 5]);
     let origin = hosts[0];
     world.network.partition(&[&hosts[..4], &hosts[4..]]);
     world.meddle(Some(Box::new(|passing| if passing.has(Kind::Rumors) { Fate::Drop } else { Fate::Pass })));
@@ -135,7 +135,7 @@ fn a_gap_that_nobody_can_close_hides_no_other_rumor() {
 
 #[test]
 fn healthy_members_walk_rarely() {
-    let (mut world, hosts) = cluster_in(1, &[""; 7]);
+    let (mut world, hosts) = subscribers_in(1, &[""; 7]);
     let walks = |world: &Cluster| world.running().map(|(_, node)| node.counters().rumor_walks).sum::<u64>();
     let before = walks(&world);
     Traffic { publishers: &hosts, period: Span::millis(1_000) }.run(&mut world, Span::secs(20));

@@ -5,12 +5,12 @@ use core::time::Duration;
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, Order, Span};
 
-use super::support::{Cluster, cluster, publish};
+use super::support::{Cluster, publish, subscribers};
 
 /// Returns a cluster of six that retains rumors for 5 s and forgets dead members after 30 s.
 fn forgetful(seed: u64) -> (Cluster, Vec<HostId>) {
     let (rumor_retention, down_retention) = (Duration::from_secs(5), Duration::from_secs(30));
-    cluster(seed, 6, &Config { rumor_retention, down_retention, ..Config::default() }, 0)
+    subscribers(seed, 6, &Config { rumor_retention, down_retention, ..Config::default() }, 0)
 }
 
 #[test]

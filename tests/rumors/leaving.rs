@@ -3,13 +3,13 @@
 use bruit::sim::{HostId, Link};
 use bruit::{Class, Config, Handover, Node, Span};
 
-use super::support::{Cluster, cluster, publish};
+use super::support::{Cluster, publish, subscribers};
 
 const BURST: usize = 600;
 
 /// Returns a cluster whose budget needs a second or more for a burst.
 fn slow_cluster(nodes: u32, loss_permille: u32) -> (Cluster, Vec<HostId>) {
-    cluster(1, nodes, &Config { bytes_per_second: 120_000, ..Config::default() }, loss_permille)
+    subscribers(1, nodes, &Config { bytes_per_second: 120_000, ..Config::default() }, loss_permille)
 }
 
 fn node(world: &Cluster, host: HostId) -> &Node {

@@ -4,12 +4,12 @@
 use bruit::sim::Spec;
 use bruit::{Class, Config, Limits, Order, Publication, Span, Topic};
 
-use super::support::{TOPIC, cluster, cluster_with, publish};
+use super::support::{TOPIC, publish, subscribers, subscribers_with};
 use crate::common::params::params_with;
 
 #[test]
 fn short_partitions_lose_nothing() {
-    let (mut world, hosts) = cluster(1, 40, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(1, 40, &Config::default(), 0);
     let (alone, others) = (hosts[7], hosts.iter().copied().filter(|h| *h != hosts[7]).collect::<Vec<_>>());
     world.network.partition(&[&[alone], &others]);
     for n in 0..100 {
@@ -25,7 +25,7 @@ fn short_partitions_lose_nothing() {
 #[test]
 fn long_partitions_report_exact_losses() {
     let config = Config { rumor_retention: std::time::Duration::from_secs(5), ..Config::default() };
-    let (mut world, hosts) = cluster(2, 40, &config, 0);
+    let (mut world, hosts) = subscribers(2, 40, &config, 0);
     let (alone, others) = (hosts[7], hosts.iter().copied().filter(|h| *h != hosts[7]).collect::<Vec<_>>());
     publish(&mut world, others[0], Class::Urgent);
     world.run_for(Span::secs(3));
@@ -48,7 +48,7 @@ fn long_partitions_report_exact_losses() {
 #[test]
 fn long_gaps_close_quickly() {
     let limits = Limits { rumors: 8_192, rumor_bytes: 1 << 20, rumor_window: 8_192, ..Limits::for_members(8) };
-    let (mut world, hosts) = cluster_with(4, 4, &Config::default(), &limits, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(4, 4, &Config::default(), &limits, 0, Order::Arrival);
     world.network.partition(&[&[hosts[3]], &hosts[..3]]);
     // The partition lasts only 0.3 s, which is too short for a suspicion.
     for _ in 0..6_000 {
@@ -66,7 +66,7 @@ fn long_gaps_close_quickly() {
 #[test]
 fn losses_beyond_the_digest_are_reported() {
     let limits = Limits { rumors: 70_000, rumor_bytes: 1 << 23, rumor_window: 1_024, ..Limits::for_members(8) };
-    let (mut world, hosts) = cluster_with(5, 3, &Config::default(), &limits, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(5, 3, &Config::default(), &limits, 0, Order::Arrival);
     let (alone, first) = (hosts[2], publish(&mut world, hosts[0], Class::Urgent));
     world.run_for(Span::secs(1));
     world.network.partition(&[&[alone], &hosts[..2]]);
@@ -93,7 +93,7 @@ fn losses_beyond_the_digest_are_reported() {
 #[test]
 fn evicted_rumors_are_reported_lost() {
     let limits = Limits { origins: 8, rumors: 64, rumor_window: 256, ..Limits::for_members(24) };
-    let (mut world, hosts) = cluster_with(3, 20, &Config::default(), &limits, 0, Order::Origin);
+    let (mut world, hosts) = subscribers_with(3, 20, &Config::default(), &limits, 0, Order::Origin);
     let (alone, others) = (hosts[7], hosts.iter().copied().filter(|h| *h != hosts[7]).collect::<Vec<_>>());
     world.network.partition(&[&[alone], &others]);
     for _ in 0..200 {
@@ -111,7 +111,7 @@ fn evicted_rumors_are_reported_lost() {
 
 #[test]
 fn oversized_rumors_do_not_block_others() {
-    let (mut world, hosts) = cluster(5, 3, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(5, 3, &Config::default(), 0);
     let limits = Limits { rumor_payload: 64, ..Limits::for_members(8) };
     let params = params_with(&Config::default(), &limits);
     let seed = world.addr(hosts[0]);

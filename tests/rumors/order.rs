@@ -3,7 +3,7 @@
 use bruit::sim::{Latency, Link};
 use bruit::{Class, Config, Limits, Order, RumorId, Span};
 
-use super::support::{Cluster, cluster_with, publish};
+use super::support::{Cluster, publish, subscribers_with};
 
 fn limits() -> Limits {
     Limits { origins: 8, rumors: 1_024, rumor_window: 256, ..Limits::for_members(40) }
@@ -20,7 +20,7 @@ fn in_order(world: &Cluster, id: RumorId) -> bool {
 #[test]
 fn origin_order_survives_reordering_and_loss() {
     for (order, seed) in [(Order::Origin, 1), (Order::Arrival, 1)] {
-        let (mut world, hosts) = cluster_with(seed, 30, &Config::default(), &limits(), 200, order);
+        let (mut world, hosts) = subscribers_with(seed, 30, &Config::default(), &limits(), 200, order);
         world.network.set_all(Link {
             latency: Latency::Uniform(Span::micros(50), Span::millis(20)),
             loss_permille: 100,
@@ -42,7 +42,7 @@ fn origin_order_survives_reordering_and_loss() {
 #[test]
 fn a_closed_gap_releases_more_rumors_than_there_is_room_for_events() {
     let (mut world, hosts) =
-        cluster_with(1, 2, &Config::default(), &Limits { events: 16, ..limits() }, 0, Order::Origin);
+        subscribers_with(1, 2, &Config::default(), &Limits { events: 16, ..limits() }, 0, Order::Origin);
     world.network.set_link(hosts[0], hosts[1], Link { loss_permille: 1_000, ..Link::default() });
     let first = publish(&mut world, hosts[0], Class::Urgent);
     world.network.set_link(hosts[0], hosts[1], Link::default());

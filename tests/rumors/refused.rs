@@ -3,7 +3,7 @@
 use bruit::sim::{Bounds, Spec, World};
 use bruit::{Capacity, Class, Config, Event, Limits, Order, Profile, Publication, Refusal, Span, Topic};
 
-use super::support::{TOPIC, cluster, cluster_with, publish};
+use super::support::{TOPIC, publish, subscribers, subscribers_with};
 use crate::common::params::{params, params_with};
 
 fn publication(payload: &[u8], class: Class) -> Publication<'_> {
@@ -13,7 +13,7 @@ fn publication(payload: &[u8], class: Class) -> Publication<'_> {
 /// A node refuses to publish a payload that is longer than the limit (R26).
 #[test]
 fn only_oversized_payloads_are_refused() {
-    let (mut world, hosts) = cluster(1, 5, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(1, 5, &Config::default(), 0);
     let longest = [7; 1_024];
     let refusal = world.publish(hosts[0], publication(&[7; 1_025], Class::Normal));
     assert_eq!(refusal, Err(Refusal::PayloadTooLong { got: 1_025, max: 1_024 }));
@@ -66,7 +66,7 @@ fn only_members_publish() {
 #[test]
 fn unsent_rumors_are_not_evicted() {
     let limits = Limits { rumors: 64, ..Limits::for_members(8) };
-    let (mut world, hosts) = cluster_with(1, 4, &Config::default(), &limits, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(1, 4, &Config::default(), &limits, 0, Order::Arrival);
     let fill = |world: &mut super::support::Cluster, class| {
         (0..200).find_map(|n| world.publish(hosts[0], publication(b"x", class)).err().map(|e| (n, e)))
     };
@@ -85,7 +85,7 @@ fn unsent_rumors_are_not_evicted() {
 #[test]
 fn full_origin_table_refuses_newcomers() {
     let limits = Limits { origins: 2, ..Limits::for_members(8) };
-    let (mut world, hosts) = cluster_with(1, 5, &Config::default(), &limits, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(1, 5, &Config::default(), &limits, 0, Order::Arrival);
     let own = [0, 1, 2].map(|n| publish(&mut world, hosts[n], Class::Urgent));
     world.run_for(Span::secs(1));
     // There are three publishers. The other two members have room for two of them, and keep the first two that they

@@ -3,14 +3,14 @@
 use bruit::sim::Spec;
 use bruit::{Class, Config, Order, Phase, RumorStart, Span};
 
-use super::support::{Cluster, cluster, publish};
+use super::support::{Cluster, publish, subscribers};
 use crate::common::params::params_with;
 
 #[test]
 fn joiners_start_where_configured() {
     for (start, expected) in [(RumorStart::Now, 60), (RumorStart::Retained, 110)] {
         let config = Config { rumor_start: start, ..Config::default() };
-        let (mut world, hosts) = cluster(1, 30, &config, 0);
+        let (mut world, hosts) = subscribers(1, 30, &config, 0);
         for n in 0..50 {
             publish(&mut world, hosts[n % 3], Class::Urgent);
             world.run_for(Span::millis(50));
@@ -35,7 +35,7 @@ fn joiners_start_where_configured() {
 #[test]
 fn members_that_join_together_miss_nothing_of_the_first_burst() {
     for seed in 1..=10 {
-        let (mut world, hosts) = cluster(seed, 1, &Config::default(), 0);
+        let (mut world, hosts) = subscribers(seed, 1, &Config::default(), 0);
         let params = world.node(hosts[0]).expect("it runs").params().clone();
         let seeds = [world.addr(hosts[0])];
         let joiners = ["a", "b", "c", "d", "e"].map(|name| {
@@ -59,7 +59,7 @@ fn members_that_join_together_miss_nothing_of_the_first_burst() {
 fn rumors_from_before_the_join_are_not_late() {
     for start in [RumorStart::Now, RumorStart::Retained] {
         let config = Config { rumor_start: start, ..Config::default() };
-        let (mut world, hosts) = cluster(1, 5, &config, 0);
+        let (mut world, hosts) = subscribers(1, 5, &config, 0);
         for _ in 0..20 {
             publish(&mut world, hosts[0], Class::Urgent);
             world.run_for(Span::secs(1));

@@ -4,7 +4,7 @@
 use bruit::sim::{Death, Spec};
 use bruit::{Class, Config, Limits, Order, Span};
 
-use super::support::{Cluster, cluster_with, publish};
+use super::support::{Cluster, publish, subscribers_with};
 
 const NODES: u32 = 100;
 const EACH: u32 = 20;
@@ -34,7 +34,7 @@ fn storm(world: &mut Cluster, hosts: &[bruit::sim::HostId]) {
 #[test]
 fn publish_storm_stays_within_budgets() {
     let config = slow();
-    let (mut world, hosts) = cluster_with(3, NODES, &config, &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(3, NODES, &config, &limits(), 0, Order::Arrival);
     let (begin, before) = (world.now(), world.observer.bytes);
     storm(&mut world, &hosts);
     let all = (NODES * EACH * (NODES - 1)) as usize;
@@ -51,7 +51,7 @@ fn publish_storm_stays_within_budgets() {
 
 #[test]
 fn requests_cover_many_origins() {
-    let (mut world, hosts) = cluster_with(5, NODES, &Config::default(), &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(5, NODES, &Config::default(), &limits(), 0, Order::Arrival);
     let (alone, others) = hosts.split_last().expect("a hundred");
     world.network.partition(&[&[*alone], others]);
     storm(&mut world, others);
@@ -68,7 +68,7 @@ fn requests_cover_many_origins() {
 #[test]
 fn membership_works_during_a_storm() {
     let config = slow();
-    let (mut world, hosts) = cluster_with(4, NODES, &config, &limits(), 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(4, NODES, &config, &limits(), 0, Order::Arrival);
     let params = world.node(hosts[0]).expect("it runs").params().clone();
     storm(&mut world, &hosts);
     hosts[90..].iter().for_each(|host| world.crash(*host, Death::Silent));

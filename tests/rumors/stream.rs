@@ -5,11 +5,11 @@ use bruit::sim::experiment::{rumors, stream};
 use bruit::sim::{Death, Latency};
 use bruit::{Class, Config, Profile, Span};
 
-use super::support::{cluster, publish, times};
+use super::support::{publish, subscribers, times};
 
 #[test]
 fn steady_streams_need_one_copy_each() {
-    let (mut world, hosts) = cluster(1, 200, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(1, 200, &Config::default(), 0);
     let publish_some = |world: &mut _, n: usize| {
         for i in 0..n {
             publish(world, hosts[i % 10], Class::Urgent);
@@ -27,7 +27,7 @@ fn steady_streams_need_one_copy_each() {
 
 #[test]
 fn lossy_streams_need_under_two_copies() {
-    let (mut world, hosts) = cluster(3, 200, &Config::default(), 100);
+    let (mut world, hosts) = subscribers(3, 200, &Config::default(), 100);
     let mut publish_some = |n: usize| {
         for i in 0..n {
             publish(&mut world, hosts[i % 10], Class::Urgent);
@@ -46,7 +46,7 @@ fn lossy_streams_need_under_two_copies() {
 
 #[test]
 fn cut_branches_are_repaired() {
-    let (mut world, hosts) = cluster(2, 60, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(2, 60, &Config::default(), 0);
     let source = hosts[0];
     for _ in 0..60 {
         publish(&mut world, source, Class::Urgent);
@@ -96,7 +96,7 @@ fn pruning_cuts_nobody_off_a_dense_stream() {
 
 #[test]
 fn the_last_rumor_is_repaired_within_round_trips() {
-    let (mut world, hosts) = cluster(4, 2, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(4, 2, &Config::default(), 0);
     let (source, receiver) = (hosts[0], hosts[1]);
     for burst in 0..20 {
         for _ in 0..10 {
@@ -124,7 +124,7 @@ fn the_last_rumor_is_repaired_within_round_trips() {
 #[test]
 fn only_a_pause_in_a_stream_causes_probes() {
     let datagrams_per_rumor = |gap: Span| {
-        let (mut world, hosts) = cluster(5, 2, &Config::default(), 0);
+        let (mut world, hosts) = subscribers(5, 2, &Config::default(), 0);
         let before = world.tally().sent;
         for _ in 0..1_000 {
             publish(&mut world, hosts[0], Class::Urgent);

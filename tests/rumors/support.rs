@@ -67,7 +67,7 @@ impl Observer for Receipts {
 pub type Cluster = World<Receipts>;
 
 /// Returns a running cluster of `nodes` members, which all subscribe to rumors. The one-way latency is 100 µs.
-pub fn cluster(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+pub fn subscribers(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let limits = Limits {
         origins: 64,
         rumors: 1_024,
@@ -75,10 +75,10 @@ pub fn cluster(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (C
         rumor_window: 1_024,
         ..Limits::for_members(nodes + 8)
     };
-    cluster_with(seed, nodes, config, &limits, loss_permille, Order::Arrival)
+    subscribers_with(seed, nodes, config, &limits, loss_permille, Order::Arrival)
 }
 
-pub fn cluster_with(
+pub fn subscribers_with(
     seed: u64,
     nodes: u32,
     config: &Config,
@@ -87,9 +87,8 @@ pub fn cluster_with(
     order: Order,
 ) -> (Cluster, Vec<HostId>) {
     let params = params_with(config, limits);
-    let specs = numbered(nodes, params);
     let bounds = Bounds { hosts: nodes + 8, events: 0, in_flight: 1 << 22, ..Bounds::default() };
-    let (mut world, hosts) = formed(seed, bounds, short_link(loss_permille), &specs);
+    let (mut world, hosts) = formed(seed, bounds, short_link(loss_permille), &numbered(nodes, params));
     for host in &hosts {
         world.subscribe(*host, None, order).expect("room");
     }

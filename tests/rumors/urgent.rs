@@ -3,12 +3,12 @@
 
 use bruit::{Class, Config, Limits, Order, RumorId, Span};
 
-use super::support::{cluster, cluster_with, publish, times};
+use super::support::{publish, subscribers, subscribers_with, times};
 use crate::common::clusters::short_link;
 
 #[test]
 fn lossless_push_takes_minimal_hops() {
-    let (mut world, hosts) = cluster(1, 1_000, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(1, 1_000, &Config::default(), 0);
     let (begin, before) = (world.now(), world.observer.copies);
     let id = publish(&mut world, hosts[17], Class::Urgent);
     world.run_for(Span::millis(400));
@@ -21,7 +21,7 @@ fn lossless_push_takes_minimal_hops() {
 #[test]
 fn push_is_fast_despite_loss() {
     for seed in [2, 3] {
-        let (mut world, hosts) = cluster(seed, 300, &Config::default(), 100);
+        let (mut world, hosts) = subscribers(seed, 300, &Config::default(), 100);
         for host in &hosts[..10] {
             let (begin, before) = (world.now(), world.observer.copies);
             let id = publish(&mut world, *host, Class::Urgent);
@@ -38,7 +38,7 @@ fn push_is_fast_despite_loss() {
 
 #[test]
 fn members_missed_by_push_wait_briefly() {
-    let (mut world, hosts) = cluster(6, 300, &Config::default(), 200);
+    let (mut world, hosts) = subscribers(6, 300, &Config::default(), 200);
     let mut late = Vec::new();
     for host in &hosts[..40] {
         let begin = world.now();
@@ -57,7 +57,7 @@ fn members_missed_by_push_wait_briefly() {
 
 #[test]
 fn reported_ages_are_accurate() {
-    let (mut world, hosts) = cluster(4, 30, &Config::default(), 0);
+    let (mut world, hosts) = subscribers(4, 30, &Config::default(), 0);
     // Members that receive rumors measure the round-trip times to those that send them.
     for second in 0..220 {
         publish(&mut world, hosts[second % 20], [Class::Urgent, Class::Normal][second % 2]);
@@ -81,7 +81,7 @@ fn reported_ages_are_accurate() {
 fn backlog_shortens_rounds_within_budgets() {
     let limits = Limits { rumors: 8_192, rumor_bytes: 1 << 20, rumor_window: 8_192, ..Limits::for_members(8) };
     let config = Config::default();
-    let (mut world, hosts) = cluster_with(7, 4, &config, &limits, 0, Order::Arrival);
+    let (mut world, hosts) = subscribers_with(7, 4, &config, &limits, 0, Order::Arrival);
     // At the normal interval there would be ten gossip rounds, which send only 2,640 rumors: each round sends 8
     // datagrams with 11 rumors to each of three peers. So the node must shorten the interval.
     let (begin, n, span) = (world.now(), 6_000, Span::secs(1));
@@ -100,7 +100,7 @@ fn backlog_shortens_rounds_within_budgets() {
 #[test]
 fn gossip_rounds_reach_all_despite_loss() {
     for class in [Class::Normal, Class::Bulk] {
-        let (mut world, hosts) = cluster(5, 200, &Config::default(), 200);
+        let (mut world, hosts) = subscribers(5, 200, &Config::default(), 200);
         let begin = world.now();
         let id = publish(&mut world, hosts[3], class);
         world.run_for(Span::secs(4));

@@ -1,25 +1,24 @@
 //! Members that are cut off or paused while the others change their keys.
 
 use bruit::seal::Sealing;
-use bruit::sim::{Build, Death, HostId, World};
+use bruit::sim::{Death, HostId, World};
 use bruit::{Notice, Span};
 
 use super::{key, params, sealing};
-use crate::common::clusters::{in_zone, start_all};
+use crate::common::clusters::{in_zone, join_all};
 
 const NODES: usize = 9;
 
 /// Starts a cluster. With `zones`, the last three hosts are in another zone than the others.
-fn cluster(seed: u64, sealing: Sealing, zones: bool) -> (World, Vec<HostId>) {
+fn sealed_nodes(seed: u64, sealing: Sealing, zones: bool) -> (World, Vec<HostId>) {
     let (mut world, params) = (World::new(seed), params(sealing));
     let zone = |nth| match zones {
         false => "",
         true if nth < NODES - 3 => "east",
         true => "west",
     };
-    let hosts =
-        start_all(&mut world, Build::default(), (0..NODES).map(|nth| in_zone(&format!("n{nth}"), zone(nth), &params)));
-    world.run_until(Span::secs(30), |world| world.all_see(NODES)).expect("all join");
+    let specs = (0..NODES).map(|nth| in_zone(&format!("n{nth}"), zone(nth), &params));
+    let hosts = join_all(&mut world, specs, Span::secs(30));
     world.run_for(Span::secs(10));
     (world, hosts)
 }
@@ -73,7 +72,7 @@ fn members_with_the_new_key_come_back() {
     let ways = [Away::Cut(short), Away::Cut(dead), Away::Cut(forgotten), Away::Paused(dead)];
     for (seed, away) in ways.into_iter().enumerate() {
         for (count, zones) in [(1, false), (4, false), (7, false), (3, true)] {
-            let (mut world, hosts) = cluster(seed as u64, sealing(&[0, 1]), zones);
+            let (mut world, hosts) = sealed_nodes(seed as u64, sealing(&[0, 1]), zones);
             let gone = &hosts[NODES - count..];
             change_without(&mut world, gone, away, &[sealing(&[1, 0]), sealing(&[1])]);
             check_return(&mut world, gone, 1, &format!("{count} of them, {away:?}, zones: {zones}"));
@@ -84,7 +83,7 @@ fn members_with_the_new_key_come_back() {
 #[test]
 fn members_that_missed_the_start_of_sealing_come_back() {
     for (count, away) in [(1, Away::Paused(Span::secs(40))), (3, Away::Cut(Span::secs(40)))] {
-        let (mut world, hosts) = cluster(6, sealing(&[0]).accept_unsealed(true).send_unsealed(true), false);
+        let (mut world, hosts) = sealed_nodes(6, sealing(&[0]).accept_unsealed(true).send_unsealed(true), false);
         let gone = &hosts[NODES - count..];
         change_without(&mut world, gone, away, &[sealing(&[0]).accept_unsealed(true), sealing(&[0])]);
         check_return(&mut world, gone, 0, &format!("{away:?}"));
@@ -93,7 +92,7 @@ fn members_that_missed_the_start_of_sealing_come_back() {
 
 #[test]
 fn a_member_returns_to_a_key_that_the_others_have_chosen_again() {
-    let (mut world, hosts) = cluster(7, sealing(&[1, 0]), false);
+    let (mut world, hosts) = sealed_nodes(7, sealing(&[1, 0]), false);
     hosts.iter().for_each(|host| world.set_sealing(*host, sealing(&[0, 1])));
     change_without(&mut world, &hosts[8..], Away::Cut(Span::secs(40)), &[sealing(&[1, 0]), sealing(&[1])]);
     check_return(&mut world, &hosts[8..], 1, "it has sealed with this key before");
@@ -102,7 +101,7 @@ fn a_member_returns_to_a_key_that_the_others_have_chosen_again() {
 #[test]
 fn members_that_restart_with_the_old_key_come_back() {
     for seeds in [0, 2] {
-        let (mut world, hosts) = cluster(10, sealing(&[0, 1]), false);
+        let (mut world, hosts) = sealed_nodes(10, sealing(&[0, 1]), false);
         world.crash(hosts[0], Death::Silent);
         hosts[1..].iter().for_each(|host| world.set_sealing(*host, sealing(&[1])));
         world.run_for(Span::secs(40));
@@ -121,7 +120,7 @@ fn members_without_the_new_key_know_that_they_are_locked_out() {
     let ways = [Away::Cut(Span::secs(40)), Away::Cut(Span::secs(700)), Away::Paused(Span::secs(40))];
     for (away, last_step) in ways.into_iter().zip([&[1][..], &[1], &[1, 0]]) {
         for (count, zones) in [(1, false), (3, true)] {
-            let (mut world, hosts) = cluster(8, sealing(&[0]), zones);
+            let (mut world, hosts) = sealed_nodes(8, sealing(&[0]), zones);
             let gone = &hosts[NODES - count..];
             change_without(&mut world, gone, away, &[sealing(&[0, 1]), sealing(&[1, 0]), sealing(last_step)]);
             let expected: Vec<_> = hosts.iter().map(|host| gone.contains(host).then(|| key(1).id())).collect();
@@ -141,7 +140,7 @@ fn members_without_the_new_key_know_that_they_are_locked_out() {
 
 #[test]
 fn forged_key_ids_neither_lock_out_nor_change_the_key() {
-    let (mut world, hosts) = cluster(9, sealing(&[0, 1]), false);
+    let (mut world, hosts) = sealed_nodes(9, sealing(&[0, 1]), false);
     let recorded = super::record_all(&mut world);
     world.run_for(Span::secs(3));
     // Four members leave, and two of the other five crash.

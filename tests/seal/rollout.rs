@@ -5,6 +5,7 @@ use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Notice, Params, Phase, Publication, Span, Topic};
 
 use super::{key, params, plain_params, sealing};
+use crate::common::clusters::run_until_all_see;
 
 const NODES: usize = 8;
 
@@ -13,10 +14,12 @@ fn start(world: &mut World, nth: usize, params: &Params) -> HostId {
     world.start(&Spec::new(&format!("n{nth}"), params.clone()), &seeds).expect("a good spec")
 }
 
-fn cluster(world: &mut World, params: &Params) -> Vec<HostId> {
-    let hosts: Vec<HostId> = (0..NODES).map(|nth| start(world, nth, params)).collect();
-    world.run_until(Span::secs(30), |world| world.all_see(NODES)).expect("all join");
-    hosts
+/// Starts nodes that join through the first two.
+fn with_two_seeds(seed: u64, params: &Params) -> (World, Vec<HostId>) {
+    let mut world = World::new(seed);
+    let hosts = (0..NODES).map(|nth| start(&mut world, nth, params)).collect();
+    run_until_all_see(&mut world, NODES, Span::secs(30));
+    (world, hosts)
 }
 
 /// Gives the nodes these settings, one after the other. Each of them publishes a rumor then, which must reach the others.
@@ -48,10 +51,9 @@ fn check_calm(world: &World, nodes: usize) {
 
 #[test]
 fn a_cluster_begins_and_stops_to_seal() {
-    let mut world = World::new(1);
     let steps = [(true, true), (true, false), (false, false)];
     let steps = steps.map(|(accept, send)| sealing(&[0]).accept_unsealed(accept).send_unsealed(send));
-    let hosts = cluster(&mut world, &params(steps[0].clone()));
+    let (mut world, hosts) = with_two_seeds(1, &params(steps[0].clone()));
     // A node without a key takes part before the others begin to seal, and leaves then.
     let keyless = start(&mut world, NODES, &plain_params());
     world.run_until(Span::secs(10), |world| world.all_see(NODES + 1)).expect("it joins");
@@ -66,8 +68,7 @@ fn a_cluster_begins_and_stops_to_seal() {
 
 #[test]
 fn keys_and_ciphers_are_replaced_in_three_steps() {
-    let mut world = World::new(2);
-    let hosts = cluster(&mut world, &params(sealing(&[0])));
+    let (mut world, hosts) = with_two_seeds(2, &params(sealing(&[0])));
     // Two successive keys are for different ciphers.
     for (old, new) in [(0, 1), (1, 2), (2, 3)] {
         for keys in [&[old, new][..], &[new, old], &[new]] {
@@ -79,8 +80,7 @@ fn keys_and_ciphers_are_replaced_in_three_steps() {
 
 #[test]
 fn nodes_without_the_key_wait_for_it() {
-    let mut world = World::new(3);
-    cluster(&mut world, &params(sealing(&[1])));
+    let (mut world, _) = with_two_seeds(3, &params(sealing(&[1])));
     let late = [
         start(&mut world, NODES, &params(sealing(&[0]))),
         start(&mut world, NODES + 1, &params(sealing(&[0]))),
@@ -104,8 +104,7 @@ fn nodes_without_the_key_wait_for_it() {
 
 #[test]
 fn nodes_that_seal_too_early_found_no_cluster() {
-    let mut world = World::new(5);
-    cluster(&mut world, &params(sealing(&[0])));
+    let (mut world, _) = with_two_seeds(5, &params(sealing(&[0])));
     // The new key comes first in their files, but the members do not have it yet.
     let early = [0, 1].map(|nth| start(&mut world, NODES + nth, &params(sealing(&[1, 0]))));
     world.join(early[1], &[world.addr(early[0])]);

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{Build, HostId, Latency, Link, Spec, World};
+use bruit::sim::{HostId, Latency, Link, Spec, World};
 use bruit::{Config, Event, JoinRefusal, Limits, Phase, Span};
 
-use crate::common::clusters::start_all;
+use crate::common::clusters::join_all;
 use crate::common::params::params_with;
 
 const PLACES: usize = 12;
@@ -43,8 +43,7 @@ fn surplus_joiners_are_refused() {
         let limits = Limits::for_members(PLACES as u32);
         let params = params_with(&Config::default(), &limits);
         let spec = |n: usize| Spec::new(&format!("n{n}"), params.clone());
-        let members = start_all(&mut world, Build::default(), (0..MEMBERS).map(spec));
-        assert!(world.run_until(Span::secs(30), |w| w.all_see(MEMBERS)).is_some(), "seed {seed}");
+        let members = join_all(&mut world, (0..MEMBERS).map(spec), Span::secs(30));
         world.run_for(Span::secs(2));
         let through = |n: usize| [world.addr(members[n])];
         let seeds: Vec<_> = (0..NEWCOMERS).map(|n| through(2 * n)).collect();

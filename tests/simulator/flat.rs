@@ -4,6 +4,8 @@
 use bruit::sim::experiment::Base;
 use bruit::{Profile, Span};
 
+use crate::common::clusters::form;
+
 const SECONDS: u64 = 20;
 
 /// Returns how much one node of an idle cluster does in a second: inputs handled, datagrams sent, and bytes sent.
@@ -11,8 +13,7 @@ fn in_a_node_second(nodes: u32) -> [f64; 3] {
     let base = Base::new(nodes, Profile::Lan);
     let params = base.params(0).expect("the profile agrees with itself");
     let mut world = base.world(1, 0);
-    world.form(&base.specs(&params)).expect("good specs");
-    world.run_for(Span::secs(30));
+    form(&mut world, base.specs(&params), Span::secs(30));
     assert!(world.all_see(nodes as usize), "all know all");
     let (before, end) = (world.tally(), world.now() + Span::secs(SECONDS));
     let mut inputs = 0_u64;

@@ -13,7 +13,7 @@ use bruit::{
     BootId, Config, Counters, DropReason, Input, Instant, Limits, Node, NodeId, Params, Phase, Profile, Rng, Span,
 };
 
-use crate::common::params::{identity, params_with};
+use crate::common::params::{identity, params_with, smallest_limits};
 
 /// The number of runs, each with its own seed. Debug builds are ten times slower, so they do only a quarter of the
 /// runs.
@@ -31,30 +31,22 @@ const NAMES: [&str; 3] = ["stays", "stays too", "returns"];
 const RETURNS: usize = 2;
 
 /// Small limits keep the test fast, because each start of a node allocates all of its memory.
-const LIMITS: Limits = Limits {
-    members: 4,
-    profile_bytes: 64,
-    text_bytes: 64,
-    suspects: 4,
-    probes: 2,
-    relays: 2,
-    outbox: 64,
-    events: 16,
-    seeds: 2,
-    book: 2,
-    origins: 3,
-    rumor_window: 64,
-    rumors: 64,
-    rumor_bytes: 2_400,
-    rumor_payload: 64,
-    topics: 2,
-    state_owners: 5,
-    state_keys: 16,
-    state_bytes: 2_400,
-    state_value: 64,
-    watches: 1,
-    averages: 1,
-};
+fn limits() -> Limits {
+    Limits {
+        members: 4,
+        text_bytes: 64,
+        suspects: 4,
+        relays: 2,
+        seeds: 2,
+        book: 2,
+        origins: 3,
+        rumor_payload: 64,
+        topics: 2,
+        state_owners: 5,
+        state_value: 64,
+        ..smallest_limits()
+    }
+}
 
 #[derive(Clone, Debug)]
 struct Letter {
@@ -105,7 +97,7 @@ fn of_other_generations(counters: &Counters) -> u64 {
 impl Trio {
     /// Starts the two nodes that stay up, and waits until they know each other.
     fn new(seed: u64) -> Self {
-        let params = params_with(&Config::new(Profile::Local), &LIMITS);
+        let params = params_with(&Config::new(Profile::Local), &limits());
         let mut trio = Self {
             seed,
             now: Instant::ZERO,

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bruit::plan::cost::{self, Rates};
 use bruit::plan::{Demand, Detect, Detection, Fixed, Ground, Milestone, Mode, Model, Scenario, Watch, solve};
 use bruit::sim::experiment::Base;
-use bruit::sim::{Build, Death, HostId, Link, World};
+use bruit::sim::{Death, HostId, Link, World};
 use bruit::wire::State;
 use bruit::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER};
 use bruit::{Config, Counters, Limits, Profile, Span};
 
-use crate::common::clusters::{numbered, start_all};
+use crate::common::clusters::{form, join_all, numbered};
 use crate::common::params::params_with;
 
 const MEMBERS: u32 = 24;
@@ -20,11 +20,10 @@ fn config(profile: Profile) -> Config {
     Config { kernel_evidence: false, ..Config::new(profile) }
 }
 
-fn cluster(seed: u64, config: &Config) -> (World, Vec<HostId>) {
+fn at_rest(seed: u64, config: &Config) -> (World, Vec<HostId>) {
     let params = params_with(config, &Limits::for_members(64));
     let mut world = World::new(seed);
-    let hosts = start_all(&mut world, Build::default(), numbered(MEMBERS, params));
-    assert!(world.run_until(Span::secs(20), |w| w.all_see(MEMBERS as usize)).is_some(), "seed {seed}");
+    let hosts = join_all(&mut world, numbered(MEMBERS, params), Span::secs(20));
     world.run_for(Span::secs(60));
     (world, hosts)
 }
@@ -74,8 +73,7 @@ fn departure_cost(nodes: u32, seed: u64) -> [f64; 2] {
     const WATCHED: Span = Span::secs(20);
     let base = Base::new(nodes, Profile::Lan);
     let mut world = base.world(seed, 0);
-    let hosts = world.form(&base.specs(&base.params(0).expect("agrees with itself"))).expect("good specs");
-    world.run_for(Span::secs(30));
+    let hosts = form(&mut world, base.specs(&base.params(0).expect("agrees with itself")), Span::secs(30));
     let watch = Watch { members: nodes, loss: 0.0, round_trip: Duration::from_micros(500), config: base.config };
     let (interval, fanout) = (watch.config.gossip_interval, watch.config.fanout);
     let scenario = Scenario { nodes, mode: Mode::Push, fanout, loss: 0.0, dead: 0.0 };
@@ -113,7 +111,7 @@ fn departure_cost_matches_the_plan() {
 
 #[test]
 fn detection_times_match_the_plan() {
-    let (mut world, hosts) = cluster(17, &config(Profile::Lan));
+    let (mut world, hosts) = at_rest(17, &config(Profile::Lan));
     let plan = planned(Profile::Lan, 0.0);
     let took = crashes(&mut world, &hosts, 60, [60, 20].map(Span::secs));
     for (mut took, milestone) in took.into_iter().zip(Milestone::ALL) {
@@ -148,7 +146,7 @@ fn recommended_settings_meet_the_demand() {
         };
         let answer = solve(&ground, &demand).expect("makes sense");
         assert!(answer.met, "{answer:?}");
-        let (mut world, hosts) = cluster(29, &answer.watch.config);
+        let (mut world, hosts) = at_rest(29, &answer.watch.config);
         world.network.set_all(Link { loss_permille: (loss * 1e3) as u32, ..Link::default() });
         let [_, _, mut known] = crashes(&mut world, &hosts, CRASHES, [100, 60].map(Span::secs));
         known.sort_by(f64::total_cmp);
@@ -169,7 +167,7 @@ fn false_accusations_match_the_plan() {
     // tenth fewer accusations than it predicts.
     for (profile, permille) in [(Profile::Lan, 300), (Profile::Local, 400)] {
         let config = Config { expected_loss_permille: permille, ..config(profile) };
-        let (mut world, _) = cluster(19, &config);
+        let (mut world, _) = at_rest(19, &config);
         world.network.set_all(Link { loss_permille: permille, ..Link::default() });
         let before = (sum(&world, |c| c.probes), sum(&world, |c| c.accusations));
         world.run_for(Span::secs(600));
@@ -183,7 +181,7 @@ fn false_accusations_match_the_plan() {
 
 #[test]
 fn idle_traffic_matches_the_plan() {
-    let (mut world, hosts) = cluster(23, &config(Profile::Lan));
+    let (mut world, hosts) = at_rest(23, &config(Profile::Lan));
     let sent = |w: &World| (sum(w, |c| c.datagrams_sent), sum(w, |c| c.bytes_sent));
     let before = sent(&world);
     let seconds = 100;

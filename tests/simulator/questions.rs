@@ -11,7 +11,7 @@ use bruit::{
     QuestionLimits, Span, Unanswered,
 };
 
-use crate::common::clusters::numbered;
+use crate::common::clusters::{form, numbered};
 use crate::common::params::{params, params_with};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -38,9 +38,7 @@ fn room_for(members: u32) -> Params {
 impl Cluster {
     fn new(count: u32, params: &Params) -> Self {
         let mut world = World::with_bounds(78, Bounds { events: 0, ..Bounds::default() });
-        let specs = numbered(count, params.clone());
-        world.form(&specs).expect("good specs");
-        world.run_for(Span::secs(3));
+        form(&mut world, numbered(count, params.clone()), Span::secs(3));
         let hosts: Vec<HostId> = world.hosts().collect();
         hosts.iter().for_each(|host| assert_eq!(world.call(*host, |node, _| node.answer("t")), Some(Ok(()))));
         Self { world, hosts, answer: Some(b"yes".to_vec()), kept: vec![], handled: vec![], outcomes: BTreeMap::new() }

@@ -6,6 +6,7 @@ use bruit::sim::{Bounds, Death, HostId, Observer, Spec, World, Written};
 use bruit::{Class, Config, Instant, Limits, MergeRule, Node, Profile, SharedOp, SharedWrite, Span, Write};
 
 use super::two::Two;
+use crate::common::clusters::form;
 use crate::common::params::params_with;
 
 fn own<'a>(key: &'a str, value: Option<&'a str>) -> Write<'a> {
@@ -103,8 +104,7 @@ fn full_store_holds_what_it_claims() {
     let limits = Limits { state_keys: 16, ..Limits::for_members(64) };
     let small = params_with(&Config::new(Profile::Local), &limits);
     let mut world = World::watched(1, Bounds::default(), Checks::default());
-    let hosts = world.form(&["a", "b", "c", "d"].map(|name| Spec::new(name, small.clone()))).expect("good specs");
-    world.run_for(Span::secs(5));
+    let hosts = form(&mut world, ["a", "b", "c", "d"].map(|name| Spec::new(name, small.clone())), Span::secs(5));
     // Each of the four members writes as many keys as it may. A member has room for only three times as many, so no
     // member can hold all keys.
     for host in &hosts {

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, Death, HostId, Latency, Link, Observer, Passing, World};
+use bruit::sim::{Death, HostId, Latency, Link, Observer, Passing, World};
 use bruit::wire::Kind;
 use bruit::{Config, Event, Instant, Limits, NodeId, Span};
 
-use crate::common::clusters::numbered;
+use crate::common::clusters::{busy, form, numbered};
 use crate::common::large_cluster;
 use crate::common::params::{params_with, small_limits};
 
@@ -49,18 +49,20 @@ impl Observer for Watch {
 }
 
 /// Returns a running cluster, and its hosts in the order of the ring.
-fn cluster(seed: u64, nodes: u32) -> (World<Watch>, Vec<HostId>) {
-    cluster_with(seed, nodes, &Config::default(), &Limits { origins: 8, state_owners: 8, ..small_limits(nodes + 8) })
+fn formed_ring(seed: u64, nodes: u32) -> (World<Watch>, Vec<HostId>) {
+    formed_ring_with(
+        seed,
+        nodes,
+        &Config::default(),
+        &Limits { origins: 8, state_owners: 8, ..small_limits(nodes + 8) },
+    )
 }
 
 /// Returns a running cluster, and its hosts in the order of the ring.
-fn cluster_with(seed: u64, nodes: u32, config: &Config, limits: &Limits) -> (World<Watch>, Vec<HostId>) {
+fn formed_ring_with(seed: u64, nodes: u32, config: &Config, limits: &Limits) -> (World<Watch>, Vec<HostId>) {
     let params = std::sync::Arc::new(params_with(config, limits));
-    let specs = numbered(nodes, params);
-    let bounds = Bounds { hosts: nodes, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    let mut world = World::watched(seed, bounds, Watch::default());
-    let mut hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(10));
+    let mut world = World::watched(seed, busy(nodes), Watch::default());
+    let mut hosts = form(&mut world, numbered(nodes, params), Span::secs(10));
     hosts.sort_by_key(|host| world.id(*host));
     (world, hosts)
 }
@@ -76,7 +78,7 @@ fn crashes_are_noticed_within_an_interval() {
     let _turn = large_cluster::wait_for_turn();
     let cases: &[(u32, usize)] = if cfg!(debug_assertions) { &[(100, 40)] } else { &[(100, 1_000), (1_000, 200)] };
     for (nodes, crashes) in cases {
-        let (mut world, hosts) = cluster(1, *nodes);
+        let (mut world, hosts) = formed_ring(1, *nodes);
         // A crashed host is back before its neighbours crash.
         let steps = (0..*crashes).map(|nth| hosts[nth * 37 % hosts.len()]);
         let mut down = std::collections::VecDeque::new();
@@ -113,7 +115,7 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     let (mut first_pings, mut seed) = (Vec::new(), 0);
     while first_pings.len() < crashes {
         seed += 1;
-        let (mut world, hosts) = cluster(seed, nodes);
+        let (mut world, hosts) = formed_ring(seed, nodes);
         let victims = hosts.chunks_exact(4).take(crashes - first_pings.len());
         let expected = victims.len();
         for four in victims {
@@ -139,7 +141,7 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
 fn all_know_of_a_killed_process_after_a_third_of_an_interval() {
     let mut times = Vec::new();
     for seed in 0..10 {
-        let (mut world, hosts) = cluster(seed, 32);
+        let (mut world, hosts) = formed_ring(seed, 32);
         for _ in 0..60 {
             let nth = world.rng().below(32) as usize;
             let host = &hosts[nth];
@@ -168,7 +170,7 @@ fn all_know_of_a_killed_process_after_a_third_of_an_interval() {
 #[test]
 fn jitter_causes_hardly_any_probes() {
     let probes_with = |latency| {
-        let (mut world, _) = cluster(1, 32);
+        let (mut world, _) = formed_ring(1, 32);
         world.network.set_all(Link { latency, ..Link::default() });
         world.run_for(Span::secs(300));
         world.running().map(|(_, node)| node.counters().probes).sum::<u64>()
@@ -187,7 +189,7 @@ fn jitter_causes_hardly_any_probes() {
 
 #[test]
 fn a_successor_misses_a_punctual_ping_after_5_ms() {
-    let (mut world, hosts) = cluster(1, 2);
+    let (mut world, hosts) = formed_ring(1, 2);
     let victim = hosts[0];
     let probes = |world: &World<Watch>| world.node(victim).expect("it runs").counters().probes;
     let before = probes(&world);
@@ -209,7 +211,7 @@ fn a_death_is_pushed_on_with_a_fanout_of_one() {
     let config = Config { fanout: 1, ..Config::default() };
     let mut most = 0;
     for seed in 0..5 {
-        let (mut world, hosts) = cluster_with(seed, 32, &config, &Limits::for_members(40));
+        let (mut world, hosts) = formed_ring_with(seed, 32, &config, &Limits::for_members(40));
         let id = world.id(hosts[0]);
         world.crash(hosts[0], Death::Refusing);
         let knowing = |world: &World<Watch>| world.observer.knows.get(&id).map_or(0, BTreeSet::len);
@@ -226,7 +228,7 @@ fn half_of_all_members_may_die_at_once() {
     let _turn = large_cluster::wait_for_turn();
     let nodes: u32 = if cfg!(debug_assertions) { 120 } else { 1_000 };
     for (seed, neighbours) in [(2, false), (2, true), (3, false), (3, true)] {
-        let (mut world, hosts) = cluster(seed, nodes);
+        let (mut world, hosts) = formed_ring(seed, nodes);
         let (mut dying, mut left): (Vec<HostId>, Vec<HostId>) = (hosts.clone(), Vec::new());
         if neighbours {
             left = dying.split_off(hosts.len() / 2);
@@ -257,7 +259,7 @@ fn half_of_all_members_may_die_at_once() {
 #[test]
 fn random_probes_leave_room_for_others() {
     let limits = Limits { probes: 8, ..Limits::for_members(64) };
-    let (mut world, hosts) = cluster_with(5, 60, &Config::default(), &limits);
+    let (mut world, hosts) = formed_ring_with(5, 60, &Config::default(), &limits);
     let (dying, left) = hosts.split_at(30);
     dying.iter().for_each(|host| crash(&mut world, *host));
     world.run_for(Span::secs(4));

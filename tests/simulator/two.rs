@@ -4,6 +4,8 @@ use bruit::sim::check::Checks;
 use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::{Config, Node, Params, Profile, Span};
 
+use crate::common::clusters::form;
+
 /// Two correct members, and the checks that observe them.
 pub struct Two {
     pub world: World<Checks>,
@@ -18,8 +20,7 @@ pub fn params() -> Params {
 impl Two {
     pub fn new(checks: Checks) -> Self {
         let mut world = World::watched(1, Bounds::default(), checks);
-        let hosts = world.form(&[Spec::new("a", params()), Spec::new("b", params())]).expect("good specs");
-        world.run_for(Span::secs(5));
+        let hosts = form(&mut world, [Spec::new("a", params()), Spec::new("b", params())], Span::secs(5));
         assert_eq!(world.observer.found(), []);
         Self { world, a: hosts[0], b: hosts[1] }
     }

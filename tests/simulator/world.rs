@@ -4,16 +4,14 @@ use bruit::sim::{Bounds, Coverage, Death, HostId, Latency, Spec, World};
 use bruit::wire::Kind;
 use bruit::{Config, Instant, Limits, Params, Profile, Span};
 
-use crate::common::clusters::numbered;
+use crate::common::clusters::{form, numbered};
 use crate::common::params::params_with;
 
 #[test]
 fn all_receive_the_refutation() {
     let params = Params::try_from(Config::default()).expect("the defaults agree with each other");
-    let specs = numbered(5, params);
     let mut world = World::new(3);
-    let hosts = world.form(&specs).expect("good names");
-    world.run_for(Span::secs(5));
+    let hosts = form(&mut world, numbered(5, params), Span::secs(5));
     let subject = world.id(hosts[2]);
     let refuted = world.accuse(hosts[4], hosts[2]).expect("both are members");
     // Refutations are piggybacked on pings, so it takes a few seconds until all members have received this one.
@@ -105,8 +103,7 @@ fn refused_datagrams_of_unknown_senders_are_counted() {
 fn timers_of_a_blocked_node_follow_a_faster_clock() {
     let params = Params::try_from(Config::default()).expect("the defaults agree with each other");
     let mut world = World::new(1);
-    let hosts = world.form(&["a", "b"].map(|name| Spec::new(name, params.clone()))).expect("good specs");
-    world.run_for(Span::secs(5));
+    let hosts = form(&mut world, ["a", "b"].map(|name| Spec::new(name, params.clone())), Span::secs(5));
     let timeout = |world: &World| world.node(hosts[0]).and_then(|node| node.poll_timeout());
     let due = timeout(&world).expect("a member has a timer");
     let left = due.since(Instant::ZERO + world.clock(hosts[0]));

@@ -126,7 +126,7 @@ fn only_a_handover_without_later_writes_is_noted() {
         }
         rest[9]
     }
-    let mut net = Net::cluster(2);
+    let mut net = Net::all_ready(2);
     net.write(1, durable("k", "v"));
     let now = net.now;
     assert_eq!(flag(&snapshot(net.node(1), now)), 0);

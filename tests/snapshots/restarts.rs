@@ -12,7 +12,7 @@ fn add(net: &mut Net, host: usize) {
 #[test]
 fn a_node_finds_its_cluster_without_seeds() {
     for seeds in [vec![], vec![addr(0)]] {
-        let mut net = Net::cluster(4);
+        let mut net = Net::all_ready(4);
         net.crash(0);
         net.crash(3);
         net.run_for(Span::secs(20));
@@ -67,7 +67,7 @@ fn all_unite_after_a_power_cut() {
 
 #[test]
 fn members_that_are_still_down_are_remembered_through_restarts() {
-    let mut net = Net::cluster(2);
+    let mut net = Net::all_ready(2);
     net.crash(0);
     net.hosts[1].setup.seeds.clear();
     for wait in [1, 30, 700] {
@@ -96,7 +96,9 @@ fn a_node_does_not_join_another_cluster_at_a_stored_address() {
             net.crash(2);
         }
         net.hosts[3].setup.addr = addr(0);
-        net.hosts[3].files = net.hosts[3].files.take().filter(|_| has_folder);
+        if !has_folder {
+            net.hosts[3].files = None;
+        }
         net.start(3);
         net.run_for(Span::millis(if is_joining { 0 } else { 3_000 }));
         net.hosts[1].setup.seeds.clear();
@@ -121,7 +123,7 @@ fn a_cloned_folder_does_not_found_a_second_cluster() {
 
 #[test]
 fn removals_and_ephemeral_keys_arrive_before_the_node_is_ready() {
-    let mut net = Net::cluster(3);
+    let mut net = Net::all_ready(3);
     net.write(0, durable("gone", "v"));
     net.write(0, Write { durable: false, ..durable("load", "1") });
     net.write(0, durable("stays", "v"));
@@ -138,7 +140,7 @@ fn removals_and_ephemeral_keys_arrive_before_the_node_is_ready() {
 
 #[test]
 fn a_value_that_an_expired_write_has_overwritten_stays_gone() {
-    let mut net = Net::cluster(2);
+    let mut net = Net::all_ready(2);
     net.write_shared(0, shared("k", MergeRule::Latest, SharedOp::Set(b"old")));
     net.run_for(Span::secs(3));
     let (now, write) = (net.now, shared("k", MergeRule::Latest, SharedOp::Set(b"new")));

@@ -204,7 +204,7 @@ impl Net {
     }
 
     /// Returns a cluster whose members are all ready.
-    pub fn cluster(hosts: usize) -> Self {
+    pub fn all_ready(hosts: usize) -> Self {
         Self::new((0..hosts).map(Setup::of)).started()
     }
 

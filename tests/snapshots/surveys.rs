@@ -27,7 +27,7 @@ fn held_of(net: &mut Net) -> (u32, u32) {
 
 #[test]
 fn a_confirmed_write_survives_a_power_cut() {
-    let mut net = Net::cluster(3);
+    let mut net = Net::all_ready(3);
     for round in 0..10 {
         let value = round.to_string();
         survey(&mut net, &value);
@@ -46,7 +46,7 @@ fn a_confirmed_write_survives_a_power_cut() {
 #[test]
 fn a_survey_covers_the_earlier_writes_in_other_logs() {
     for asks_for_disk in [false, true] {
-        let mut net = Net::cluster(2);
+        let mut net = Net::all_ready(2);
         for nth in 0..2_000 {
             net.write_shared(0, shared(&format!("c{nth}"), MergeRule::Counter, SharedOp::Add(1)));
         }
@@ -67,7 +67,7 @@ fn a_survey_covers_the_earlier_writes_in_other_logs() {
 
 #[test]
 fn a_busy_member_confirms() {
-    let mut net = Net::cluster(2);
+    let mut net = Net::all_ready(2);
     survey(&mut net, "v");
     net.run_until("stored", Span::millis(250), |net| {
         net.write(1, durable("busy", "v"));
@@ -96,7 +96,7 @@ fn members_that_cannot_store_never_count() {
 
 #[test]
 fn a_restored_node_that_is_alone_misses_its_members_until_they_are_removed() {
-    let mut net = Net::cluster(3);
+    let mut net = Net::all_ready(3);
     (0..3).for_each(|host| net.crash(host));
     net.start(0);
     net.run_until("ready", Span::secs(5), |net| net.node(0).is_ready());

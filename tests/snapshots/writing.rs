@@ -71,7 +71,7 @@ fn a_snapshot_equals_the_store_at_its_end() {
 
 #[test]
 fn a_quiet_node_stores_nothing() {
-    let mut net = Net::cluster(3);
+    let mut net = Net::all_ready(3);
     net.write(0, durable("k", "v"));
     net.run_for(Span::secs(3));
     let before = [0, 1, 2].map(|host| net.stored(host));
@@ -110,7 +110,7 @@ fn a_busy_store_is_written_by_its_size_unless_somebody_waits() {
 
 #[test]
 fn a_full_disk_is_reported_and_tried_again() {
-    let mut net = Net::cluster(2);
+    let mut net = Net::all_ready(2);
     net.disk(1).calls_left = Some(0);
     net.write(0, durable("k", "v"));
     net.run_for(Span::secs(60));

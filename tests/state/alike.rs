@@ -7,7 +7,7 @@ use bruit::sim::HostId;
 use bruit::wire::LogDigest;
 use bruit::{Config, NodeId, Span};
 
-use super::support::{Cluster, cluster_of, converged, durable, held, own, write};
+use super::support::{Cluster, converged, durable, held, named_replicas, own, write};
 
 /// Returns two names of the form `owner-N` whose node ids begin with the same bits. Nodes send only these bits of an
 /// owner's id when they compare their states.
@@ -28,7 +28,7 @@ fn alike() -> [String; 2] {
 fn four(seed: u64) -> (Cluster, [HostId; 4]) {
     let [one, other] = alike();
     let names = [one, other, "third".to_owned(), "fourth".to_owned()];
-    let (world, hosts) = cluster_of(seed, &names, &Config::default(), 0);
+    let (world, hosts) = named_replicas(seed, &names, &Config::default(), 0);
     (world, hosts.try_into().expect("four"))
 }
 

@@ -12,13 +12,12 @@ use crate::common::params::params_with;
 const SOCKET: u32 = 92;
 
 /// Returns a running cluster with room for `megabytes` megabytes of replicated state.
-fn cluster(seed: u64, nodes: u32, megabytes: u32, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+fn with_megabytes(seed: u64, nodes: u32, megabytes: u32, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let limits =
         Limits { state_keys: 4_096 * megabytes, state_bytes: (megabytes + 1) << 20, ..Limits::for_members(nodes + 8) };
     let params = std::sync::Arc::new(params_with(&Config::default(), &limits));
-    let specs = numbered(nodes, params);
     let bounds = Bounds { hosts: nodes, events: 0, inbox: SOCKET, ..Bounds::default() };
-    formed(seed, bounds, short_link(loss_permille), &specs)
+    formed(seed, bounds, short_link(loss_permille), &numbered(nodes, params))
 }
 
 /// Writes `keys` keys at once, with values of 1,000 bytes.
@@ -37,7 +36,7 @@ fn has_all(world: &Cluster, hosts: &[HostId], owner: HostId, key: &str, value: &
 
 #[test]
 fn one_megabyte_arrives_within_600_ms() {
-    let (mut world, hosts) = cluster(1, 5, 1, 0);
+    let (mut world, hosts) = with_megabytes(1, 5, 1, 0);
     let (datagrams, bytes) = (world.observer.datagrams, world.observer.bytes);
     write_kilobytes(&mut world, hosts[0], "bulk", 1_000);
     let took = world.run_until(Span::secs(20), |w| all_hold(w, &hosts, 1_000));
@@ -49,7 +48,7 @@ fn one_megabyte_arrives_within_600_ms() {
 
 #[test]
 fn urgent_writes_overtake_earlier_ones() {
-    let (mut world, hosts) = cluster(3, 5, 1, 0);
+    let (mut world, hosts) = with_megabytes(3, 5, 1, 0);
     write_kilobytes(&mut world, hosts[0], "bulk", 1_000);
     for nth in 0..10 {
         world.run_for(Span::millis(37));
@@ -64,7 +63,7 @@ fn urgent_writes_overtake_earlier_ones() {
 
 #[test]
 fn repeated_writes_send_the_latest_value() {
-    let (mut world, hosts) = cluster(8, 5, 1, 0);
+    let (mut world, hosts) = with_megabytes(8, 5, 1, 0);
     fn urgent<'a>(key: &'a str, value: &'a str) -> Write<'a> {
         Write { class: Class::Urgent, ..own(key, value) }
     }
@@ -87,7 +86,7 @@ fn repeated_writes_send_the_latest_value() {
 
 #[test]
 fn loss_slows_bulk_state_only_slightly() {
-    let (mut world, hosts) = cluster(4, 5, 1, 200);
+    let (mut world, hosts) = with_megabytes(4, 5, 1, 200);
     let datagrams = world.observer.datagrams;
     write_kilobytes(&mut world, hosts[0], "bulk", 1_000);
     let took = world.run_until(Span::secs(60), |w| all_hold(w, &hosts, 1_000));
@@ -98,7 +97,7 @@ fn loss_slows_bulk_state_only_slightly() {
 
 #[test]
 fn slow_receivers_never_overflow() {
-    let (mut world, hosts) = cluster(5, 5, 1, 0);
+    let (mut world, hosts) = with_megabytes(5, 5, 1, 0);
     // The slow node reads 64 datagrams every 50 ms, which is less than a tenth of what the others can read.
     world.starve(hosts[4], Latency::Constant(Span::millis(50)));
     write_kilobytes(&mut world, hosts[0], "bulk", 1_000);
@@ -110,7 +109,7 @@ fn slow_receivers_never_overflow() {
 
 #[test]
 fn concurrent_bulk_writes_reach_all() {
-    let (mut world, hosts) = cluster(6, 5, 5, 0);
+    let (mut world, hosts) = with_megabytes(6, 5, 5, 0);
     for (nth, host) in hosts.iter().enumerate() {
         write_kilobytes(&mut world, *host, &format!("of{nth}-"), 1_000);
     }
@@ -120,7 +119,7 @@ fn concurrent_bulk_writes_reach_all() {
 
 #[test]
 fn isolated_members_catch_up_quickly() {
-    let (mut world, hosts) = cluster(7, 5, 5, 0);
+    let (mut world, hosts) = with_megabytes(7, 5, 5, 0);
     world.network.partition(&[&hosts[4..]]);
     for (nth, host) in hosts[..4].iter().enumerate() {
         write_kilobytes(&mut world, *host, &format!("of{nth}-"), 500);
@@ -135,7 +134,7 @@ fn isolated_members_catch_up_quickly() {
 
 /// Returns the mean age in milliseconds of the values at one member, while 16 others write 32,000 values a second.
 fn age_in_a_flood(class: Class) -> u64 {
-    let (mut world, hosts) = cluster(1, 17, 1, 0);
+    let (mut world, hosts) = with_megabytes(1, 17, 1, 0);
     let (mut sum, mut count) = (0, 0);
     for ms in 0..4_000_u64 {
         for key in [ms % 100, 100 + ms % 100].map(|nth| format!("k{nth}")) {

@@ -5,7 +5,7 @@ use bruit::sim::{Bounds, Fate, HostId};
 use bruit::wire::Section;
 use bruit::{Config, Profile, Span};
 
-use super::support::{Cluster, cluster, own, value_at, write};
+use super::support::{Cluster, own, replicas, value_at, write};
 use crate::common::clusters::{formed, in_zone, short_link};
 use crate::common::params::{params, smallest_budget};
 
@@ -74,7 +74,7 @@ fn a_missed_update_is_repaired_while_others_change() {
 
 #[test]
 fn requested_pages_leave_while_gossip_uses_up_the_budget() {
-    let (mut world, hosts) = cluster(1, 8, &Config { fanout: 6, ..smallest_budget() }, 0);
+    let (mut world, hosts) = replicas(1, 8, &Config { fanout: 6, ..smallest_budget() }, 0);
     let change = |world: &mut Cluster, text: &str| {
         for key in ["a", "b"] {
             write(world, hosts[0], own(key, &format!("{text:.<500}"))).expect("there is room");

@@ -3,7 +3,7 @@
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, MergeRule, SharedOp, SharedValue, SharedWrite, Span};
 
-use super::support::{Cluster, cluster};
+use super::support::{Cluster, replicas};
 
 /// The time of the right clocks, in milliseconds since 1970.
 const NOW: u64 = 1_800_000_000_000;
@@ -34,7 +34,7 @@ fn write(world: &mut Cluster, host: HostId, value: Option<&[u8]>, wall_ms: u64) 
 #[test]
 fn the_later_write_wins_whatever_the_clocks_show() {
     for wrong in [NOW + 59_000, NOW + 61_000, NOW + YEAR, u64::MAX, 0] {
-        let (mut world, hosts) = cluster(1, 4, &Config::default(), 0);
+        let (mut world, hosts) = replicas(1, 4, &Config::default(), 0);
         write(&mut world, hosts[0], Some(b"first"), NOW);
         write(&mut world, hosts[3], Some(b"wrong"), wrong);
         write(&mut world, hosts[0], Some(b"other writer"), NOW);
@@ -52,7 +52,7 @@ fn the_later_write_wins_whatever_the_clocks_show() {
 /// Earlier builds refuse to write a key while they hold a write that is more than a minute ahead.
 #[test]
 fn a_wrong_time_leaves_with_its_write() {
-    let (mut world, hosts) = cluster(1, 4, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 4, &Config::default(), 0);
     write(&mut world, hosts[3], Some(b"wrong"), NOW + YEAR);
     write(&mut world, hosts[0], Some(b"right"), NOW);
     for (_, node) in world.running() {
@@ -66,7 +66,7 @@ fn a_wrong_time_leaves_with_its_write() {
 
 #[test]
 fn a_value_without_room_for_stamps_wins_too() {
-    let (mut world, hosts) = cluster(1, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
     write(&mut world, hosts[2], Some(b"wrong"), NOW + YEAR);
     let bytes = [7; 2_000];
     let longest =
@@ -76,7 +76,7 @@ fn a_value_without_room_for_stamps_wins_too() {
 
 #[test]
 fn a_replaced_write_expires_without_its_successor() {
-    let (mut world, hosts) = cluster(1, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
     world.write_shared_with_ttl(hosts[2], &latest(Some(b"wrong"), NOW + YEAR), Span::secs(5)).expect("taken");
     world.run_for(Span::millis(4_900));
     write(&mut world, hosts[0], Some(b"right"), NOW);

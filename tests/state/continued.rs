@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, MergeRule, Phase, Rng, SharedOp, SharedValue, SharedWrite, Span};
 
-use super::support::{Cluster, cluster, converged};
+use super::support::{Cluster, converged, replicas};
 
 const NODES: u32 = 7;
 const STEPS: u32 = 12;
@@ -74,7 +74,7 @@ impl Written {
 /// Plays random partitions, crashes, restarts and writes. Fails if the members do not agree, or if a key has a wrong
 /// value.
 fn history(seed: u64) -> Result<(), String> {
-    let (mut world, hosts) = cluster(seed, NODES, &Config::default(), 0);
+    let (mut world, hosts) = replicas(seed, NODES, &Config::default(), 0);
     let mut rng = Rng::from_seed(seed);
     let mut written = Written::default();
     let mut down: Option<HostId> = None;
@@ -135,7 +135,7 @@ fn random_histories_lose_and_duplicate_nothing() {
 fn continued_halves_agree_on_the_sum() {
     // Each side of the partition declares the 30 members of the other side dead, and takes over what they have added to
     // the counter. A single write cannot take over so many contributions, so several writes are needed.
-    let (mut world, hosts) = cluster(1, 60, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 60, &Config::default(), 0);
     let mut written = Written::default();
     let mut all_write = |world: &mut Cluster| {
         for (n, host) in hosts.iter().enumerate() {
@@ -165,7 +165,7 @@ fn soak(seed: u64) -> (i64, i64, i64) {
     /// An addition needs up to this many steps to reach another member. It may be lost if its writer crashes before
     /// that.
     const TOLD_WITHIN: u32 = 12;
-    let (mut world, hosts) = cluster(seed, MEMBERS, &Config::default(), 0);
+    let (mut world, hosts) = replicas(seed, MEMBERS, &Config::default(), 0);
     let mut rng = Rng::from_seed(seed ^ 77);
     let (mut least, mut most) = (0, 0);
     // For each host that has crashed or is paused: the step at which it returns, and whether it is only paused.

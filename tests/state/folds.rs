@@ -19,12 +19,12 @@ pub(super) fn small() -> Params {
     params_with(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: KEYS, ..Limits::for_members(64) })
 }
 
-pub(super) fn cluster_of(seed: u64, specs: &[Spec]) -> (Cluster, Vec<HostId>) {
+pub(super) fn with_spare_hosts(seed: u64, specs: &[Spec]) -> (Cluster, Vec<HostId>) {
     formed(seed, Bounds { hosts: 400, ..Bounds::default() }, short_link(0), specs)
 }
 
-pub(super) fn cluster(seed: u64, members: u32) -> (Cluster, Vec<HostId>) {
-    cluster_of(seed, &numbered(members, small()))
+pub(super) fn small_stores(seed: u64, members: u32) -> (Cluster, Vec<HostId>) {
+    with_spare_hosts(seed, &numbered(members, small()))
 }
 
 pub(super) fn add(world: &mut Cluster, host: HostId, key: &str, amount: i64) {
@@ -72,7 +72,7 @@ pub(super) fn heal(world: &mut Cluster, hosts: &[HostId]) {
 
 #[test]
 fn a_fold_changes_no_value() {
-    let (mut world, hosts) = cluster(1, 3);
+    let (mut world, hosts) = small_stores(1, 3);
     let writes = [
         set("conflict", "c"),
         with(MergeRule::Latest, set("latest", "l")),
@@ -100,7 +100,7 @@ fn a_fold_changes_no_value() {
 
 #[test]
 fn a_store_with_room_is_not_folded() {
-    let (mut world, hosts) = cluster(2, 3);
+    let (mut world, hosts) = small_stores(2, 3);
     add_and_restart(&mut world, hosts[2], hosts[0], KEYS / 4);
     world.run_for(RETENTION * 3);
     assert_eq!(checkpoints(&world, hosts[0]), 0);
@@ -108,7 +108,7 @@ fn a_store_with_room_is_not_folded() {
 
 #[test]
 fn a_fold_waits_for_an_absent_member_and_names_it() {
-    let (mut world, hosts) = cluster(3, 4);
+    let (mut world, hosts) = small_stores(3, 4);
     add(&mut world, hosts[3], "n", 100);
     world.run_for(Span::secs(2));
     world.network.partition(&[&hosts[..3], &hosts[3..]]);
@@ -133,7 +133,7 @@ fn a_fold_waits_for_an_absent_member_and_names_it() {
 
 #[test]
 fn members_that_have_all_restarted_still_wait_for_an_absent_one() {
-    let (mut world, hosts) = cluster(4, 3);
+    let (mut world, hosts) = small_stores(4, 3);
     add(&mut world, hosts[2], "n", 100);
     world.run_for(Span::secs(2));
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
@@ -151,7 +151,7 @@ fn members_that_have_all_restarted_still_wait_for_an_absent_one() {
 #[test]
 fn a_fold_waits_for_the_writes_of_a_returning_member() {
     for seed in 1..=12 {
-        let (mut world, hosts) = cluster(seed, 3);
+        let (mut world, hosts) = small_stores(seed, 3);
         let [away, restarting, staying] = [0, 1, 2].map(|nth| hosts[(seed as usize + nth) % 3]);
         add(&mut world, away, "n", 100);
         world.run_for(Span::secs(2));
@@ -167,7 +167,7 @@ fn a_fold_waits_for_the_writes_of_a_returning_member() {
 
 #[test]
 fn removing_a_dead_member_ends_the_wait() {
-    let (mut world, hosts) = cluster(5, 4);
+    let (mut world, hosts) = small_stores(5, 4);
     world.crash(hosts[3], Death::Refusing);
     add_and_restart(&mut world, hosts[2], hosts[0], 16);
     world.run_for(Span::secs(5));
@@ -178,7 +178,7 @@ fn removing_a_dead_member_ends_the_wait() {
 
 #[test]
 fn a_long_absent_member_reports_what_was_dropped() {
-    let (mut world, hosts) = cluster(6, 4);
+    let (mut world, hosts) = small_stores(6, 4);
     for (host, key) in [(3, "added"), (0, "unset"), (0, "untouched")] {
         add(&mut world, hosts[host], key, 5);
     }
@@ -204,7 +204,7 @@ fn a_long_absent_member_reports_what_was_dropped() {
 
 #[test]
 fn of_two_rival_checkpoints_one_wins_whole() {
-    let (mut world, hosts) = cluster(7, 4);
+    let (mut world, hosts) = small_stores(7, 4);
     add_and_restart(&mut world, hosts[1], hosts[0], 5);
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
     world.run_for(RETENTION * 2);
@@ -222,7 +222,7 @@ fn of_two_rival_checkpoints_one_wins_whole() {
 #[test]
 fn a_minority_of_the_voters_does_not_fold() {
     let params = small().with_voters(Voters::new(5).expect("not 0"));
-    let (mut world, hosts) = cluster_of(8, &numbered(5, params.clone()));
+    let (mut world, hosts) = with_spare_hosts(8, &numbered(5, params.clone()));
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
     world.run_for(RETENTION * 2);
     add_and_restart(&mut world, hosts[1], hosts[0], 16);
@@ -236,7 +236,7 @@ fn a_minority_of_the_voters_does_not_fold() {
 fn an_unset_during_a_fold_removes_the_sum() {
     let mut while_folding = 0;
     for (step, unsetter) in (0..24).zip([0, 1].into_iter().cycle()) {
-        let (mut world, hosts) = cluster(9, 3);
+        let (mut world, hosts) = small_stores(9, 3);
         add_and_restart(&mut world, hosts[2], hosts[0], KEYS * 3 / 8 - 1);
         add(&mut world, hosts[2], "n", 1);
         world.network.set_all(Link { latency: Latency::Constant(Span::millis(20)), ..Link::default() });
@@ -254,7 +254,7 @@ fn an_unset_during_a_fold_removes_the_sum() {
 
 #[test]
 fn a_restarted_founder_keeps_what_it_writes_at_once() {
-    let (mut world, hosts) = cluster(10, 3);
+    let (mut world, hosts) = small_stores(10, 3);
     add(&mut world, hosts[0], "n", 100);
     add_and_restart(&mut world, hosts[2], hosts[0], 30);
     assert!(checkpoints(&world, hosts[1]) > 0);
@@ -271,7 +271,7 @@ fn a_restarted_founder_keeps_what_it_writes_at_once() {
 
 #[test]
 fn a_key_with_two_rules_keeps_both_through_a_fold() {
-    let (mut world, hosts) = cluster(11, 3);
+    let (mut world, hosts) = small_stores(11, 3);
     add(&mut world, hosts[1], "k", 5);
     world.write_shared(hosts[2], with(MergeRule::Max, set("k", "9"))).expect("it has not heard of the counter");
     add_and_restart(&mut world, hosts[2], hosts[0], 30);
@@ -286,7 +286,7 @@ fn a_key_with_two_rules_keeps_both_through_a_fold() {
 
 #[test]
 fn totals_from_the_time_with_an_older_member_are_folded_after_it() {
-    let (mut world, hosts) = cluster(12, 3);
+    let (mut world, hosts) = small_stores(12, 3);
     add(&mut world, hosts[1], "n", 100);
     let older = world
         .start_build(&Spec::new("older", small()), Build::default().with_protocol(3), &[world.addr(hosts[0])])
@@ -310,7 +310,7 @@ fn totals_from_the_time_with_an_older_member_are_folded_after_it() {
 fn large_sets_and_large_unsets_continue_in_further_logs() {
     let roomy =
         params_with(&Config::default(), &Limits { rumors: 64, rumor_bytes: 32 << 10, ..Limits::for_members(8) });
-    let (mut world, hosts) = cluster_of(13, &["a", "b", "c"].map(|name| Spec::new(name, roomy.clone())));
+    let (mut world, hosts) = with_spare_hosts(13, &["a", "b", "c"].map(|name| Spec::new(name, roomy.clone())));
     add_and_restart(&mut world, hosts[2], hosts[0], 150);
     let elements: Vec<String> = (0..300).map(|n| format!("element-{n}")).collect();
     elements
@@ -330,7 +330,7 @@ fn large_sets_and_large_unsets_continue_in_further_logs() {
 /// The others receive the writer's last addition, which would replace the earlier ones, but not the write before it.
 #[test]
 fn an_account_stays_if_its_successor_is_stranded() {
-    let (mut world, hosts) = cluster(14, 3);
+    let (mut world, hosts) = small_stores(14, 3);
     let (writer, others) = (hosts[2], &hosts[..2]);
     add(&mut world, writer, "n", 5);
     world.run_for(Span::secs(3));
@@ -353,7 +353,7 @@ fn an_account_stays_if_its_successor_is_stranded() {
 
 #[test]
 fn an_unset_removes_what_it_has_seen_and_nothing_else() {
-    let (mut world, hosts) = cluster(15, 4);
+    let (mut world, hosts) = small_stores(15, 4);
     let write = |world: &mut Cluster, amount: i64, element: &str| {
         add(world, hosts[3], "n", amount);
         world.write_shared(hosts[3], op("set", SharedOp::Insert(element.as_bytes()))).expect("taken");
@@ -384,7 +384,7 @@ fn an_unset_removes_what_it_has_seen_and_nothing_else() {
 
 #[test]
 fn a_member_that_only_former_processes_have_known_can_be_removed() {
-    let (mut world, hosts) = cluster(16, 3);
+    let (mut world, hosts) = small_stores(16, 3);
     add(&mut world, hosts[0], "n", 1);
     world.crash(hosts[2], Death::Refusing);
     world.run_for(Span::secs(5));
@@ -400,7 +400,7 @@ fn a_member_that_only_former_processes_have_known_can_be_removed() {
 
 #[test]
 fn values_can_be_changed_in_a_store_that_nothing_can_be_folded_out_of() {
-    let (mut world, hosts) = cluster(17, 3);
+    let (mut world, hosts) = small_stores(17, 3);
     world.write_shared(hosts[0], set("value", "first")).expect("taken");
     world.run_for(Span::secs(1));
     let mut refused = false;
@@ -416,7 +416,7 @@ fn values_can_be_changed_in_a_store_that_nothing_can_be_folded_out_of() {
 
 #[test]
 fn a_reset_keeps_the_shared_keys_of_former_processes() {
-    let (mut world, hosts) = cluster(18, 3);
+    let (mut world, hosts) = small_stores(18, 3);
     world.write_shared(hosts[2], set("value", "v")).expect("taken");
     add_and_restart(&mut world, hosts[2], hosts[0], 3);
     world.reset_state(hosts[0]).expect("it is a member");
@@ -426,7 +426,7 @@ fn a_reset_keeps_the_shared_keys_of_former_processes() {
 
 #[test]
 fn the_wait_for_a_process_whose_name_has_moved_can_be_ended() {
-    let (mut world, hosts) = cluster(19, 3);
+    let (mut world, hosts) = small_stores(19, 3);
     add(&mut world, hosts[0], "n", 1);
     world.crash(hosts[2], Death::Refusing);
     let moved = world.start(&Spec::new("n2", small()), &[world.addr(hosts[0])]).expect("a good name");

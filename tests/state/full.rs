@@ -5,7 +5,7 @@ use std::time::Duration;
 use bruit::sim::{Bounds, HostId, Link, Spec};
 use bruit::{Class, Config, Limits, Refusal, SharedOp, SharedWrite, Span};
 
-use super::support::{Cluster, cluster, converged, durable, held, own, removed, value_at, write};
+use super::support::{Cluster, converged, durable, held, own, removed, replicas, value_at, write};
 use crate::common::clusters::{formed, numbered};
 use crate::common::params::params_with;
 
@@ -14,8 +14,7 @@ const KEYS: u32 = 32;
 
 fn crowded(seed: u64, nodes: u32) -> (Cluster, Vec<HostId>) {
     let limits = Limits { state_keys: KEYS, ..Limits::for_members(nodes) };
-    let specs = numbered(nodes, params_with(&Config::default(), &limits));
-    formed(seed, Bounds::default(), Link::default(), &specs)
+    formed(seed, Bounds::default(), Link::default(), &numbered(nodes, params_with(&Config::default(), &limits)))
 }
 
 /// Writes the keys `k0`, `k1` and so on with these numbers through the node of a host.
@@ -73,7 +72,7 @@ fn concurrent_writes_may_exceed_the_limit() {
 #[test]
 fn members_without_keys_make_room_for_other_owners() {
     let config = Config { tombstone_retention: Duration::from_millis(500), ..Config::default() };
-    let (mut world, hosts) = cluster(9, 36, &config, 0);
+    let (mut world, hosts) = replicas(9, 36, &config, 0);
     // This member has room for the entries of 34 owners. Its own key takes one of them.
     let few = Limits { state_owners: 2, state_keys: 16, ..Limits::for_members(44) };
     let small =

@@ -8,7 +8,7 @@ use bruit::wire::State;
 use bruit::{Class, Config, Limits, MergeRule, Params, Phase, SharedOp, SharedValue, SharedWrite, Span, Voters};
 
 use super::shared::seen;
-use super::support::{Cluster, cluster, converged, durable, value_at, write};
+use super::support::{Cluster, converged, durable, replicas, value_at, write};
 use crate::common::clusters::{formed, short_link};
 use crate::common::params::params_with;
 
@@ -129,7 +129,7 @@ fn ordered_writes_leave_one_value() {
 
 #[test]
 fn one_unset_removes_all_contributions() {
-    let (mut world, hosts) = cluster(2, 40, &Config::default(), 0);
+    let (mut world, hosts) = replicas(2, 40, &Config::default(), 0);
     for (n, host) in hosts.iter().enumerate() {
         let element = n.to_string();
         world
@@ -273,7 +273,7 @@ fn a_paused_member_counts_nothing_twice() {
 fn writes_spread_while_their_owner_compares_its_log() {
     let mut compared = 0;
     for seed in 1..=8 {
-        let (mut world, hosts) = cluster(seed, 4, &Config::default(), 0);
+        let (mut world, hosts) = replicas(seed, 4, &Config::default(), 0);
         let (owner, others) = (hosts[3], &hosts[..3]);
         world.write_shared(owner, shared(SharedOp::Set(b"old"), MergeRule::Conflict)).expect("taken");
         world.run_for(Span::secs(3));
@@ -307,7 +307,7 @@ fn writes_spread_while_their_owner_compares_its_log() {
 #[test]
 fn healed_halves_continue_one_counter() {
     for seed in 1..=5 {
-        let (mut world, hosts) = cluster(seed, 6, &Config::default(), 0);
+        let (mut world, hosts) = replicas(seed, 6, &Config::default(), 0);
         for host in &hosts {
             world.write_shared(*host, shared(SharedOp::Add(1), MergeRule::Counter)).expect("taken");
         }
@@ -335,7 +335,7 @@ fn healed_halves_continue_one_counter() {
 
 #[test]
 fn unset_keys_do_not_return() {
-    let (mut world, hosts) = cluster(6, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(6, 3, &Config::default(), 0);
     world.write_shared(hosts[1], shared(SharedOp::Add(5), MergeRule::Counter)).expect("taken");
     world.run_for(Span::secs(3));
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
@@ -356,7 +356,7 @@ fn unset_keys_do_not_return() {
 fn entries_behind_unfillable_gaps_are_dropped() {
     let mut stranded = 0;
     for wait_ms in [1_500, 2_000, 2_500, 3_000] {
-        let (mut world, hosts) = cluster(4, 4, &Config::default(), 0);
+        let (mut world, hosts) = replicas(4, 4, &Config::default(), 0);
         let (writer, others) = (hosts[3], &hosts[..3]);
         let holds = |world: &Cluster, key: &str| others.iter().any(|h| value_at(world, *h, writer, key).is_some());
         world.network.partition(&[others, &[writer]]);

@@ -3,12 +3,12 @@
 use bruit::sim::Spec;
 use bruit::{Config, Profile, Span};
 
-use super::support::{cluster, converged, own, write};
+use super::support::{converged, own, replicas, write};
 use crate::common::params::params;
 
 fn joins(loss_permille: u32) {
     let nodes = 30;
-    let (mut world, hosts) = cluster(1, nodes, &Config::default(), loss_permille);
+    let (mut world, hosts) = replicas(1, nodes, &Config::default(), loss_permille);
     for host in &hosts {
         for key in 0..10 {
             write(&mut world, *host, own(&format!("key{key}"), &"v".repeat(64))).expect("taken");

@@ -5,11 +5,11 @@ use core::time::Duration;
 use bruit::sim::Death;
 use bruit::{Config, Span, Write};
 
-use super::support::{cluster, converged, durable, held, own, removed, value_at, write};
+use super::support::{converged, durable, held, own, removed, replicas, value_at, write};
 
 #[test]
 fn only_durable_keys_outlive_their_owner() {
-    let (mut world, hosts) = cluster(1, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 10, &Config::default(), 0);
     write(&mut world, hosts[4], own("load", "1")).expect("taken");
     write(&mut world, hosts[4], durable("config", "a")).expect("taken");
     world.run_for(Span::secs(5));
@@ -34,7 +34,7 @@ fn only_durable_keys_outlive_their_owner() {
 
 #[test]
 fn a_new_generation_wins_with_a_lower_version() {
-    let (mut world, hosts) = cluster(1, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
     for _ in 0..20 {
         write(&mut world, hosts[2], durable("config", "old")).expect("taken");
     }
@@ -51,7 +51,7 @@ fn a_new_generation_wins_with_a_lower_version() {
 
 #[test]
 fn falsely_dead_owners_regain_their_keys() {
-    let (mut world, hosts) = cluster(2, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(2, 10, &Config::default(), 0);
     write(&mut world, hosts[4], own("load", "1")).expect("taken");
     world.run_for(Span::secs(5));
     world.pause(hosts[4]);
@@ -66,7 +66,7 @@ fn falsely_dead_owners_regain_their_keys() {
 fn durable_keys_survive_an_interrupted_refetch() {
     let retention = Duration::from_secs(20);
     let config = Config { down_retention: retention, ..Config::default() };
-    let (mut world, hosts) = cluster(9, 3, &config, 0);
+    let (mut world, hosts) = replicas(9, 3, &config, 0);
     write(&mut world, hosts[2], durable("config", "a")).expect("taken");
     write(&mut world, hosts[2], own("load", "1")).expect("taken");
     world.run_for(Span::secs(5));
@@ -88,7 +88,7 @@ fn durable_keys_survive_an_interrupted_refetch() {
 
 #[test]
 fn leases_expire_everywhere_together() {
-    let (mut world, hosts) = cluster(3, 20, &Config::default(), 0);
+    let (mut world, hosts) = replicas(3, 20, &Config::default(), 0);
     for host in &hosts {
         world.watch(*host, b"").expect("room");
     }
@@ -110,7 +110,7 @@ fn removed_keys_stay_removed_after_partitions() {
     // A member that missed the removal of a key must not bring the key back, even after the others have forgotten the
     // removal (R14).
     let config = Config { tombstone_retention: std::time::Duration::from_secs(20), ..Config::default() };
-    let (mut world, hosts) = cluster(4, 9, &config, 0);
+    let (mut world, hosts) = replicas(4, 9, &config, 0);
     write(&mut world, hosts[0], durable("old", "x")).expect("taken");
     write(&mut world, hosts[0], durable("kept", "y")).expect("taken");
     write(&mut world, hosts[8], own("mine", "1")).expect("taken");
@@ -136,7 +136,7 @@ fn removed_keys_stay_removed_after_partitions() {
 
 #[test]
 fn removals_outlive_their_owner() {
-    let (mut world, hosts) = cluster(5, 8, &Config::default(), 0);
+    let (mut world, hosts) = replicas(5, 8, &Config::default(), 0);
     write(&mut world, hosts[0], durable("a", "x")).expect("taken");
     write(&mut world, hosts[0], durable("b", "x")).expect("taken");
     write(&mut world, hosts[0], durable("c", "kept")).expect("taken");

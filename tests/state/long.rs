@@ -10,15 +10,10 @@ use crate::state::support::{Cluster, converged, write};
 const NODES: u32 = 8;
 
 /// Returns a running cluster in which values may have 64,000 bytes.
-fn cluster(seed: u64, loss_permille: u32) -> (Cluster, Vec<HostId>) {
-    cluster_of(NODES, seed, loss_permille)
-}
-
-fn cluster_of(nodes: u32, seed: u64, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+fn long_values(seed: u64, nodes: u32, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let limits = Limits { state_value: 64_000, state_bytes: 4 << 20, ..Limits::for_members(nodes + 2) };
     let params = params_with(&Config::new(Profile::Lan), &limits);
-    let specs = numbered(nodes, params);
-    formed(seed, Bounds::default(), short_link(loss_permille), &specs)
+    formed(seed, Bounds::default(), short_link(loss_permille), &numbered(nodes, params))
 }
 
 /// Returns a value whose bytes differ from those of other values.
@@ -34,7 +29,7 @@ fn has(world: &Cluster, key: &[u8], value: &[u8]) -> bool {
 #[test]
 fn long_values_reach_all_members_whole() {
     for (seed, loss, within) in [(1, 0, 200), (2, 10, 1_000), (3, 100, 5_000)] {
-        let (mut world, hosts) = cluster(seed, loss);
+        let (mut world, hosts) = long_values(seed, NODES, loss);
         for (nth, len) in [1_025, 1_200, 5_000, 63_000].into_iter().enumerate() {
             let (value, begin) = (value(nth as u32, len), world.tally().bytes);
             let op = SharedOp::Set(&value);
@@ -52,7 +47,7 @@ fn long_values_reach_all_members_whole() {
 
 #[test]
 fn a_piece_that_never_arrives_is_requested_less_and_less() {
-    let (mut world, hosts) = cluster_of(3, 5, 0);
+    let (mut world, hosts) = long_values(5, 3, 0);
     // The network drops the only piece that has these bytes. All others arrive twice, so each request seems to be
     // answered in full.
     let (mark, mut value) = (b"never arrives", vec![0; 63_000]);
@@ -76,7 +71,7 @@ fn a_piece_that_never_arrives_is_requested_less_and_less() {
 
 #[test]
 fn several_long_values_arrive_together() {
-    let (mut world, hosts) = cluster(4, 10);
+    let (mut world, hosts) = long_values(4, NODES, 10);
     let values: Vec<Vec<u8>> = (0..NODES).map(|nth| value(nth, 20_000)).collect();
     for (host, value) in hosts.iter().zip(&values) {
         let own = Write { key: b"ranges", value: Some(value), class: Class::Normal, durable: false, ttl: None };
@@ -95,7 +90,7 @@ fn several_long_values_arrive_together() {
 
 #[test]
 fn restarted_members_get_their_long_durable_values_back() {
-    let (mut world, hosts) = cluster(5, 0);
+    let (mut world, hosts) = long_values(5, NODES, 0);
     let value = value(1, 5_000);
     let own = Write { key: b"ranges", value: Some(&value), class: Class::Normal, durable: true, ttl: None };
     write(&mut world, hosts[4], own).expect("room");
@@ -121,7 +116,7 @@ fn set(world: &mut Cluster, host: HostId, key: &[u8], value: &[u8]) {
 #[test]
 fn returning_writers_give_up_overwritten_values_beside_long_ones() {
     for lens @ [before, overwritten, after] in [[9, 9, 9], [5_000, 9, 9], [9, 5_000, 9], [9, 9, 5_000], [5_000; 3]] {
-        let (mut world, hosts) = cluster_of(24, 1, 0);
+        let (mut world, hosts) = long_values(1, 24, 0);
         set(&mut world, hosts[0], b"before", &value(1, before));
         set(&mut world, hosts[0], b"key", &value(2, overwritten));
         set(&mut world, hosts[0], b"after", &value(3, after));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bruit::sim::{HostId, Latency, Link};
 use bruit::{Class, Config, MergeRule, Rng, SharedOp, SharedValue, SharedWrite, Span};
 
-use super::support::{Cluster, cluster, converged};
+use super::support::{Cluster, converged, replicas};
 
 const NODES: u32 = 5;
 const STEPS: u32 = 40;
@@ -45,7 +45,7 @@ fn op<'a>(rng: &mut Rng, rule: MergeRule, text: &'a [u8]) -> SharedOp<'a> {
 /// Makes random writes while the network loses, duplicates and reorders datagrams, and is sometimes partitioned. In the
 /// end all members must agree, and a counter must be the sum of all additions.
 fn history(seed: u64) -> Result<(), String> {
-    let (mut world, hosts) = cluster(seed, NODES, &Config::default(), 0);
+    let (mut world, hosts) = replicas(seed, NODES, &Config::default(), 0);
     let latency = Latency::Uniform(Span::micros(50), Span::millis(30));
     world.network.set_all(Link { latency, loss_permille: 100, duplicate_permille: 200, ..Link::default() });
     let mut rng = Rng::from_seed(seed);

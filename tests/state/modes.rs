@@ -3,12 +3,12 @@
 //! different modes converge.
 
 use bruit::sim::check::disquiet;
-use bruit::sim::{Bounds, HostId, Observer, Passing, Spec, World};
+use bruit::sim::{HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Mode, Profile, Span, Write};
 
 use super::support::own;
-use crate::common::clusters::{formed, short_link};
+use crate::common::clusters::{busy, formed, short_link};
 use crate::common::params::params_with;
 
 /// Counts what each member sends about the replicated state.
@@ -46,7 +46,7 @@ impl Observer for Said {
 type Cluster = World<Said>;
 
 /// Returns a running cluster. The members get the modes in turn: the first member has the first mode, and so on.
-fn cluster(seed: u64, nodes: u32, modes: &[Mode], profile: Profile) -> (Cluster, Vec<HostId>) {
+fn with_modes(seed: u64, nodes: u32, modes: &[Mode], profile: Profile) -> (Cluster, Vec<HostId>) {
     let limits = Limits::for_members(nodes + 8);
     let specs: Vec<Spec> = (0..nodes)
         .zip(modes.iter().cycle())
@@ -55,8 +55,7 @@ fn cluster(seed: u64, nodes: u32, modes: &[Mode], profile: Profile) -> (Cluster,
             Spec::new(&format!("n{n}"), params_with(&config, &limits))
         })
         .collect();
-    let bounds = Bounds { hosts: nodes, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    formed(seed, bounds, short_link(0), &specs)
+    formed(seed, busy(nodes), short_link(0), &specs)
 }
 
 fn roots(world: &Cluster, hosts: &[HostId]) -> Vec<u64> {
@@ -84,7 +83,7 @@ fn converged(world: &Cluster, hosts: &[HostId], keys: usize) -> bool {
 #[test]
 fn any_two_modes_converge() {
     for (one, other) in Mode::ALL.into_iter().flat_map(|one| Mode::ALL.map(|other| (one, other))) {
-        let (mut world, hosts) = cluster(1, 2, &[one, other], Profile::Local);
+        let (mut world, hosts) = with_modes(1, 2, &[one, other], Profile::Local);
         // Cut the link until gossip rounds no longer send these writes. The members must then find the difference by
         // comparing their states.
         world.network.cut_both(hosts[0], hosts[1]);
@@ -101,7 +100,7 @@ fn any_two_modes_converge() {
 #[test]
 fn mixed_halves_converge_after_a_partition() {
     for (one, other) in Mode::ALL.into_iter().flat_map(|one| Mode::ALL.map(|other| (one, other))) {
-        let (mut world, hosts) = cluster(2, 12, &[one, other], Profile::Local);
+        let (mut world, hosts) = with_modes(2, 12, &[one, other], Profile::Local);
         let (a, b): (Vec<_>, Vec<_>) = hosts.iter().partition(|host| host.index() % 2 == 0);
         world.network.partition(&[&a, &b]);
         hosts.iter().for_each(|host| world.write(*host, own("key", "v")).expect("taken"));
@@ -120,7 +119,7 @@ fn one_outlier_converges_with_any_mode() {
     for (one, others) in Mode::ALL.into_iter().flat_map(|one| Mode::ALL.map(|other| (one, other))) {
         let (mut modes, nodes) = (vec![one], 40);
         modes.resize(nodes as usize, others);
-        let (mut world, hosts) = cluster(7, nodes, &modes, Profile::Lan);
+        let (mut world, hosts) = with_modes(7, nodes, &modes, Profile::Lan);
         world.network.partition(&[&hosts[..1]]);
         world.write(hosts[0], own("mine", "v")).expect("taken");
         world.write(hosts[1], own("theirs", "v")).expect("taken");
@@ -134,7 +133,7 @@ fn one_outlier_converges_with_any_mode() {
 
 #[test]
 fn pull_sends_state_only_in_acks() {
-    let (mut world, hosts) = cluster(3, 30, &[Mode::Pull], Profile::Lan);
+    let (mut world, hosts) = with_modes(3, 30, &[Mode::Pull], Profile::Lan);
     for host in &hosts {
         let urgent = Write { class: Class::Urgent, ..own("urgent", "v") };
         world.write(*host, urgent).expect("taken");
@@ -161,7 +160,7 @@ fn pull_sends_state_only_in_acks() {
 
 #[test]
 fn push_needs_no_requests() {
-    let (mut world, hosts) = cluster(4, 20, &[Mode::Push, Mode::PushPull], Profile::Lan);
+    let (mut world, hosts) = with_modes(4, 20, &[Mode::Push, Mode::PushPull], Profile::Lan);
     let (away, rest) = hosts.split_at(1);
     world.network.partition(&[away, rest]);
     world.write(hosts[3], own("key", "v")).expect("taken");
@@ -176,7 +175,7 @@ fn push_needs_no_requests() {
 #[test]
 fn converged_members_send_no_state() {
     let quiet = |modes: &[Mode]| {
-        let (mut world, hosts) = cluster(5, 12, modes, Profile::Lan);
+        let (mut world, hosts) = with_modes(5, 12, modes, Profile::Lan);
         world.write(hosts[0], own("key", "v")).expect("taken");
         world.run_for(Span::secs(60));
         assert!(converged(&world, &hosts, 1));
@@ -193,7 +192,7 @@ fn converged_members_send_no_state() {
 
 #[test]
 fn state_request_acks_are_not_late() {
-    let (mut world, hosts) = cluster(6, 50, &[Mode::Pull], Profile::Lan);
+    let (mut world, hosts) = with_modes(6, 50, &[Mode::Pull], Profile::Lan);
     world.write(hosts[0], own("key", "v")).expect("taken");
     let asked = world.run_until(Span::secs(20), |w| {
         hosts.iter().any(|host| w.node(*host).expect("it runs").counters().state_asks > 0)

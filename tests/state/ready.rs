@@ -8,7 +8,7 @@ use super::support::{Cluster, Watch, own};
 use crate::common::clusters::start_with_folders;
 use crate::common::params::params_with;
 
-fn cluster(seed: u64, latency: Latency) -> (Cluster, [HostId; 4]) {
+fn four_with_folders(seed: u64, latency: Latency) -> (Cluster, [HostId; 4]) {
     let params = params_with(&Config::new(Profile::Lan), &Limits { state_keys: 16_384, ..Limits::for_members(16) });
     let mut world = World::watched(seed, Bounds { events: 0, ..Bounds::default() }, Watch::default());
     world.network.set_all(Link { latency, ..Link::default() });
@@ -34,7 +34,7 @@ fn write_until_ready(world: &mut Cluster, writer: HostId, every: Span, host: Hos
 /// The fingerprints of two members are hardly ever equal if entries settle faster than a datagram travels.
 #[test]
 fn a_restarted_member_is_ready_while_others_write_all_the_time() {
-    let (mut world, [a, b, _, x]) = cluster(1, Latency::Uniform(Span::millis(10), Span::millis(20)));
+    let (mut world, [a, b, _, x]) = four_with_folders(1, Latency::Uniform(Span::millis(10), Span::millis(20)));
     world.write_shared(a, set("k", "old")).expect("there is room");
     world.run_for(Span::secs(3));
     world.crash(x, Death::Refusing);
@@ -52,7 +52,7 @@ fn a_restarted_member_is_ready_while_others_write_all_the_time() {
 #[test]
 fn a_restarted_member_repairs_the_member_with_which_it_compares() {
     for seed in 1..=4 {
-        let (mut world, [a, b, w, x]) = cluster(seed, Latency::Constant(Span::micros(100)));
+        let (mut world, [a, b, w, x]) = four_with_folders(seed, Latency::Constant(Span::micros(100)));
         world.write_shared(a, set("k", "old")).expect("there is room");
         for nth in 0..8 {
             world.write_shared(a, set(&format!("long{nth}"), &"v".repeat(1_000))).expect("there is room");

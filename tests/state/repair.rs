@@ -7,11 +7,11 @@ use bruit::sim::{Fate, Link, Passing};
 use bruit::wire::Kind;
 use bruit::{Config, Span};
 
-use super::support::{Cluster, cluster, converged, held, own, write};
+use super::support::{Cluster, converged, held, own, replicas, write};
 
 #[test]
 fn partitioned_halves_converge() {
-    let (mut world, hosts) = cluster(1, 20, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 20, &Config::default(), 0);
     for host in &hosts {
         write(&mut world, *host, own("n", "0")).expect("taken");
     }
@@ -30,7 +30,7 @@ fn partitioned_halves_converge() {
 
 #[test]
 fn missed_writes_are_repaired_cheaply() {
-    let (mut world, hosts) = cluster(2, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(2, 10, &Config::default(), 0);
     for key in 0..100 {
         write(&mut world, hosts[0], own(&format!("key{key}"), "value")).expect("taken");
     }
@@ -64,7 +64,7 @@ fn comparisons_survive_a_lost_datagram() {
         ("page", |p| p.has(Kind::StatePage), 1),
     ];
     for (lost, is_lost, sums) in steps {
-        let (mut world, hosts) = cluster(4, 2, &Config::default(), 0);
+        let (mut world, hosts) = replicas(4, 2, &Config::default(), 0);
         for host in &hosts {
             write(&mut world, *host, own("key", "value")).expect("taken");
         }
@@ -98,7 +98,7 @@ fn comparisons_survive_a_lost_datagram() {
 #[test]
 fn reset_rebuilds_state_from_owners() {
     // An operator can delete the replicated state in the whole cluster. The owners then write their keys again (R22).
-    let (mut world, hosts) = cluster(3, 40, &Config::default(), 0);
+    let (mut world, hosts) = replicas(3, 40, &Config::default(), 0);
     for host in &hosts {
         for key in 0..5 {
             write(&mut world, *host, own(&format!("key{key}"), "v")).expect("taken");
@@ -123,7 +123,7 @@ fn listings_encode_versions_of_any_size() {
     // A datagram uses only as many bytes for a version as necessary. Test the greatest versions that fit into one and
     // two bytes, and the next ones.
     for writes in [255, 256, 65_535, 65_536] {
-        let (mut world, hosts) = cluster(5, 3, &Config::default(), 0);
+        let (mut world, hosts) = replicas(5, 3, &Config::default(), 0);
         write(&mut world, hosts[1], own("key", "few")).expect("taken");
         (1..writes).for_each(|_| write(&mut world, hosts[0], own("key", "many")).expect("taken"));
         assert!(world.run_until(Span::secs(20), |w| converged(w, &hosts) && held(w, hosts[2]).len() == 2).is_some());
@@ -145,7 +145,7 @@ fn incomplete_copies_remove_nothing() {
     // theirs may claim to be complete where entries are missing, because its receivers would drop these entries.
     let value = "v".repeat(500);
     for seed in 0..20 {
-        let (mut world, hosts) = cluster(seed, 5, &Config::default(), 0);
+        let (mut world, hosts) = replicas(seed, 5, &Config::default(), 0);
         let held_by = |world: &Cluster| hosts.iter().map(|host| held(world, *host).len()).collect::<Vec<_>>();
         (0..3).for_each(|key| write(&mut world, hosts[0], own(&format!("key{key}"), &value)).expect("taken"));
         world.run_for(Span::secs(2));

@@ -17,7 +17,7 @@ fn set_loss(world: &mut Cluster, loss_permille: u32) {
 }
 
 /// Returns four members with data folders and small stores.
-fn cluster(seed: u64) -> (Cluster, [HostId; 4]) {
+fn four_small_stores(seed: u64) -> (Cluster, [HostId; 4]) {
     let config = Config { down_retention: std::time::Duration::from_secs(20), ..Config::new(Profile::Lan) };
     let params =
         params_with(&config, &Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 96, ..Limits::for_members(16) });
@@ -66,7 +66,7 @@ fn restart_and_settle(world: &mut Cluster, hosts: &[HostId; 4], loss_permille: u
 #[test]
 fn a_member_that_has_missed_a_fold_deletes_no_element() {
     for seed in 1..=6 {
-        let (mut world, hosts) = cluster(seed);
+        let (mut world, hosts) = four_small_stores(seed);
         let (writers, away) = (&hosts[..3], hosts[3]);
         for key in SETS {
             write(&mut world, away, key, SharedOp::Insert(b"x"));
@@ -95,7 +95,7 @@ fn a_member_that_has_missed_a_fold_deletes_no_element() {
 #[test]
 fn a_member_that_has_missed_several_folds_reports_only_what_is_lost() {
     for folds_before in [0, 1] {
-        let (mut world, hosts) = cluster(7);
+        let (mut world, hosts) = four_small_stores(7);
         let away = hosts[3];
         (0..8).for_each(|nth| write(&mut world, hosts[nth % 4], &format!("early{nth}"), SharedOp::Add(1)));
         (0..folds_before).for_each(|_| fold(&mut world, hosts[0]));
@@ -116,7 +116,7 @@ fn a_member_that_has_missed_several_folds_reports_only_what_is_lost() {
 
 #[test]
 fn a_late_insertion_is_reported_only_if_it_brings_an_element_back() {
-    let (mut world, hosts) = cluster(8);
+    let (mut world, hosts) = four_small_stores(8);
     let away = hosts[3];
     for key in ["emptied", "kept"] {
         write(&mut world, hosts[0], key, SharedOp::Insert(b"a"));
@@ -141,7 +141,7 @@ fn a_late_insertion_is_reported_only_if_it_brings_an_element_back() {
 #[test]
 fn a_dropped_write_leaves_the_value_of_the_larger_side() {
     for written_after in [Span::ZERO, Span::secs(2), BEYOND_RETENTION] {
-        let (mut world, hosts) = cluster(9);
+        let (mut world, hosts) = four_small_stores(9);
         let away = hosts[3];
         world.write_shared(hosts[0], set("color", "red")).expect("there is room");
         world.run_for(Span::secs(3));

@@ -3,7 +3,7 @@
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, Event, MergeRule, Refusal, SharedOp, SharedValue, SharedWrite, Span};
 
-use super::support::{Cluster, cluster, converged};
+use super::support::{Cluster, converged, replicas};
 
 pub fn op<'a>(key: &'a str, op: SharedOp<'a>) -> SharedWrite<'a> {
     SharedWrite { key: key.as_bytes(), op, rule: None, class: Class::Normal, wall_ms: 0 }
@@ -49,7 +49,7 @@ pub fn all_see(world: &Cluster, hosts: &[HostId], key: &str, expected: &str) {
 
 #[test]
 fn concurrent_writes_conflict_until_overwritten() {
-    let (mut world, hosts) = cluster(1, 9, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 9, &Config::default(), 0);
     for (n, host) in hosts.iter().enumerate() {
         world.write_shared(*host, set("mode", &n.to_string())).expect("taken");
         world.run_for(Span::secs(2));
@@ -75,7 +75,7 @@ fn concurrent_writes_conflict_until_overwritten() {
 
 #[test]
 fn overwritten_contributions_are_withdrawn() {
-    let (mut world, hosts) = cluster(2, 5, &Config::default(), 0);
+    let (mut world, hosts) = replicas(2, 5, &Config::default(), 0);
     for host in &hosts {
         world.write_shared(*host, set("k", "v")).expect("taken");
         world.run_for(Span::secs(2));
@@ -90,7 +90,7 @@ fn overwritten_contributions_are_withdrawn() {
 #[test]
 fn unset_keys_are_eventually_forgotten() {
     let config = Config { tombstone_retention: std::time::Duration::from_secs(20), ..Config::default() };
-    let (mut world, hosts) = cluster(3, 5, &config, 0);
+    let (mut world, hosts) = replicas(3, 5, &config, 0);
     world.write_shared(hosts[0], set("k", "v")).expect("taken");
     world.run_for(Span::secs(3));
     world.write_shared(hosts[1], op("k", SharedOp::Unset)).expect("taken");
@@ -113,7 +113,7 @@ fn unset_keys_are_eventually_forgotten() {
 
 #[test]
 fn each_rule_merges_concurrent_writes() {
-    let (mut world, hosts) = cluster(4, 8, &Config::default(), 100);
+    let (mut world, hosts) = replicas(4, 8, &Config::default(), 100);
     world.network.partition(&[&hosts[..4], &hosts[4..]]);
     for (side, host) in [hosts[0], hosts[7]].into_iter().enumerate() {
         let (value, wall) = (["9", "10"][side], [5_000, 4_000][side]);
@@ -151,7 +151,7 @@ fn each_rule_merges_concurrent_writes() {
 
 #[test]
 fn restarted_writers_keep_their_contributions() {
-    let (mut world, hosts) = cluster(5, 6, &Config::default(), 0);
+    let (mut world, hosts) = replicas(5, 6, &Config::default(), 0);
     world.write_shared(hosts[2], op("n", SharedOp::Add(40))).expect("taken");
     world.write_shared(hosts[2], op("s", SharedOp::Insert(b"x"))).expect("taken");
     world.write_shared(hosts[2], set("c", "1")).expect("taken");
@@ -179,7 +179,7 @@ fn restarted_writers_keep_their_contributions() {
 
 #[test]
 fn invalid_shared_writes_are_refused() {
-    let (mut world, hosts) = cluster(6, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(6, 3, &Config::default(), 0);
     world.write_shared(hosts[0], op("n", SharedOp::Add(1))).expect("taken");
     let refused = |world: &mut Cluster, write| world.write_shared(hosts[0], write).expect_err("refused");
     let counter = Refusal::OtherRule { rule: MergeRule::Counter };
@@ -201,7 +201,7 @@ fn invalid_shared_writes_are_refused() {
 
 #[test]
 fn long_values_replace_others_or_are_refused() {
-    let (mut world, hosts) = cluster(8, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(8, 3, &Config::default(), 0);
     let value = |len| "v".repeat(len);
     let too_long = |got, max| Err(Refusal::ValueTooLong { got, max });
     // Of 1,024 bytes, 12 are for the head, and 18 for each replaced write.
@@ -220,7 +220,7 @@ fn long_values_replace_others_or_are_refused() {
 
 #[test]
 fn many_concurrent_writers_lose_nothing() {
-    let (mut world, hosts) = cluster(7, 30, &Config::default(), 0);
+    let (mut world, hosts) = replicas(7, 30, &Config::default(), 0);
     for (n, host) in hosts.iter().enumerate() {
         world.write_shared(*host, set("k", &format!("{n:02}"))).expect("taken");
     }
@@ -245,7 +245,7 @@ fn set_for(world: &mut Cluster, host: HostId, value: &str, ttl: Span) {
 
 #[test]
 fn expired_shared_keys_are_gone_at_all_members() {
-    let (mut world, hosts) = cluster(8, 9, &Config::default(), 0);
+    let (mut world, hosts) = replicas(8, 9, &Config::default(), 0);
     set_for(&mut world, hosts[0], "a", Span::secs(10));
     world.run_for(Span::secs(5));
     all_see(&world, &hosts, "lease", "a");
@@ -257,7 +257,7 @@ fn expired_shared_keys_are_gone_at_all_members() {
 
 #[test]
 fn shared_keys_expire_after_their_writer_died() {
-    let (mut world, hosts) = cluster(9, 9, &Config::default(), 0);
+    let (mut world, hosts) = replicas(9, 9, &Config::default(), 0);
     set_for(&mut world, hosts[0], "a", Span::secs(30));
     world.run_for(Span::secs(3));
     world.crash(hosts[0], Death::Silent);
@@ -269,7 +269,7 @@ fn shared_keys_expire_after_their_writer_died() {
 
 #[test]
 fn later_writes_keep_an_expiring_key() {
-    let (mut world, hosts) = cluster(10, 9, &Config::default(), 0);
+    let (mut world, hosts) = replicas(10, 9, &Config::default(), 0);
     for writer in [0, 1] {
         set_for(&mut world, hosts[0], "a", Span::secs(4));
         world.run_for(Span::secs(2));
@@ -283,7 +283,7 @@ fn later_writes_keep_an_expiring_key() {
 #[test]
 fn expired_values_do_not_uncover_earlier_ones() {
     for (seed, rule) in [(11, MergeRule::Conflict), (12, MergeRule::Latest)] {
-        let (mut world, hosts) = cluster(seed, 9, &Config::default(), 0);
+        let (mut world, hosts) = replicas(seed, 9, &Config::default(), 0);
         world.write_shared(hosts[1], with(rule, set("lease", "old"))).expect("taken");
         world.run_for(Span::secs(5));
         all_see(&world, &hosts, "lease", "old");
@@ -305,7 +305,7 @@ fn expired_values_do_not_uncover_earlier_ones() {
 
 #[test]
 fn only_whole_values_have_a_time_to_live() {
-    let (mut world, hosts) = cluster(13, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(13, 3, &Config::default(), 0);
     let max = with(MergeRule::Max, set("m", "1"));
     for (write, rule) in [
         (op("n", SharedOp::Add(1)), MergeRule::Counter),

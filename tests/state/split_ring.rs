@@ -6,11 +6,11 @@ use bruit::sim::Fate;
 use bruit::wire::Kind;
 use bruit::{Config, Span};
 
-use super::support::{cluster, own, write};
+use super::support::{own, replicas, write};
 
 /// Returns the time from the end of the loss until all members hold the write.
 fn time_to_repair(seed: u64) -> Span {
-    let (mut world, mut ring) = cluster(seed, 4, &Config::default(), 0);
+    let (mut world, mut ring) = replicas(seed, 4, &Config::default(), 0);
     ring.sort_by_key(|host| world.id(*host));
     let missing = [Some(ring[2]), Some(ring[3])];
     world.meddle(Some(Box::new(move |passing| {

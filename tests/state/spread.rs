@@ -3,11 +3,11 @@
 use bruit::sim::HostId;
 use bruit::{Class, Config, Refusal, Span, Summary, Write};
 
-use super::support::{Cluster, cluster, converged, own, removed, value_at, write};
+use super::support::{Cluster, converged, own, removed, replicas, value_at, write};
 
 #[test]
 fn writes_and_removals_reach_all() {
-    let (mut world, hosts) = cluster(1, 50, &Config::default(), 0);
+    let (mut world, hosts) = replicas(1, 50, &Config::default(), 0);
     for host in &hosts {
         world.watch(*host, b"lo").expect("room");
     }
@@ -35,7 +35,7 @@ fn age_at(world: &Cluster, host: HostId) -> Summary {
 #[test]
 fn changes_arrive_at_plausible_ages() {
     for &class in Class::ALL {
-        let (mut world, hosts) = cluster(3, 20, &Config::default(), 0);
+        let (mut world, hosts) = replicas(3, 20, &Config::default(), 0);
         write(&mut world, hosts[0], Write { class, ..own(class.name(), "1") }).expect("taken");
         let key = class.name();
         let took = world.run_until(Span::secs(10), |w| {
@@ -56,7 +56,7 @@ fn changes_arrive_at_plausible_ages() {
 
 #[test]
 fn rewritten_keys_are_never_reported_removed() {
-    let (mut world, hosts) = cluster(6, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(6, 10, &Config::default(), 0);
     for host in &hosts {
         world.watch(*host, b"").expect("room");
     }
@@ -71,7 +71,7 @@ fn rewritten_keys_are_never_reported_removed() {
 
 #[test]
 fn urgent_writes_arrive_within_5_ms() {
-    let (mut world, hosts) = cluster(2, 100, &Config::default(), 0);
+    let (mut world, hosts) = replicas(2, 100, &Config::default(), 0);
     let urgent = Write { class: Class::Urgent, ..own("leader", "n3") };
     let began = world.now();
     write(&mut world, hosts[3], urgent).expect("taken");
@@ -82,7 +82,7 @@ fn urgent_writes_arrive_within_5_ms() {
 
 #[test]
 fn latest_write_wins_despite_loss() {
-    let (mut world, hosts) = cluster(3, 30, &Config::default(), 200);
+    let (mut world, hosts) = replicas(3, 30, &Config::default(), 200);
     for round in 0..50 {
         for host in &hosts[..3] {
             write(&mut world, *host, own("n", &round.to_string())).expect("taken");
@@ -99,7 +99,7 @@ fn latest_write_wins_despite_loss() {
 
 #[test]
 fn converged_clusters_send_no_pages() {
-    let (mut world, hosts) = cluster(4, 20, &Config::default(), 0);
+    let (mut world, hosts) = replicas(4, 20, &Config::default(), 0);
     for (n, host) in hosts.iter().enumerate() {
         for key in 0..10 {
             write(&mut world, *host, own(&format!("key{key}"), &n.to_string())).expect("taken");
@@ -118,7 +118,7 @@ fn converged_clusters_send_no_pages() {
 
 #[test]
 fn invalid_and_excess_writes_are_refused() {
-    let (mut world, hosts) = cluster(5, 3, &Config::default(), 0);
+    let (mut world, hosts) = replicas(5, 3, &Config::default(), 0);
     let long = "k".repeat(65);
     let refused = |world: &mut super::support::Cluster, draft| write(world, hosts[0], draft).expect_err("refused");
     assert_eq!(refused(&mut world, own("", "v")), Refusal::KeyLength { got: 0, max: 64 });

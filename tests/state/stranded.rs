@@ -6,7 +6,7 @@ use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
 use bruit::{Instant, Notice, Params, Refusal, SharedOp, Span, Voters, ZoneLinks};
 
 use super::folds::{
-    KEYS, RETENTION, add, add_and_restart, checkpoints, cluster, cluster_of, dropped, heal, restart, small,
+    KEYS, RETENTION, add, add_and_restart, checkpoints, dropped, heal, restart, small, small_stores, with_spare_hosts,
 };
 use super::shared::{all_see, op};
 use super::support::{Cluster, Watch};
@@ -29,7 +29,7 @@ fn fill(world: &mut Cluster, writer: HostId) {
     world.run_for(Span::secs(3));
 }
 
-fn cluster_with_folders(seed: u64, members: u32, params: &Params) -> (Cluster, Vec<HostId>) {
+fn with_folders(seed: u64, members: u32, params: &Params) -> (Cluster, Vec<HostId>) {
     let mut world = World::watched(seed, Bounds::default(), Watch::default());
     let hosts = start_all(&mut world, Build::default().with_folder(true), numbered(members, params.clone()));
     world.run_for(Span::secs(15));
@@ -46,7 +46,7 @@ fn join(world: &mut Cluster, name: &str, seed: HostId) -> HostId {
 fn an_idle_host_that_is_cut_off_voids_no_write() {
     // Each host takes its turn, since the order of ids decides in which order it declares the others dead.
     for lone in 0..5 {
-        let (mut world, mut hosts) = cluster(1, 5);
+        let (mut world, mut hosts) = small_stores(1, 5);
         hosts.rotate_left(lone);
         fill(&mut world, hosts[1]);
         world.network.partition(&[&hosts[..1]]);
@@ -64,7 +64,7 @@ fn an_idle_host_that_is_cut_off_voids_no_write() {
 
 #[test]
 fn a_stranded_side_refuses_writes_until_it_is_accepted() {
-    let (mut world, hosts) = cluster(2, 5);
+    let (mut world, hosts) = small_stores(2, 5);
     fill(&mut world, hosts[4]);
     hosts[2..].iter().for_each(|host| world.crash(*host, Death::Silent));
     world.run_for(LONG);
@@ -84,7 +84,7 @@ fn a_stranded_side_refuses_writes_until_it_is_accepted() {
 
 #[test]
 fn a_host_that_restarts_alone_remembers_its_cluster() {
-    let (mut world, hosts) = cluster_with_folders(3, 4, &small());
+    let (mut world, hosts) = with_folders(3, 4, &small());
     let lone = hosts[3];
     fill(&mut world, hosts[0]);
     world.network.partition(&[&[lone]]);
@@ -107,7 +107,7 @@ fn a_host_that_restarts_alone_remembers_its_cluster() {
 
 #[test]
 fn a_small_side_stays_stranded_through_restarts_and_joins() {
-    let (mut world, hosts) = cluster(4, 7);
+    let (mut world, hosts) = small_stores(4, 7);
     fill(&mut world, hosts[6]);
     world.network.partition(&[&hosts[2..]]);
     world.run_for(LONG);
@@ -127,7 +127,7 @@ fn a_small_side_stays_stranded_through_restarts_and_joins() {
 
 #[test]
 fn a_seed_that_restarts_during_a_cut_learns_the_size_of_its_cluster() {
-    let (mut world, hosts) = cluster(13, 12);
+    let (mut world, hosts) = small_stores(13, 12);
     add(&mut world, hosts[0], "n", 1);
     world.network.partition(&[&hosts[..2]]);
     for host in &hosts[..2] {
@@ -142,7 +142,7 @@ fn a_seed_that_restarts_during_a_cut_learns_the_size_of_its_cluster() {
 
 #[test]
 fn a_cluster_that_falls_apart_in_steps_has_one_majority() {
-    let (mut world, hosts) = cluster(5, 5);
+    let (mut world, hosts) = small_stores(5, 5);
     add(&mut world, hosts[0], "n", 1);
     world.network.partition(&[&hosts[..3]]);
     world.run_for(RETENTION / 2);
@@ -156,7 +156,7 @@ fn members_that_crash_one_by_one_strand_nobody() {
     for (members, pause, is_replaced) in
         [(3, LONG, true), (5, Span::secs(4), true), (12, Span::secs(2), true), (5, LONG, false)]
     {
-        let (mut world, mut hosts) = cluster(6, members);
+        let (mut world, mut hosts) = small_stores(6, members);
         add(&mut world, hosts[0], "n", 1);
         for round in 0..if is_replaced { members * 2 } else { members - 2 } {
             world.crash(hosts.remove(0), Death::Refusing);
@@ -171,7 +171,7 @@ fn members_that_crash_one_by_one_strand_nobody() {
 
 #[test]
 fn a_node_learns_of_the_members_that_have_left_in_its_absence() {
-    let (mut world, hosts) = cluster_with_folders(7, 7, &small());
+    let (mut world, hosts) = with_folders(7, 7, &small());
     world.back_up(hosts[1]);
     world.network.partition(&[&hosts[1..2]]);
     for host in &hosts[2..] {
@@ -193,7 +193,7 @@ fn a_node_learns_of_the_members_that_have_left_in_its_absence() {
 
 #[test]
 fn a_cluster_with_nothing_to_lose_has_no_lasting_alarm() {
-    let (mut world, hosts) = cluster(8, 3);
+    let (mut world, hosts) = small_stores(8, 3);
     hosts[1..].iter().for_each(|host| world.crash(*host, Death::Silent));
     world.run_until(LONG, |world| stranded(world, hosts[0]) == Some((1, 3))).expect("it notices");
     world.run_for(LONG * 4);
@@ -210,7 +210,7 @@ fn members_of_an_unreachable_zone_are_missing() {
         zone: if n < 3 { "small" } else { "large" }.to_owned(),
         ..Spec::new(&format!("n{n}"), params.clone())
     };
-    let (mut world, hosts) = cluster_of(9, &(0..7).map(spec).collect::<Vec<_>>());
+    let (mut world, hosts) = with_spare_hosts(9, &(0..7).map(spec).collect::<Vec<_>>());
     fill(&mut world, hosts[6]);
     world.network.partition(&[&hosts[..3]]);
     for wait in [Span::secs(45), LONG] {
@@ -226,7 +226,7 @@ fn a_stranded_node_confirms_no_fold() {
     let sure = small().with_voters(Voters::new(1).expect("not 0").with_tag("sure", "yes"));
     let mut specs: Vec<Spec> = (0..5).map(|n| Spec::new(&format!("n{n}"), small())).collect();
     specs[0] = Spec { tags: vec![("sure".to_owned(), "yes".to_owned())], ..Spec::new("n0", sure) };
-    let (mut world, hosts) = cluster_of(10, &specs);
+    let (mut world, hosts) = with_spare_hosts(10, &specs);
     fill(&mut world, hosts[4]);
     world.network.partition(&[&hosts[..2]]);
     world.run_for(LONG);
@@ -237,7 +237,7 @@ fn a_stranded_node_confirms_no_fold() {
 #[test]
 fn declared_voters_decide_who_is_stranded() {
     let params = small().with_voters(Voters::new(3).expect("not 0"));
-    let (mut world, hosts) = cluster_with_folders(11, 3, &params);
+    let (mut world, hosts) = with_folders(11, 3, &params);
     add_and_restart(&mut world, hosts[2], hosts[0], 1);
     hosts[1..].iter().for_each(|host| world.crash(*host, Death::Silent));
     world.run_for(LONG);
@@ -252,7 +252,7 @@ fn declared_voters_decide_who_is_stranded() {
 #[test]
 fn the_seats_of_voters_survive_a_restart() {
     let params = small().with_fence(Voters::new(3).expect("not 0"), Duration::from_secs(2)).expect("a good time");
-    let (mut world, hosts) = cluster_with_folders(12, 5, &params);
+    let (mut world, hosts) = with_folders(12, 5, &params);
     let has_fence = |world: &Cluster, host: HostId| {
         world.node(host).expect("it runs").fence_deadline() > Instant::ZERO + world.clock(host)
     };

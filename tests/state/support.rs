@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{Bounds, HostId, Observer, Passing, Spec, World};
+use bruit::sim::{HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Class, Config, Event, Instant, Limits, NodeId, Refusal, StateRef, Write};
 
-use crate::common::clusters::{formed, short_link};
+use crate::common::clusters::{busy, formed, short_link};
 use crate::common::params::params_with;
 
 /// Records which keys change, which members die, and how much is sent.
@@ -45,18 +45,17 @@ impl Observer for Watch {
 pub type Cluster = World<Watch>;
 
 /// Returns a running cluster of `nodes` members. The one-way latency is 100 µs.
-pub fn cluster(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+pub fn replicas(seed: u64, nodes: u32, config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let names: Vec<String> = (0..nodes).map(|n| format!("n{n}")).collect();
-    cluster_of(seed, &names, config, loss_permille)
+    named_replicas(seed, &names, config, loss_permille)
 }
 
 /// Returns a running cluster of members with these names. The one-way latency is 100 µs.
-pub fn cluster_of(seed: u64, names: &[String], config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
+pub fn named_replicas(seed: u64, names: &[String], config: &Config, loss_permille: u32) -> (Cluster, Vec<HostId>) {
     let nodes = names.len() as u32;
     let params = params_with(config, &Limits::for_members(nodes + 8));
     let specs: Vec<Spec> = names.iter().map(|name| Spec::new(name, params.clone())).collect();
-    let bounds = Bounds { hosts: nodes + 8, events: 0, in_flight: 1 << 20, ..Bounds::default() };
-    formed(seed, bounds, short_link(loss_permille), &specs)
+    formed(seed, busy(nodes + 8), short_link(loss_permille), &specs)
 }
 
 /// Returns a write for an ephemeral key, which is valid only while its owner is up.
@@ -89,8 +88,8 @@ pub fn held(world: &Cluster, host: HostId) -> BTreeMap<(NodeId, String), String>
         // A writer can have several contributions to a shared key, in different logs.
         let write =
             if view.shared { format!(" {} {} {}", view.life, view.version, text(view.value)) } else { String::new() };
-        let before = all.insert((view.owner, text(view.key) + &write), text(view.value)).filter(|_| !view.shared);
-        assert_eq!(before, None, "one value for a key");
+        let before = all.insert((view.owner, text(view.key) + &write), text(view.value));
+        assert!(view.shared || before.is_none(), "one value for a key: {before:?}");
         slot = at + 1;
     }
     all

@@ -3,12 +3,12 @@
 use bruit::sim::{HostId, Spec};
 use bruit::{Config, Limits, Phase, Profile, Span, Write};
 
-use super::support::{cluster, converged, own, removed, write};
+use super::support::{converged, own, removed, replicas, write};
 use crate::common::params::{params, params_with};
 
 #[test]
 fn surveys_find_who_holds_a_write() {
-    let (mut world, hosts) = cluster(1, 60, &Config::default(), 100);
+    let (mut world, hosts) = replicas(1, 60, &Config::default(), 100);
     write(&mut world, hosts[5], own("k", "v")).expect("taken");
     let last = world.node(hosts[5]).expect("it runs").last_write();
     assert_eq!(last.2, 1);
@@ -38,7 +38,7 @@ fn surveys_find_who_holds_a_write() {
 
 #[test]
 fn surveys_return_all_fingerprints() {
-    let (mut world, hosts) = cluster(2, 20, &Config::default(), 0);
+    let (mut world, hosts) = replicas(2, 20, &Config::default(), 0);
     for host in &hosts {
         write(&mut world, *host, own("k", "v")).expect("taken");
     }
@@ -57,7 +57,7 @@ fn surveys_return_all_fingerprints() {
 
 #[test]
 fn ended_surveys_ask_nobody() {
-    let (mut world, hosts) = cluster(3, 20, &Config::default(), 0);
+    let (mut world, hosts) = replicas(3, 20, &Config::default(), 0);
     // One member is cut off and does not receive the write, so the survey goes on asking.
     world.network.partition(&[&hosts[19..], &hosts[..19]]);
     write(&mut world, hosts[0], own("k", "v")).expect("taken");
@@ -84,7 +84,7 @@ fn ended_surveys_ask_nobody() {
 /// A survey goes on while members join, so that a program that waits until all hold a write does not wait in vain.
 #[test]
 fn newcomers_are_surveyed() {
-    let (mut world, hosts) = cluster(6, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(6, 10, &Config::default(), 0);
     write(&mut world, hosts[0], own("k", "v")).expect("taken");
     let first = world.node(hosts[0]).expect("it runs");
     let (last, params) = (first.last_write(), first.params().clone());
@@ -99,7 +99,7 @@ fn newcomers_are_surveyed() {
 
 #[test]
 fn restarted_members_have_not_answered() {
-    let (mut world, hosts) = cluster(7, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(7, 10, &Config::default(), 0);
     write(&mut world, hosts[0], own("k", "v")).expect("taken");
     let last = world.node(hosts[0]).expect("it runs").last_write();
     world.survey(hosts[0], last).expect("a member asks");
@@ -115,7 +115,7 @@ fn restarted_members_have_not_answered() {
 
 #[test]
 fn members_beyond_the_owners_are_surveyed() {
-    let (mut world, _) = cluster(8, 1, &Config::default(), 0);
+    let (mut world, _) = replicas(8, 1, &Config::default(), 0);
     let few_owners = params_with(&Config::default(), &Limits { state_owners: 2, ..Limits::for_members(8) });
     let asks = world.start(&Spec::new("asks", few_owners), &[]).expect("a good spec");
     let seed = world.addr(asks);
@@ -134,7 +134,7 @@ fn members_beyond_the_owners_are_surveyed() {
 
 #[test]
 fn surveys_end_when_the_node_leaves() {
-    let (mut world, hosts) = cluster(9, 10, &Config::default(), 0);
+    let (mut world, hosts) = replicas(9, 10, &Config::default(), 0);
     world.network.partition(&[&hosts[9..], &hosts[..9]]);
     write(&mut world, hosts[0], own("k", "v")).expect("taken");
     let last = world.node(hosts[0]).expect("it runs").last_write();
@@ -151,7 +151,7 @@ fn surveys_end_when_the_node_leaves() {
 /// expired, and no other member can supply them. A survey of these writes must still complete.
 fn survey_expired_writes(seed: u64, writes: &[Write<'_>]) {
     let config = Config { tombstone_retention: std::time::Duration::from_secs(2), ..Config::default() };
-    let (mut world, hosts) = cluster(seed, 10, &config, 0);
+    let (mut world, hosts) = replicas(seed, 10, &config, 0);
     write(&mut world, hosts[0], own("kept", "y")).expect("taken");
     world.run_for(Span::secs(10));
     world.network.partition(&[&hosts[9..], &hosts[..9]]);

@@ -13,7 +13,7 @@ use bruit::{
 
 use super::forge::{LABEL, Party};
 use crate::common::allocations::counted;
-use crate::common::params::params_with;
+use crate::common::params::{params_with, smallest_limits};
 
 /// The number of real nodes. Two of them have the same name.
 pub const HOSTS: usize = 9;
@@ -74,18 +74,12 @@ fn params(host: usize) -> Params {
     // The limits are so small that the test reaches each of them.
     let limits = Limits {
         members: 16,
-        profile_bytes: 64,
         text_bytes: 24,
         suspects: 2,
-        probes: 2,
         relays: 2,
-        outbox: 64,
-        events: 16,
         seeds: 4,
         book: 4,
         origins: 3,
-        rumor_window: 64,
-        rumors: 64,
         rumor_bytes: if is_long(host) { 6_000 } else { 2_400 },
         rumor_payload: if is_long(host) { LONG_RUMOR as u32 } else { 64 },
         topics: 2,
@@ -95,6 +89,7 @@ fn params(host: usize) -> Params {
         state_value: 64,
         watches: 2,
         averages: 2,
+        ..smallest_limits()
     };
     // The rates are so low that the nodes sometimes exceed them. The retention times are so short that they end during
     // the test.
@@ -300,7 +295,7 @@ impl Hosts {
     fn drop_too_long(&mut self, host: usize, to: SocketAddr) {
         let (now, tells) = (self.now, self.dice.below(2) == 0);
         self.saw(if tells { "too long for a path, and told" } else { "too long for a path, without a word" });
-        if let Some(node) = self.hosts[host].node.as_mut().filter(|_| tells) {
+        if let (Some(node), true) = (&mut self.hosts[host].node, tells) {
             let (tally, ()) = counted(|| node.set_path_limit(now, to.ip(), NARROW));
             assert_eq!(tally.allocations, 0, "what a router says allocated after input {}", self.inputs);
         }
@@ -393,8 +388,8 @@ impl Hosts {
             return;
         }
         // No node runs at the receiver's address. In half of the cases the sender learns that, as from an ICMP message.
-        let sender = (0..HOSTS).find(|host| self.hosts[*host].addr == packet.from);
-        if let Some(host) = sender.filter(|_| self.dice.below(2) == 0) {
+        let Some(host) = (0..HOSTS).find(|host| self.hosts[*host].addr == packet.from) else { return };
+        if self.dice.below(2) == 0 {
             self.give(host, Input::Unreachable { to: packet.to }).expect("evidence is never an error");
             self.drain(host);
             self.saw("nobody listens there");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bruit::{BootId, Config, Identity, Instant, Limits, Name, Node, Params, Profile, Voters};
 
 use crate::common::allocations::counted;
-use crate::common::params::params_with;
+use crate::common::params::{members_alone, params_with, smallest_limits};
 
 fn identity() -> Identity<'static> {
     Identity {
@@ -21,30 +21,7 @@ fn identity() -> Identity<'static> {
 
 #[test]
 fn node_memory_equals_its_declared_size() {
-    let smallest = Limits {
-        members: 2,
-        profile_bytes: 64,
-        text_bytes: 8,
-        suspects: 1,
-        probes: 2,
-        relays: 1,
-        outbox: 64,
-        events: 16,
-        seeds: 1,
-        book: 1,
-        origins: 1,
-        rumor_window: 64,
-        rumors: 64,
-        rumor_bytes: 2_400,
-        rumor_payload: 0,
-        topics: 1,
-        state_owners: 2,
-        state_keys: 16,
-        state_bytes: 2_400,
-        state_value: 8,
-        watches: 1,
-        averages: 1,
-    };
+    let smallest = smallest_limits();
     let cases = [
         smallest.clone(),
         // Raise one limit at a time. If the predicted memory did not include this limit, the test would fail.
@@ -117,25 +94,6 @@ fn node_memory_equals_its_declared_size() {
 
 fn bytes(limits: &Limits) -> usize {
     Node::memory_bytes(&params_with(&Config::default(), limits))
-}
-
-/// Returns limits for `members` members, with as little room for rumors and replicated state as possible. A test
-/// compares two such sizes to find out how much memory one member takes.
-fn members_alone(members: u32) -> Limits {
-    Limits {
-        origins: 1,
-        rumor_window: 64,
-        rumors: 64,
-        rumor_bytes: 2_400,
-        rumor_payload: 0,
-        topics: 1,
-        state_owners: 2,
-        state_keys: 16,
-        state_bytes: 2_400,
-        state_value: 8,
-        watches: 1,
-        ..Limits::for_members(members)
-    }
 }
 
 #[test]

@@ -6,14 +6,14 @@ use bruit::net::{CommandError, Handle, Loop, Options, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Class, Identity, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
-use super::{attribute, cluster, ready, wait, with_keys};
+use super::{attribute, ready, wait, with_keys, with_views};
 use crate::common::real::defaults;
 use crate::common::waiting::{PATIENCE, until};
 
 #[test]
 fn a_node_reads_its_own_writes() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     for n in 1..=100 {
         a.set("color", n.to_string()).expect("room");
         assert_eq!(a.get("color").and_then(|value| value.parse()), Some(n));
@@ -65,7 +65,7 @@ fn shared_keys_are_copied_only_for_a_program_that_reads_views() {
 #[test]
 fn writes_get_the_wall_clock() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     let began = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as u64;
     let (op, rule) = (SharedOp::Set(b"red"), Some(MergeRule::Latest));
     a.write_shared(&SharedWrite { key: b"color", op, rule, class: Class::Urgent, wall_ms: 0 }).expect("room");
@@ -78,7 +78,7 @@ fn writes_get_the_wall_clock() {
 #[test]
 fn all_members_read_the_same_value_of_a_conflict() {
     let network = Network::new();
-    let [a, b] = cluster(&network, ["a", "b"]);
+    let [a, b] = with_views(&network, ["a", "b"]);
     network.cut("a", "b");
     assert_eq!([a.set("color", "red"), b.set("color", "blue")], [Ok(()); 2]);
     network.heal();
@@ -92,7 +92,7 @@ fn all_members_read_the_same_value_of_a_conflict() {
 #[test]
 fn attributes_wait_for_the_join() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     let builder = network.builder("b").attribute("http", "here").attribute("gone", "soon");
     network.cut("a", "b");
     let b = builder.start().expect("it starts");
@@ -127,7 +127,7 @@ fn early_attributes_wait_for_room() {
 #[test]
 fn a_ready_node_shows_the_keys_of_its_cluster() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     a.set_attributes((0..1_000).map(|n| (format!("shard/{n}"), Some([7; 32])))).expect("room");
     a.set("color", "red").expect("room");
     // The set is larger than the first buffer of the thread that builds views.
@@ -159,7 +159,7 @@ fn simultaneous_calls_wait_for_room() {
 #[test]
 fn each_reader_follows_for_itself() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     assert_eq!([a.set("db/host", "x"), a.set_attribute("db/lag", "1"), a.set("other", "")], [Ok(()); 3]);
     let mut readers: Vec<_> = (0..100).map(|_| a.follow("db/")).collect();
     assert_eq!([a.set("db/host", "y"), a.set("db/host", "z"), a.remove_attribute("db/lag")], [Ok(()); 3]);
@@ -179,7 +179,7 @@ fn each_reader_follows_for_itself() {
 #[test]
 fn views_do_not_need_the_event_loop() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     a.set("color", "red").expect("room");
     network.pause("a");
     assert_eq!(a.get("color").expect("the last view"), "red");

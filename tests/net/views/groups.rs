@@ -7,7 +7,7 @@ use bruit::Refusal;
 use bruit::net::{CommandError, Handle, View};
 use bruit::testing::Network;
 
-use super::{cluster, ready, wait, with_keys};
+use super::{ready, wait, with_keys, with_views};
 
 /// A change of this many keys takes several datagrams.
 const KEYS: usize = 12;
@@ -34,7 +34,7 @@ fn round_of(view: &View, name: &str) -> Option<u8> {
 #[test]
 fn no_view_shows_a_part_of_a_change() {
     let (network, names) = (Network::with_seed(1), ["a", "b", "c", "d", "e"]);
-    let nodes = cluster(&network, names);
+    let nodes = with_views(&network, names);
     network.loss(0.2);
     // Others relay between the first two nodes, and overtake the datagrams between the next two.
     network.cut("a", "b");

@@ -7,13 +7,13 @@ use bruit::testing::Network;
 use bruit::{Class, Span, Write};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{attribute, cluster, ready, wait};
+use super::{attribute, ready, wait, with_views};
 use crate::common::waiting::PATIENCE;
 
 #[test]
 fn attributes_stay_while_tags_change() {
     let network = Network::new();
-    let [a, b] = cluster(&network, ["a", "b"]);
+    let [a, b] = with_views(&network, ["a", "b"]);
     let keys: Vec<_> = (0..20).map(|n| format!("key-{n}")).collect();
     keys.iter().for_each(|key| b.set_attribute(key, [b'x'; 200]).expect("room"));
     b.set_attribute("round", "0").expect("room");
@@ -35,7 +35,7 @@ fn attributes_stay_while_tags_change() {
 #[test]
 fn a_removal_that_only_the_former_generation_had_arrives() {
     let network = Network::new();
-    let [a, b] = cluster(&network, ["a", "b"]);
+    let [a, b] = with_views(&network, ["a", "b"]);
     b.set_attribute("ready", "true").expect("room");
     wait(&a, "it has arrived", |view| attribute(view, "b", "ready").is_some());
     network.cut_one_way("b", "a");
@@ -50,7 +50,7 @@ fn a_removal_that_only_the_former_generation_had_arrives() {
 #[test]
 fn only_durable_attributes_outlast_a_restart() {
     let network = Network::new();
-    let [a, b] = cluster(&network, ["a", "b"]);
+    let [a, b] = with_views(&network, ["a", "b"]);
     let durable = Write { key: b"disk", value: Some(b"full"), class: Class::Urgent, durable: true, ttl: None };
     assert_eq!([b.write(&durable), b.set_attribute("ready", "true"), b.announce_departure()], [Ok(()); 3]);
     let view = wait(&a, "b is leaving", |view| view.member("b").is_some_and(|b| b.is_leaving()));
@@ -66,7 +66,7 @@ fn only_durable_attributes_outlast_a_restart() {
 #[test]
 fn values_expire() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     let mut changes = a.follow("lease");
     let ttl = Some(Span::millis(1_500));
     a.write(&Write { key: b"lease", value: Some(b""), class: Class::Urgent, durable: false, ttl }).expect("room");
@@ -89,7 +89,7 @@ fn a_silent_zone_leaves_the_view() {
 #[test]
 fn the_keys_of_a_member_that_fails_and_returns_are_changes() {
     let network = Network::new();
-    let [a, b, _c] = cluster(&network, ["a", "b", "c"]);
+    let [a, b, _c] = with_views(&network, ["a", "b", "c"]);
     b.set_attribute("http", "here").expect("room");
     wait(&a, "it has arrived", |view| attribute(view, "b", "http").is_some());
     a.watch_prefix(b"").expect("room");
@@ -128,7 +128,7 @@ fn the_id_is_as_specified() {
 #[test]
 fn a_node_without_changes_makes_no_views() {
     let network = Network::new();
-    let [a] = cluster(&network, ["a"]);
+    let [a] = with_views(&network, ["a"]);
     a.set_attribute("load", "1").expect("room");
     let mut views = a.views();
     assert!(views.next_within(Duration::ZERO).is_some());

@@ -7,21 +7,16 @@ mod members;
 
 use std::time::Instant;
 
-use bruit::net::{Builder, Handle, View, ViewValue};
+use bruit::net::{Handle, View, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Limits, Params};
 
 use crate::common::params::params_with;
+use crate::common::real::ready;
 use crate::common::waiting::PATIENCE;
 
-fn ready(builder: Builder) -> Handle {
-    let node = builder.start().expect("it starts");
-    assert!(node.wait_ready(PATIENCE));
-    node
-}
-
 /// Starts nodes with these names, and waits until each has all in its view.
-fn cluster<const N: usize>(network: &Network, names: [&str; N]) -> [Handle; N] {
+fn with_views<const N: usize>(network: &Network, names: [&str; N]) -> [Handle; N] {
     let nodes = names.map(|name| ready(network.builder(name)));
     for node in &nodes {
         wait(node, "all are members", |view| view.members().len() == N);
@@ -38,7 +33,8 @@ fn wait(node: &Handle, what: &str, mut holds: impl FnMut(&View) -> bool) -> View
     let (mut views, began) = (node.views(), Instant::now());
     loop {
         let view = views.next_within(PATIENCE.saturating_sub(began.elapsed()));
-        let view = view.filter(|_| began.elapsed() < PATIENCE).unwrap_or_else(|| panic!("{}: {what}", node.name()));
+        assert!(began.elapsed() < PATIENCE, "{}: {what}", node.name());
+        let view = view.unwrap_or_else(|| panic!("{}: {what}", node.name()));
         if holds(&view) {
             return view;
         }

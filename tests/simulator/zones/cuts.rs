@@ -3,13 +3,13 @@
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Node, Span, ZoneLinks};
 
-use super::support::{Cluster, ZONES, agree, cluster, link, publish, write};
+use super::support::{Cluster, ZONES, agree, link, linked_zones, publish, write};
 
 const EACH: u32 = if cfg!(debug_assertions) { 20 } else { 100 };
 
 #[test]
 fn rumors_flow_again_after_all_bridges_have_died() {
-    let (mut world, hosts) = cluster(1, 3, EACH, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(1, 3, EACH, link(40, 0), &ZoneLinks::default());
     let publisher = hosts[0];
     let bridges: Vec<_> = world.node(publisher).expect("it runs").zones().flat_map(|zone| zone.bridges).collect();
     let dying: Vec<HostId> = hosts.iter().copied().filter(|host| bridges.contains(&Some(world.id(*host)))).collect();
@@ -24,7 +24,7 @@ fn rumors_flow_again_after_all_bridges_have_died() {
 
 #[test]
 fn zones_survive_a_long_cut() {
-    let (mut world, hosts) = cluster(2, 2, EACH, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(2, 2, EACH, link(40, 0), &ZoneLinks::default());
     let [eu, us] = [0, 1].map(|zone| hosts.iter().copied().skip(zone).step_by(2).collect::<Vec<_>>());
     world.network.partition(&[&eu, &us]);
     world.run_for(Span::secs(60));
@@ -68,7 +68,7 @@ fn zones_survive_a_long_cut() {
 
 #[test]
 fn deaths_are_noticed_after_a_long_pause() {
-    let (mut world, hosts) = cluster(4, 2, 3, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(4, 2, 3, link(40, 0), &ZoneLinks::default());
     let (paused, dying) = (hosts[0], hosts[1]);
     world.pause(paused);
     world.run_for(Span::secs(3));
@@ -85,7 +85,7 @@ fn deaths_are_noticed_after_a_long_pause() {
 
 #[test]
 fn a_pause_does_not_count_as_a_long_round_trip() {
-    let (mut world, hosts) = cluster(5, 2, 10, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(5, 2, 10, link(40, 0), &ZoneLinks::default());
     let [eu, us] = [0, 1].map(|zone| hosts.iter().copied().skip(zone).step_by(2).collect::<Vec<_>>());
     world.run_for(Span::secs(60));
     // The rumor causes pings to the bridges, whose acks arrive during the pause.

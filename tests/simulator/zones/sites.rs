@@ -6,7 +6,7 @@ use bruit::sim::{Bounds, HostId, Observer, World};
 use bruit::{Config, Event, Instant, Limits, NodeId, Notice, Order, Params, RumorId, Span, ZoneLinks};
 
 use super::support::link;
-use crate::common::clusters::in_zone;
+use crate::common::clusters::{form, in_zone};
 use crate::common::params::params_with;
 
 /// The view of programs that only listen to the events of their nodes.
@@ -50,8 +50,7 @@ pub fn sites<const N: usize>(seed: u64, zones: [(&str, usize); N], params: &Para
             world.network.set_zones(zone, other, link(20, 0));
         }
     }
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(15));
+    let hosts = form(&mut world, specs, Span::secs(15));
     hosts.iter().for_each(|host| world.subscribe(*host, None, Order::Arrival).expect("room"));
     let mut hosts = hosts.into_iter();
     (world, zones.map(|(_, count)| hosts.by_ref().take(count).collect()))

@@ -3,7 +3,7 @@
 use bruit::sim::{Death, Fate, HostId};
 use bruit::{Class, Instant, Publication, Question, Span, Topic, ZoneLink, ZoneLinks};
 
-use super::support::{Cluster, all_have, cluster, link, publish, write};
+use super::support::{Cluster, all_have, link, linked_zones, publish, write};
 
 const EACH: u32 = if cfg!(debug_assertions) { 20 } else { 100 };
 const SEEDS: u64 = if cfg!(debug_assertions) { 1 } else { 3 };
@@ -17,7 +17,7 @@ const VALUE: &[u8] = &[7; 500];
 fn slow_cluster(seed: u64) -> (Cluster, Vec<HostId>, usize) {
     let mut slow = ZoneLink::default();
     slow.bytes_per_second = BYTES_PER_SECOND;
-    let (mut world, hosts) = cluster(seed, 2, EACH, link(100, 10), &ZoneLinks::default().with_every(slow));
+    let (mut world, hosts) = linked_zones(seed, 2, EACH, link(100, 10), &ZoneLinks::default().with_every(slow));
     slow_down(&mut world, BYTES_PER_SECOND.into());
     let begin = (world.now().as_nanos() / 1_000_000_000) as usize;
     (world, hosts, begin)

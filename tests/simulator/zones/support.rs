@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{Bounds, HostId, Latency, Link, Observer, Passing, Spec, World};
+use bruit::sim::{HostId, Latency, Link, Observer, Passing, World};
 use bruit::wire::Section;
 use bruit::{
     Class, Config, Event, Instant, Limits, Node, Order, Publication, RumorId, SharedOp, SharedValue, SharedWrite, Span,
     Topic, ZoneLinks,
 };
 
-use crate::common::clusters::in_zone;
+use crate::common::clusters::{all_agree, busy, form, in_zone};
 use crate::common::params::params_with;
 
 pub const ZONES: [&str; 3] = ["eu", "us", "ap"];
@@ -68,7 +68,7 @@ pub type Cluster = World<Watch>;
 
 /// Returns a running cluster with `each` members in each of the first `zones` zones. Within a zone, a datagram takes
 /// 250 µs. `between` is the link between zones.
-pub fn cluster(seed: u64, zones: usize, each: u32, between: Link, links: &ZoneLinks) -> (Cluster, Vec<HostId>) {
+pub fn linked_zones(seed: u64, zones: usize, each: u32, between: Link, links: &ZoneLinks) -> (Cluster, Vec<HostId>) {
     let nodes = zones as u32 * each;
     let limits = Limits {
         origins: 256,
@@ -81,17 +81,14 @@ pub fn cluster(seed: u64, zones: usize, each: u32, between: Link, links: &ZoneLi
     let params = params.with_zone_links(links.clone()).expect("in range");
     let zone = |n: u32| (n % zones as u32) as usize;
     let spec = |n| in_zone(&format!("n{n}"), ZONES[zone(n)], &params);
-    let specs: Vec<Spec> = (0..nodes).map(spec).collect();
-    let bounds = Bounds { hosts: nodes + 8, events: 0, in_flight: 1 << 20, ..Bounds::default() };
     let watch = Watch { zones: (0..nodes).map(zone).collect(), ..Watch::default() };
-    let mut world = World::watched(seed, bounds, watch);
+    let mut world = World::watched(seed, busy(nodes + 8), watch);
     for from in ZONES {
         for to in ZONES {
             world.network.set_zones(from, to, if from == to { Link::default() } else { between });
         }
     }
-    let hosts = world.form(&specs).expect("good specs");
-    world.run_for(Span::secs(10));
+    let hosts = form(&mut world, (0..nodes).map(spec), Span::secs(10));
     for host in &hosts {
         world.subscribe(*host, None, Order::Arrival).expect("room");
     }
@@ -129,7 +126,5 @@ pub fn all_have(world: &Cluster, key: &[u8], value: &[u8]) -> bool {
 
 /// Returns whether all running nodes have the same members and keys.
 pub fn agree(world: &Cluster) -> bool {
-    let mut prints = world.running().map(|(_, node)| (node.members_up(), node.state_root()));
-    let first = prints.next();
-    prints.all(|print| Some(print) == first)
+    all_agree(world, |node| (node.members_up(), node.state_root()))
 }

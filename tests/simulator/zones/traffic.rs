@@ -3,14 +3,14 @@
 use bruit::sim::Spec;
 use bruit::{Class, Node, Span, Write, ZoneLinks};
 
-use super::support::{agree, all_have, cluster, delays, link, publish, write};
+use super::support::{agree, all_have, delays, link, linked_zones, publish, write};
 
 /// The number of members of each zone: as many as the goals name in optimized builds, fewer in others.
 const EACH: u32 = if cfg!(debug_assertions) { 30 } else { 100 };
 
 #[test]
 fn two_copies_of_a_rumor_enter_a_zone() {
-    let (mut world, hosts) = cluster(1, 3, EACH, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(1, 3, EACH, link(40, 0), &ZoneLinks::default());
     for nth in 0..30 {
         let class = [Class::Urgent, Class::Normal, Class::Bulk][nth % 3];
         let (at, host) = (world.now(), hosts[nth * 7 % hosts.len()]);
@@ -28,7 +28,7 @@ fn two_copies_of_a_rumor_enter_a_zone() {
 
 #[test]
 fn loss_delays_rumors_by_less_than_a_second() {
-    let (mut world, hosts) = cluster(2, 3, EACH, link(40, 10), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(2, 3, EACH, link(40, 10), &ZoneLinks::default());
     let mut all = Vec::new();
     for nth in 0..100 {
         let at = world.now();
@@ -44,7 +44,7 @@ fn loss_delays_rumors_by_less_than_a_second() {
 
 #[test]
 fn keys_reach_all_zones() {
-    let (mut world, hosts) = cluster(3, 3, EACH, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(3, 3, EACH, link(40, 0), &ZoneLinks::default());
     for (nth, class) in [Class::Urgent, Class::Normal, Class::Urgent].into_iter().enumerate() {
         let value = [nth as u8; 8];
         write(&mut world, hosts[nth], b"key", &value, class);
@@ -62,7 +62,7 @@ fn keys_reach_all_zones() {
 
 #[test]
 fn keys_follow_their_owner_to_its_next_address() {
-    let (mut world, hosts) = cluster(5, 2, 20, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(5, 2, 20, link(40, 0), &ZoneLinks::default());
     let (owner, id) = (hosts[0], world.id(hosts[0]));
     let own = Write { key: b"load", value: Some(b"1"), class: Class::Urgent, durable: false, ttl: None };
     world.write(owner, own).expect("room");
@@ -79,7 +79,7 @@ fn keys_follow_their_owner_to_its_next_address() {
 
 #[test]
 fn newcomers_contact_all_zones() {
-    let (mut world, hosts) = cluster(6, 3, 10, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(6, 3, 10, link(40, 0), &ZoneLinks::default());
     let params = world.node(hosts[0]).expect("it runs").params().clone();
     let seed = world.addr(hosts[0]);
     let newcomers: Vec<_> = (0..8)
@@ -102,7 +102,7 @@ fn newcomers_contact_all_zones() {
 
 #[test]
 fn quiet_zones_exchange_little() {
-    let (mut world, hosts) = cluster(4, 3, EACH, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(4, 3, EACH, link(40, 0), &ZoneLinks::default());
     world.run_for(Span::secs(20));
     let before = world.observer.datagrams;
     world.run_for(Span::secs(100));
@@ -116,7 +116,7 @@ fn quiet_zones_exchange_little() {
 /// The default profile waits 200 ms for the first ack of a member, and at most 500 ms for later ones.
 #[test]
 fn long_round_trips_cause_no_more_pings() {
-    let (mut world, hosts) = cluster(7, 2, 20, link(40, 0), &ZoneLinks::default());
+    let (mut world, hosts) = linked_zones(7, 2, 20, link(40, 0), &ZoneLinks::default());
     // The route changes while the nodes run.
     for latency_ms in [110, 300, 900, 40] {
         for [from, to] in [["eu", "us"], ["us", "eu"]] {
@@ -134,7 +134,7 @@ fn long_round_trips_cause_no_more_pings() {
 #[test]
 fn long_round_trips_cause_few_needless_repairs() {
     let bytes_at = |latency_ms| {
-        let (mut world, hosts) = cluster(8, 2, 20, link(latency_ms, 0), &ZoneLinks::default());
+        let (mut world, hosts) = linked_zones(8, 2, 20, link(latency_ms, 0), &ZoneLinks::default());
         world.run_for(Span::secs(20));
         let begin = world.observer.crossed.len();
         for nth in 0..50 {
