@@ -28,12 +28,7 @@ use support::cluster::{Batch, CLAIMS_IN_FULL, Cluster};
 /// Applies claims that the node knows already, and returns the time for that.
 fn redundant(cluster: &mut Cluster, batch: &Batch, count: u64) -> Duration {
     let known = cluster.node.counters().claims_known;
-    let (node, now) = (&mut cluster.node, cluster.now);
-    let start = Instant::now();
-    for input in (0..).flat_map(|_| batch.inputs()).take(usize::try_from(count).expect("fits")) {
-        node.handle_input(now, black_box(input)).expect("a datagram is never an error");
-    }
-    let spent = start.elapsed();
+    let spent = cluster.time_repeated(batch, count);
     let claims = count * cluster.claims_in_full() as u64;
     assert_eq!(cluster.node.counters().claims_known - known, claims, "nothing was news");
     spent
@@ -42,14 +37,7 @@ fn redundant(cluster: &mut Cluster, batch: &Batch, count: u64) -> Duration {
 /// Applies the datagrams of a batch one by one, and returns the time for that. Draining the output is not measured.
 fn take(cluster: &mut Cluster, batch: &Batch) -> Duration {
     let news = cluster.node.counters().claims_news;
-    let mut spent = Duration::ZERO;
-    for input in batch.inputs() {
-        let (node, now) = (&mut cluster.node, cluster.now);
-        let start = Instant::now();
-        node.handle_input(now, black_box(input)).expect("a datagram is never an error");
-        spent += start.elapsed();
-        cluster.drain();
-    }
+    let spent = cluster.time_each(batch);
     cluster.step(Span::millis(1));
     let claims = batch.len() * cluster.claims_in_full();
     assert_eq!(cluster.node.counters().claims_news - news, claims as u64, "everything was news");

@@ -86,12 +86,7 @@ impl Told {
         let batch = self.batch(BATCH);
         self.take(&batch, false);
         let known = self.cluster.node.counters().rumors_known;
-        let (node, now) = (&mut self.cluster.node, self.cluster.now);
-        let start = Instant::now();
-        for input in (0..).flat_map(|_| batch.inputs()).take(usize::try_from(count).expect("fits")) {
-            node.handle_input(now, black_box(input)).expect("a datagram is never an error");
-        }
-        let spent = start.elapsed();
+        let spent = self.cluster.time_repeated(&batch, count);
         assert_eq!(self.cluster.node.counters().rumors_known - known, count * RUMORS_IN_FULL as u64, "none was new");
         spent
     }

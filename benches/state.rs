@@ -52,27 +52,13 @@ impl Written {
         self.cluster.news_of_state(0..OWNERS, self.round - 1)
     }
 
-    /// Receives the datagrams of a batch one by one, and returns the time for that. Draining the output is not
-    /// measured.
-    fn take(&mut self, batch: &Batch) -> Duration {
-        let mut spent = Duration::ZERO;
-        for input in batch.inputs() {
-            let (node, now) = (&mut self.cluster.node, self.cluster.now);
-            let start = Instant::now();
-            node.handle_input(now, black_box(input)).expect("a datagram is never an error");
-            spent += start.elapsed();
-            self.cluster.drain();
-        }
-        spent
-    }
-
     /// Receives `count` datagrams of new entries and returns the time for that.
     fn new_ones(&mut self, count: u64) -> Duration {
         let mut spent = Duration::ZERO;
         for left in (1..=count).rev().step_by(OWNERS) {
             let batch = self.news();
             let new = self.cluster.node.counters().state_new;
-            let took = self.take(&batch);
+            let took = self.cluster.time_each(&batch);
             let taken = self.cluster.node.counters().state_new - new;
             assert_eq!(taken, (OWNERS * ENTRIES_IN_FULL) as u64, "all were new");
             spent += took.mul_f64(left.min(OWNERS as u64) as f64 / OWNERS as f64);
@@ -82,14 +68,9 @@ impl Written {
 
     fn known_ones(&mut self, count: u64) -> Duration {
         let batch = self.news();
-        self.take(&batch);
+        self.cluster.time_each(&batch);
         let known = self.cluster.node.counters().state_known;
-        let (node, now) = (&mut self.cluster.node, self.cluster.now);
-        let start = Instant::now();
-        for input in (0..).flat_map(|_| batch.inputs()).take(usize::try_from(count).expect("fits")) {
-            node.handle_input(now, black_box(input)).expect("a datagram is never an error");
-        }
-        let spent = start.elapsed();
+        let spent = self.cluster.time_repeated(&batch, count);
         assert_eq!(self.cluster.node.counters().state_known - known, count, "none was new");
         spent
     }
@@ -117,7 +98,7 @@ impl Written {
         let mut spent = Duration::ZERO;
         for left in (1..=count).rev().step_by(OWNERS * ENTRIES_IN_FULL) {
             let batch = self.news();
-            self.take(&batch);
+            self.cluster.time_each(&batch);
             let root = self.cluster.node.state_root();
             let took = self.until_root_changes(root);
             let all = (OWNERS * ENTRIES_IN_FULL) as u64;

@@ -5,7 +5,9 @@
 //! the node has nothing to repair or to announce, unless a benchmark hands it new datagrams. The datagrams for a
 //! measurement are written beforehand ([`Batch`]), so that only the node is measured.
 
+use std::hint::black_box;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::wire::{
@@ -257,6 +259,29 @@ impl Cluster {
     /// Hands the node one input at the present time.
     pub fn input(&mut self, input: Input<'_>) {
         self.node.handle_input(self.now, input).expect("an input that the node takes now");
+    }
+
+    /// Hands the node the datagrams of a batch one by one, and returns the time for that. Draining the output is not
+    /// measured.
+    pub fn time_each(&mut self, batch: &Batch) -> Duration {
+        let mut spent = Duration::ZERO;
+        for input in batch.inputs() {
+            let start = std::time::Instant::now();
+            self.node.handle_input(self.now, black_box(input)).expect("a datagram is never an error");
+            spent += start.elapsed();
+            self.drain();
+        }
+        spent
+    }
+
+    /// Hands the node `count` datagrams, going through a batch again and again, and returns the time for that.
+    pub fn time_repeated(&mut self, batch: &Batch, count: u64) -> Duration {
+        let (node, now) = (&mut self.node, self.now);
+        let start = std::time::Instant::now();
+        for input in (0..).flat_map(|_| batch.inputs()).take(usize::try_from(count).expect("fits")) {
+            node.handle_input(now, black_box(input)).expect("a datagram is never an error");
+        }
+        start.elapsed()
     }
 
     /// Takes out every datagram that the node sends, and answers it as its peer would, until nothing is left.
