@@ -17,7 +17,7 @@ mod simulator;
 mod snapshots;
 mod state;
 
-// The checks in `fuzz/body` expect these modules at the root of their crate.
+// The checks in `fuzz/src` expect these modules at the root of their crate.
 use common::{cast, envelope, generate, open, record, reseal, seal_bytes};
 
 /// A test of `proposals` counts its allocations.

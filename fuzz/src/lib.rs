@@ -1,21 +1,14 @@
 //! The checks of all fuzz targets. Each target in `fuzz_targets` calls one of these modules. The ordinary tests compile
 //! the same files, and run them over the corpus.
 
-#[path = "../body/capture.rs"]
 pub mod capture;
-#[path = "../body/config.rs"]
 pub mod config;
-#[path = "../body/decode.rs"]
 pub mod decode;
-#[path = "../body/http.rs"]
 pub mod http;
-#[path = "../body/key_file.rs"]
 pub mod key_file;
 #[path = "../../tools/agent/src/keys/key_text.rs"]
 mod key_text;
-#[path = "../body/node.rs"]
 pub mod node;
-#[path = "../body/requests.rs"]
 pub mod requests;
 
 /// The part of the kit of the tests that writes and reads datagrams, and has the limits of nodes.

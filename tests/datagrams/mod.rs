@@ -2,7 +2,7 @@
 
 mod anna;
 mod commands;
-#[path = "../../fuzz/body/decode.rs"]
+#[path = "../../fuzz/src/decode.rs"]
 mod decode;
 mod drops;
 mod duplicates;
@@ -12,7 +12,7 @@ mod golden;
 mod late_helpers;
 mod listings;
 mod namesake;
-#[path = "../../fuzz/body/node.rs"]
+#[path = "../../fuzz/src/node/mod.rs"]
 mod node;
 mod odd_senders;
 mod random_probes;

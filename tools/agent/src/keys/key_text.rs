@@ -50,7 +50,7 @@ pub fn parse(text: &str) -> Result<Keyring, String> {
 }
 
 #[cfg(test)]
-#[path = "../../../../fuzz/body/key_file.rs"]
+#[path = "../../../../fuzz/src/key_file.rs"]
 mod fuzz;
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-#[path = "../../../../fuzz/body/capture.rs"]
+#[path = "../../../../fuzz/src/capture.rs"]
 mod capture;
-#[path = "../../../../fuzz/body/config.rs"]
+#[path = "../../../../fuzz/src/config.rs"]
 mod config;
-#[path = "../../../../fuzz/body/http.rs"]
+#[path = "../../../../fuzz/src/http.rs"]
 mod http;
-#[path = "../../../../fuzz/body/requests.rs"]
+#[path = "../../../../fuzz/src/requests.rs"]
 mod requests;
 
 /// Runs a fuzz target on each of its stored inputs.

@@ -2,7 +2,6 @@
 //! surveys. In between, the node writes shared keys, members come and go, and the node restarts from its snapshot. It
 //! must not panic, must stop sending after each input, and must be able to restore each of its snapshots.
 
-#[path = "fold_pages.rs"]
 mod pages;
 
 use std::time::Duration;

@@ -16,13 +16,9 @@ use bruit_tokio::Node;
 use futures_core::Stream;
 use tokio::task::coop::unconstrained;
 
-#[path = "node/in_memory.rs"]
 mod in_memory;
-#[path = "node/keyring.rs"]
 mod keyring;
-#[path = "node/questions.rs"]
 mod questions;
-#[path = "node/views.rs"]
 mod views;
 
 /// The time limit for each condition.
