@@ -9,7 +9,7 @@ use std::process::Stdio;
 use bruit_agent::protocol::{Client, Request};
 use serde_json::{Value, json};
 
-use crate::support::{Agent, PATIENCE, TIMEOUT, bruit, command, end_of, run, scratch, until};
+use crate::support::{Agent, PATIENCE, SLOW, TIMEOUT, bruit, command, end_of, file_in, run, scratch, signal, until};
 
 /// Starts three agents and waits until each of them sees all three.
 fn three(dir: &Path) -> [Agent; 3] {
@@ -263,11 +263,8 @@ fn termination_signals_leave_by_default() {
 #[test]
 fn second_signal_ends_leaving_at_once() {
     let dir = scratch("second");
-    let file = dir.join("slow.toml");
-    let slow = "[protocol]\nprobe_interval = \"2m\"\ngossip_interval = \"2m\"\n\
-                pause_to_forgive = \"3m\"\ndown_retention = \"10m\"\nrumor_retention = \"10m\"\n";
-    std::fs::write(&file, slow).expect("a file");
-    let config = ["--config", file.to_str().expect("a plain path"), "--leave-timeout", "10m"];
+    let file = file_in(&dir, "slow.toml", SLOW);
+    let config = ["--config", &file, "--leave-timeout", "10m"];
     for signals in [["TERM", "INT"], ["INT", "TERM"], ["TERM", "TERM"]] {
         let deaf = Agent::start(&dir, "deaf", &[]);
         let mut agent = Agent::start_with(&dir, "leaver", &[&deaf.addr], &config);
@@ -515,7 +512,7 @@ fn unresolved_seeds_prevent_a_new_cluster() {
     assert!(said.is_some(), "it says what it waits for");
     let members = bruit(&["members", "--control", control.to_str().expect("a path")], "");
     assert!(members.code == 3 && members.stderr.contains("no seed has an address"), "{members:?}");
-    assert!(std::process::Command::new("kill").arg(child.id().to_string()).status().expect("kill(1)").success());
+    signal("TERM", [child.id()]);
     assert_eq!(end_of(&mut child, PATIENCE), Some(0), "SIGTERM ends it here too");
     assert!(!control.exists());
     assert_eq!(bruit(&[&args[..], &["--join-once"]].concat(), "").code, 3);
@@ -525,9 +522,8 @@ fn unresolved_seeds_prevent_a_new_cluster() {
 fn sighup_reloads_what_can_change() {
     let dir = scratch("reload");
     let a = Agent::start(&dir, "a", &[]);
-    let file = dir.join("b.toml");
-    std::fs::write(&file, "leave_timeout = \"1s\"\n").expect("a file");
-    let mut b = Agent::start_with(&dir, "b", &[], &["--config", file.to_str().expect("a path")]);
+    let file = file_in(&dir, "b.toml", "leave_timeout = \"1s\"\n");
+    let mut b = Agent::start_with(&dir, "b", &[], &["--config", &file]);
     let text = format!("join = [\"{}\"]\nleave_timeout = \"2s\"\nzone = \"eu\"\n[protocol]\nhelpers = 1\n", a.addr);
     std::fs::write(&file, text).expect("a file");
     b.signal("HUP");

@@ -4,7 +4,6 @@
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use bruit::net::{Builder, Change, Delivery, Handle};
@@ -17,7 +16,7 @@ use serde_json::Value;
 
 use crate::doctor::said;
 use crate::http::get;
-use crate::support::{Agent, Outcome, PATIENCE, Subscription, TIMEOUT, bruit, command, scratch, until};
+use crate::support::{Agent, Outcome, PATIENCE, Subscription, TIMEOUT, bruit, scratch, until};
 
 fn loopback() -> SocketAddr {
     "127.0.0.1:0".parse().expect("an address")
@@ -51,11 +50,7 @@ fn done(attached: &Attached, args: &[&str]) -> String {
 
 /// Starts `bruit events` or `bruit watch`.
 fn stream(attached: &Attached, args: &[&str]) -> Subscription {
-    let args = [args, &["--json", "--control", control(attached)]].concat();
-    let mut child = command(&args).stdout(Stdio::piped()).spawn().expect("the binary runs");
-    let mut stream = Subscription { lines: BufReader::new(child.stdout.take().expect("a pipe")), child };
-    assert_eq!(stream.next()["event"], "subscribed");
-    stream
+    Subscription::at(control(attached), args)
 }
 
 fn next_of(stream: &mut Subscription, event: &str) -> Value {

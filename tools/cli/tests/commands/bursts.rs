@@ -12,21 +12,16 @@ use bruit_lab::command::Command;
 use clap::Parser;
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Client, PATIENCE, Subscription, TIMEOUT, cluster, command, end_of, run, scratch, until};
+use crate::support::{
+    Agent, Client, PATIENCE, Subscription, TIMEOUT, cluster, command, end_of, file_in, join_all, run, scratch, until,
+};
 
 const BURST: u64 = 20_000;
 
 /// Starts the agents `a` and `b` with this configuration.
 pub fn pair_with(dir: &Path, config: &str) -> [Agent; 2] {
-    let file = dir.join("bruit.toml");
-    std::fs::write(&file, config).expect("a file of our own");
-    let more = ["--config", file.to_str().expect("a plain path")];
-    let a = Agent::start_with(dir, "a", &[], &more);
-    let b = Agent::start_with(dir, "b", &[&a.addr], &more);
-    [a, b].map(|agent| {
-        agent.wait(&["--members", "2"]);
-        agent
-    })
+    let file = file_in(dir, "bruit.toml", config);
+    join_all(|name, seeds| Agent::start_with(dir, name, seeds, &["--config", &file]))
 }
 
 /// Sends requests for the urgent rumors `1..=count` at once, each with its number as the payload. All must be accepted in
@@ -197,11 +192,11 @@ fn a_timeout_drops_nothing_that_waits_for_the_output() {
     let [a, b] = cluster(&scratch("burst-timeout"));
     let mut slow = Subscription::start("subscribe", &b, &["t", "--timeout", "3s"]);
     // So the time ends during a pause, however long the burst takes.
-    slow.signal("STOP");
+    slow.child.signal("STOP");
     let stopped_at = Instant::now();
     deliver_burst(&a, &b);
     until("the time is over", || stopped_at.elapsed() > Duration::from_secs(3));
-    slow.signal("CONT");
+    slow.child.signal("CONT");
     assert_eq!((slow.lines.by_ref().lines().count() as u64, slow.end()), (BURST, Some(0)));
 }
 

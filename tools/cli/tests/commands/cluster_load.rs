@@ -8,7 +8,7 @@ use bruit::net::{Options, start};
 use bruit::{BootId, Config, Identity, Limits, Name, Params, Profile};
 use serde_json::{Value, json};
 
-use crate::support::{Agent, PATIENCE, bruit, cluster, command, end_of, scratch, until};
+use crate::support::{Agent, PATIENCE, bruit, cluster, command, end_of, file_in, scratch, until};
 
 /// Whether the agent counts the rumors of a run now. It subscribes to their topic only meanwhile.
 fn counts(agent: &Agent) -> bool {
@@ -148,9 +148,8 @@ fn unusable_clusters_are_explained() {
 #[test]
 fn clients_leave_room_for_load_tests() {
     let dir = scratch("load-watches");
-    let config = dir.join("a.toml");
-    std::fs::write(&config, "[limits]\nwatches = 1\ntopics = 1\n").expect("a folder of our own");
-    let a = Agent::start_with(&dir, "a", &[], &["--config", config.to_str().expect("a path")]);
+    let config = file_in(&dir, "a.toml", "[limits]\nwatches = 1\ntopics = 1\n");
+    let a = Agent::start_with(&dir, "a", &[], &["--config", &config]);
     let b = Agent::start(&dir, "b", &[&a.addr]);
     [&a, &b].iter().for_each(|agent| agent.wait(&["--members", "2"]));
     let clients = [("watch", "raise limits.watches"), ("subscribe", "raise limits.topics")].map(|(verb, advice)| {

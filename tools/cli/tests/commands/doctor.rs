@@ -8,7 +8,7 @@ use std::time::Duration;
 use bruit::net::{Builder, Handle};
 use bruit::{Class, Profile, Write};
 
-use crate::support::{Agent, Outcome, bruit, cluster, command, scratch, until};
+use crate::support::{Agent, Outcome, bruit, cluster, command, file_in, scratch, until};
 
 /// Returns the results of one check in the output of `doctor --json`, each as a line `severity: text -> advice`.
 pub fn said(out: &Outcome, check: &str) -> String {
@@ -50,10 +50,9 @@ fn doctor_names_what_is_wrong() {
 #[test]
 fn doctor_names_settings_that_differ() {
     let dir = scratch("doctor-settings");
-    let config = dir.join("b.toml");
-    std::fs::write(&config, "[protocol]\nfanout = 2\n[limits]\nstate_keys = 99\noutbox = 99\n").expect("a file");
+    let config = file_in(&dir, "b.toml", "[protocol]\nfanout = 2\n[limits]\nstate_keys = 99\noutbox = 99\n");
     let a = Agent::start_with(&dir, "a", &[], &["--voters", "3"]);
-    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "5", "--config", config.to_str().expect("a path")]);
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "5", "--config", &config]);
     let builder = Builder::new("program").expect("a name").cluster("test").profile(Profile::Local);
     let bind = "127.0.0.1:0".parse().expect("an address");
     let _program = builder.bind(bind).seed(a.addr.parse().expect("an address")).start().expect("it starts");
@@ -113,9 +112,8 @@ fn an_agent_outside_of_the_sample_replies_in_its_turn() {
 #[test]
 fn an_agent_replies_while_clients_use_every_watch() {
     let dir = scratch("doctor-early");
-    let config = dir.join("a.toml");
-    std::fs::write(&config, "[limits]\nwatches = 1\n").expect("a folder of our own");
-    let a = Agent::start_with(&dir, "a", &[], &["--config", config.to_str().expect("a path")]);
+    let config = file_in(&dir, "a.toml", "[limits]\nwatches = 1\n");
+    let a = Agent::start_with(&dir, "a", &[], &["--config", &config]);
     let args = ["watch", "x", "--json", "--control", &a.control];
     let mut watch = command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary runs");
     let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();

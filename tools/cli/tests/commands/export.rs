@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Outcome, TIMEOUT, bruit, cluster, scratch};
+use crate::support::{Agent, Outcome, TIMEOUT, bruit, cluster, file_in, scratch};
 
 /// An export in version 1 of the format. Never change this file: every later version must import it whole.
 const SAMPLE: &str = include_str!("../golden/keys-1.jsonl");
@@ -29,9 +29,8 @@ fn exported(agent: &Agent) -> Vec<String> {
 }
 
 fn with_limits(dir: &Path, limits: &str) -> Agent {
-    let config = dir.join("limits.toml");
-    fs::write(&config, format!("[limits]\n{limits}")).expect("a file");
-    Agent::start_with(dir, "a", &[], &["--config", config.to_str().expect("a plain path")])
+    let config = file_in(dir, "limits.toml", &format!("[limits]\n{limits}"));
+    Agent::start_with(dir, "a", &[], &["--config", &config])
 }
 
 #[test]
@@ -60,9 +59,8 @@ fn the_folder_and_the_export_of_aecdbd24_open_whole() {
         (scratch("export-released"), Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/aecdbd24"));
     let export = fs::read_to_string(sample.join("export.jsonl")).expect("it is committed");
     let keys: Vec<&str> = export.lines().skip(1).collect();
-    let config = dir.join("limits.toml");
-    fs::write(&config, "[limits]\nstate_value = 16000").expect("a file");
-    let config = ["--config", config.to_str().expect("a plain path")];
+    let config = file_in(&dir, "limits.toml", "[limits]\nstate_value = 16000");
+    let config = ["--config", &config];
     fs::create_dir(dir.join("a")).expect("our own folder");
     for file in ["state-a", "state-b"] {
         fs::copy(sample.join(file), dir.join("a").join(file)).expect("it is committed");
@@ -109,9 +107,8 @@ fn a_time_to_live_goes_on_in_a_backup() {
     let (a, other) = (Agent::start(&dir, "a", &[]), Agent::start(&dir, "other", &[]));
     let seed = r#"{"key":"lease","value":"a","ttl":"10h"}"#;
     assert_eq!([imported(&a, seed), imported(&a, seed)], [[1, 0, 0, 0], [0, 0, 1, 0]]);
-    let path = dir.join("backup.jsonl");
-    fs::write(&path, "the previous backup").expect("a file");
-    assert_eq!(a.ask(&["export", path.to_str().expect("a plain path"), "--json"]).json()["keys"], 1);
+    let path = file_in(&dir, "backup.jsonl", "the previous backup");
+    assert_eq!(a.ask(&["export", &path, "--json"]).json()["keys"], 1);
     assert_eq!(imported(&other, &fs::read_to_string(&path).expect("a file")), [1, 0, 0, 0]);
     let ttl = other.ask(&["get", "lease", "--json"]).json()["ttl_ms"].as_u64().expect("a time to live");
     assert!((35_000_000..=36_001_000).contains(&ttl), "{ttl}");

@@ -1,17 +1,14 @@
 //! Tests what agents say about folds of shared keys: for whom one waits, and which writes it has dropped.
 
-use std::fs;
-
 use crate::doctor::said;
 use crate::http;
-use crate::support::{Agent, TIMEOUT, scratch, until};
+use crate::support::{Agent, TIMEOUT, file_in, scratch, until};
 
 #[test]
 fn a_fold_names_the_absent_member_and_a_dropped_write() {
     let dir = scratch("folds");
-    let config = dir.join("small.toml");
-    fs::write(&config, "[limits]\nstate_keys = 16\n[protocol]\ndown_retention = \"1h\"\n").expect("a file");
-    let small = ["--config", config.to_str().expect("a plain path"), "--http", "127.0.0.1:0"];
+    let config = file_in(&dir, "small.toml", "[limits]\nstate_keys = 16\n[protocol]\ndown_retention = \"1h\"\n");
+    let small = ["--config", &config, "--http", "127.0.0.1:0"];
     let add_to_all = |agent: &Agent| {
         for key in 0..7 {
             let out = agent.ask(&["set", &format!("hits-{key}"), "--add", "1", "--wait", "100%", "--timeout", TIMEOUT]);

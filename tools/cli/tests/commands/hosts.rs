@@ -8,14 +8,14 @@ mod links;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::doctor::said;
-use crate::support::{self, TIMEOUT, bruit, end_of, scratch, until};
+use crate::support::{self, Running, TIMEOUT, bruit, command_of, end_of, scratch, until};
 
 /// Hosts on one switch, with the addresses 10.77.0.1, 10.77.0.2 and so on. Dropping this value removes the hosts.
 struct Hosts {
@@ -147,16 +147,10 @@ impl Hosts {
         let control = self.dir.join(format!("{name}.sock")).to_str().expect("a plain path").to_owned();
         let program = env!("CARGO_BIN_EXE_bruit");
         let space = self.space(&host.to_string());
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &space, program, "agent", "--name", name, "--control", &control]);
+        let mut command = command_of(Path::new("ip"), &["netns", "exec", &space, program]);
+        command.args(["agent", "--name", name, "--control", &control]);
         command.args(["--log-format", "json"]).args(args);
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("BRUIT_") {
-                command.env_remove(variable);
-            }
-        }
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("it runs");
-        let lines = BufReader::new(child.stdout.take().expect("a pipe"));
+        let (child, lines) = Running::piped(command.stdin(Stdio::null()));
         Agent { child, control, started: Value::Null, lines }
     }
 }
@@ -172,7 +166,7 @@ impl Drop for Hosts {
 }
 
 struct Agent {
-    child: Child,
+    child: Running,
     control: String,
     /// The first log line of the agent, with the event `started`.
     started: Value,
@@ -217,13 +211,6 @@ impl Agent {
                 return;
             }
         }
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // These calls fail only if the agent has already ended.
-        let _ = (self.child.kill(), self.child.wait());
     }
 }
 
@@ -296,8 +283,7 @@ fn sighup_resolves_names_at_once() {
     // this test waits. SIGHUP makes the agent resolve them at once.
     hosts.names(1, "10.77.0.2 peers\n10.77.0.3 peers\n");
     let third = hosts.start(3, "c", &[]);
-    let status = Command::new("kill").args(["-HUP", &first.child.id().to_string()]).status();
-    assert!(status.expect("kill(1)").success());
+    first.child.signal("HUP");
     [&first, &second, &third].iter().for_each(|agent| agent.waits_for("3"));
 }
 
@@ -404,9 +390,8 @@ fn silent_resolvers_do_not_block_agents() {
     assert_eq!(asked, json!({"schema": 1, "asked": [], "waiting": ["s1.example:4100"]}));
 
     assert!(waiting.log("message")["message"].as_str().is_some_and(|text| text.contains("s1.example:4100")));
-    let status = Command::new("kill").args(["-TERM", &waiting.child.id().to_string()]).status();
-    assert!(status.expect("kill(1)").success());
-    assert_eq!(end_of(&mut waiting.child, Duration::from_secs(60)), Some(0), "the resolver gives up after 150 s");
+    waiting.child.signal("TERM");
+    assert_eq!(end_of(&mut waiting.child.0, Duration::from_secs(60)), Some(0), "the resolver gives up after 150 s");
 }
 
 #[test]
@@ -500,7 +485,7 @@ fn agents_answer_while_no_seed_resolves() {
 
     let mut b = hosts.spawn(1, "b", &["--join", "s3.example", "--bind", "0.0.0.0:4101"]);
     b.log("message");
-    assert_eq!((b.ask(&["leave"]).code, end_of(&mut b.child, support::PATIENCE)), (0, Some(0)));
+    assert_eq!((b.ask(&["leave"]).code, end_of(&mut b.child.0, support::PATIENCE)), (0, Some(0)));
 
     hosts.names(1, "10.77.0.1 s1.example\n");
     a.waits_for("1");

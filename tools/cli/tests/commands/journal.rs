@@ -5,8 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use crate::service::Running;
-use crate::support::{PATIENCE, bruit, command, end_of, scratch, until};
+use crate::support::{PATIENCE, Running, bruit, command, end_of, scratch, until};
 
 /// A configuration with two mistakes, whose text tries to begin lines of its own.
 const MISTAKES: &str = "leave_timeout = \"\\n<0>forged\"\n\"\\u0000<0>forged\" = 1\n";
@@ -20,7 +19,7 @@ fn start(dir: &Path, journal: &str, args: &[&str]) -> (Running, PathBuf) {
     agent.args(["--control", "a.sock"]).args(args).current_dir(dir);
     agent.env("JOURNAL_STREAM", format!("{}:{}", journal.dev(), journal.ino()));
     agent.stdin(Stdio::null()).stdout(stream.try_clone().expect("a descriptor")).stderr(stream);
-    (Running(agent.spawn().expect("the binary runs")), output)
+    (Running::start(&mut agent), output)
 }
 
 /// Returns the log of an agent that logs its start with a line feed in a path, a warning and an error.

@@ -10,7 +10,7 @@ use bruit::{Config, Params, Profile};
 use serde_json::{Value, json};
 
 use crate::http;
-use crate::support::{Agent, Outcome, PATIENCE, TIMEOUT, bruit, scratch, until};
+use crate::support::{Agent, Outcome, PATIENCE, TIMEOUT, bruit, file_in, join_all, scratch, until};
 
 /// Two keys for different ciphers, as lines of a key file.
 pub const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
@@ -18,24 +18,17 @@ pub const NEW: &str = "aes-256-gcm f00102030405060708090a0b0c0d0e0f1011121314151
 
 /// Writes a file that only its owner may read, and returns its path.
 pub fn key_file(dir: &Path, name: &str, text: &str) -> String {
-    let file = dir.join(name);
-    fs::write(&file, text).expect("our own file");
+    let file = file_in(dir, name, text);
     fs::set_permissions(&file, Permissions::from_mode(0o600)).expect("our own file");
-    file.to_str().expect("a plain path").to_owned()
+    file
 }
 
 /// Starts agents that have key files of their own with this text, and waits until they form a cluster.
-fn cluster<const N: usize>(dir: &Path, text: &str) -> [Agent; N] {
-    let mut agents: Vec<Agent> = Vec::new();
-    for name in ["a", "b", "c"].into_iter().take(N) {
+fn with_key_files<const N: usize>(dir: &Path, text: &str) -> [Agent; N] {
+    join_all(|name, seeds| {
         let file = key_file(dir, &format!("{name}.key"), text);
-        let seeds: Vec<&str> = agents.iter().take(1).map(|agent| agent.addr.as_str()).collect();
-        let agent = Agent::start_with(dir, name, &seeds, &["--key-file", &file, "--http", "127.0.0.1:0"]);
-        agents.push(agent);
-    }
-    let n = N.to_string();
-    agents.iter().for_each(|agent| agent.wait(&["--members", &n]));
-    agents.try_into().unwrap_or_else(|_| panic!("as many as were started"))
+        Agent::start_with(dir, name, seeds, &["--key-file", &file, "--http", "127.0.0.1:0"])
+    })
 }
 
 /// Returns the document about the keys, once all agents have described theirs.
@@ -76,7 +69,7 @@ fn check(outcome: &Outcome, code: i32, text: &str) {
 #[test]
 fn a_running_cluster_replaces_its_key() {
     let dir = scratch("keyring");
-    let agents: [Agent; 3] = cluster(&dir, OLD);
+    let agents: [Agent; 3] = with_key_files(&dir, OLD);
     let [a, b, c] = &agents;
     let (new, old) = (key_file(&dir, "new.key", NEW), present_key(a));
     std::thread::scope(|scope| {
@@ -121,7 +114,7 @@ fn a_running_cluster_replaces_its_key() {
 #[test]
 fn agents_remember_the_key_if_they_cannot_write_it() {
     let dir = scratch("keyring-read-only");
-    let [a, mut b]: [Agent; 2] = cluster(&dir, &format!("{OLD}{NEW}"));
+    let [a, mut b]: [Agent; 2] = with_key_files(&dir, &format!("{OLD}{NEW}"));
     // The agent writes a new file with this name first. A folder there prevents that, even for root.
     let hinder = |agent: &Agent| fs::create_dir(dir.join(format!(".b.key.{}", agent.pid()))).expect("our own folder");
     hinder(&b);
@@ -146,7 +139,7 @@ fn agents_remember_the_key_if_they_cannot_write_it() {
 fn advice_fits_a_secret() {
     let dir = scratch("keyring-secret");
     std::os::unix::fs::symlink(".", dir.join("..data")).expect("our own folder");
-    let [a]: [Agent; 1] = cluster(&dir, &format!("{OLD}{NEW}"));
+    let [a]: [Agent; 1] = with_key_files(&dir, &format!("{OLD}{NEW}"));
     fs::create_dir(dir.join(format!(".a.key.{}", a.pid()))).expect("our own folder");
     let old = present_key(&a);
     let id = other_key(&a, &old);
@@ -162,7 +155,7 @@ fn advice_fits_a_secret() {
 #[test]
 fn programs_and_agents_follow_each_other() {
     let dir = scratch("keyring-program");
-    let [a]: [Agent; 1] = cluster(&dir, &format!("{OLD}{NEW}"));
+    let [a]: [Agent; 1] = with_key_files(&dir, &format!("{OLD}{NEW}"));
     let [old, new] = [OLD, NEW].map(|line| line.trim().parse::<Key>().expect("a key"));
     let sealing = Sealing::new(Keyring::new([old.clone(), new.clone()]).expect("two keys"));
     let params = Params::try_from(Config::new(Profile::Local)).and_then(|params| params.with_sealing(sealing));
@@ -183,7 +176,7 @@ fn programs_and_agents_follow_each_other() {
 #[test]
 fn wrong_keys_are_explained() {
     let dir = scratch("keyring-wrong");
-    let [a]: [Agent; 1] = cluster(&dir, OLD);
+    let [a]: [Agent; 1] = with_key_files(&dir, OLD);
     let plain = Agent::start(&dir, "plain", &[]);
     check(&plain.ask(&["keyring", "list"]), 1, "start the agents with --key-file");
     check(&a.ask(&["keyring", "use", NEW.trim()]), 2, "two hexadecimal digits");
@@ -202,7 +195,7 @@ fn wrong_keys_are_explained() {
 #[test]
 fn agents_that_were_away_follow_or_say_that_they_are_locked_out() {
     let dir = scratch("keyring-away");
-    let agents: [Agent; 3] = cluster(&dir, OLD);
+    let agents: [Agent; 3] = with_key_files(&dir, OLD);
     let [a, b, c] = &agents;
     let (new, old) = (key_file(&dir, "new.key", NEW), present_key(a));
     [a, b].iter().for_each(|agent| check(&agent.ask(&["keyring", "install", &new]), 0, "has the keys"));

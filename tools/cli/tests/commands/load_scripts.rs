@@ -4,11 +4,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::{self, Outcome, PATIENCE, bruit, end_of, run, scratch, until};
+use crate::support::{self, Outcome, PATIENCE, Running, bruit, end_of, run, scratch, until};
 
 const AGENTS: usize = 3;
 const LOAD: &str = "--rate 100 --duration 200ms --json";
@@ -81,7 +81,7 @@ fn slurm_script_prints_one_report() {
 
 /// A task of a job, which is killed when this value is dropped.
 struct Task {
-    child: Child,
+    child: Running,
     control: PathBuf,
 }
 
@@ -94,7 +94,7 @@ impl Task {
         task.env("BRUIT_BIND", format!("{hosts}.{}:4100", index + 1)).env("BRUIT_JOIN", format!("{hosts}.1"));
         task.env("BRUIT_CONTROL", &control).stdin(Stdio::null());
         let file = |ending| fs::File::create(control.with_extension(ending)).expect("a folder of our own");
-        Self { child: task.stdout(file("out")).stderr(file("err")).spawn().expect("the binary runs"), control }
+        Self { child: Running::start(task.stdout(file("out")).stderr(file("err"))), control }
     }
 
     /// Starts all tasks of a job, and waits until they count rumors.
@@ -111,7 +111,7 @@ impl Task {
     }
 
     fn end(mut self) -> Outcome {
-        let code = end_of(&mut self.child, PATIENCE).expect("the task ends");
+        let code = end_of(&mut self.child.0, PATIENCE).expect("the task ends");
         assert!(!self.control.exists(), "the socket remains");
         let text = |ending| fs::read_to_string(self.control.with_extension(ending)).expect("our own file");
         Outcome { code, stdout: text("out"), stderr: text("err") }
@@ -121,13 +121,6 @@ impl Task {
         let out = self.end();
         assert!(out.code == code && out.stderr.contains(cause), "{out:?}");
         out
-    }
-}
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        // These calls fail only if the task has already ended.
-        let _ = (self.child.kill(), self.child.wait());
     }
 }
 
@@ -150,7 +143,7 @@ fn kubernetes_pods_print_one_report() {
 #[test]
 fn all_tasks_fail_if_the_publisher_is_ended() {
     let [publisher, others @ ..] = Task::start_all(&scratch("load-job-publisher"), 3, "1h");
-    assert!(Command::new("kill").arg(publisher.child.id().to_string()).status().expect("kill(1)").success());
+    publisher.child.signal("TERM");
     assert_eq!(publisher.fails(3, "agent").stdout, "");
     for task in others {
         task.fails(3, "the publisher `task-0` has gone without a complete report");

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 
-use crate::support::{Agent, Client, cluster, command, command_of, copy_binary, run, scratch, until};
+use crate::support::{Agent, Client, SLOW, cluster, command, command_of, copy_binary, file_in, run, scratch, until};
 
 /// Opens a pseudo-terminal. Returns the side of the terminal emulator, and the side of the programs that run in the
 /// terminal.
@@ -47,12 +47,9 @@ fn open_resources(agent: &Agent) -> (usize, usize) {
 #[test]
 fn disconnected_clients_leave_no_resources() {
     let dir = scratch("gone");
-    let file = dir.join("slow.toml");
-    let slow = "[protocol]\nprobe_interval = \"2m\"\ngossip_interval = \"2m\"\n\
-                pause_to_forgive = \"3m\"\ndown_retention = \"10m\"\nrumor_retention = \"10m\"\n";
-    fs::write(&file, slow).expect("a file");
+    let file = file_in(&dir, "slow.toml", SLOW);
     let deaf = Agent::start(&dir, "deaf", &[]);
-    let config = ["--config", file.to_str().expect("a plain path")];
+    let config = ["--config", &file];
     let agent = Agent::start_with(&dir, "a", &[&deaf.addr], &config);
     agent.wait(&["--members", "2"]);
     // The agent has long probe intervals. So it considers the stopped member alive for a long time, and waits for
@@ -95,9 +92,8 @@ fn disconnected_clients_leave_no_resources() {
 #[test]
 fn unread_answers_are_counted() {
     let dir = scratch("unread");
-    let file = dir.join("large.toml");
-    fs::write(&file, "[limits]\nstate_bytes = 8388608\n").expect("a file");
-    let agent = Agent::start_with(&dir, "a", &[], &["--config", file.to_str().expect("a plain path")]);
+    let file = file_in(&dir, "large.toml", "[limits]\nstate_bytes = 8388608\n");
+    let agent = Agent::start_with(&dir, "a", &[], &["--config", &file]);
     let mut writer = Client::new(&agent);
     for key in 0..3_000 {
         let value = "v".repeat(1_000);
@@ -155,12 +151,9 @@ fn clients_never_crowd_out_the_operator() {
 #[test]
 fn waiting_clients_have_a_limit_of_their_own() {
     let dir = scratch("waiters");
-    let file = dir.join("slow.toml");
-    let slow = "[protocol]\nprobe_interval = \"2m\"\ngossip_interval = \"2m\"\n\
-                pause_to_forgive = \"3m\"\ndown_retention = \"10m\"\nrumor_retention = \"10m\"\n";
-    fs::write(&file, slow).expect("a file");
+    let file = file_in(&dir, "slow.toml", SLOW);
     let deaf = Agent::start(&dir, "deaf", &[]);
-    let agent = Agent::start_with(&dir, "a", &[&deaf.addr], &["--config", file.to_str().expect("a plain path")]);
+    let agent = Agent::start_with(&dir, "a", &[&deaf.addr], &["--config", &file]);
     agent.wait(&["--members", "2"]);
     deaf.signal("STOP");
     let mut waiters: Vec<Client> = (0..40).map(|_| Client::new(&agent)).collect();

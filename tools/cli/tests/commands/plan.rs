@@ -10,7 +10,7 @@ fn plan(args: &[&str]) -> Value {
     out.json()
 }
 
-fn number(doc: &Value, path: &str) -> f64 {
+pub fn number(doc: &Value, path: &str) -> f64 {
     doc.pointer(path).and_then(Value::as_f64).unwrap_or_else(|| panic!("{path} in {doc}"))
 }
 

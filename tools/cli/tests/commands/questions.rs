@@ -3,38 +3,36 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Client, PATIENCE, Subscription, TIMEOUT, bruit, cluster, command, end_of, scratch, until};
+use crate::reload::text;
+use crate::support::{
+    Agent, Client, PATIENCE, Running, Subscription, TIMEOUT, bruit, cluster, command, end_of, scratch, until,
+};
 
 /// A running `bruit answer` that has got its topic. Dropping this value kills it.
-struct Answerer(Child);
+struct Answerer {
+    child: Running,
+}
 
 impl Answerer {
     fn start(agent: &Agent, options: &[&str], program: &[&str]) -> Self {
         let args = [&["answer", "--control", &agent.control], options, &["--"], program].concat();
-        let mut child = command(&args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
+        let (child, mut lines) = Running::piped(command(&args).stderr(Stdio::piped()));
         let mut line = String::new();
-        BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut line).expect("a line");
+        lines.read_line(&mut line).expect("a line");
         assert!(line.starts_with("answering"), "{line:?}");
-        Self(child)
+        Self { child }
     }
 
     /// Kills it, and returns its standard error. That ends only when all of its commands have ended too.
     fn kill(mut self) -> String {
-        self.0.kill().expect("our child");
+        self.child.0.kill().expect("our child");
         let mut errors = String::new();
-        self.0.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("text");
+        self.child.0.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("text");
         errors
-    }
-}
-
-impl Drop for Answerer {
-    fn drop(&mut self) {
-        // These calls fail only if the command has already ended.
-        let _ = (self.0.kill(), self.0.wait());
     }
 }
 
@@ -42,10 +40,6 @@ impl Drop for Answerer {
 fn ask(agent: &Agent, args: &[&str], input: &str) -> (i32, Value) {
     let out = bruit(&[&["ask", "--json", "--timeout", TIMEOUT, "--control", &agent.control], args].concat(), input);
     (out.code, out.json())
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().expect("a plain path")
 }
 
 /// Waits for a file with a process id, and returns whether that process runs.
@@ -162,17 +156,13 @@ fn a_question_that_expires_during_a_pause_runs_no_command() {
     let dir = scratch("answer-late");
     let ([a], file) = (cluster(&dir), dir.join("handled"));
     let answerer = Answerer::start(&a, &["t", "--at-once", "1"], &["tee", "-a", text(&file)]);
-    let signal = |name: &str| {
-        let sent = std::process::Command::new("kill").args([name, &answerer.0.id().to_string()]).status();
-        assert!(sent.expect("kill(1)").success());
-    };
-    signal("-STOP");
-    let stat = format!("/proc/{}/stat", answerer.0.id());
+    answerer.child.signal("STOP");
+    let stat = format!("/proc/{}/stat", answerer.child.0.id());
     until("it has stopped", || std::fs::read_to_string(&stat).is_ok_and(|stat| stat.contains(") T ")));
     assert_eq!(a.ask(&["ask", "t", "late", "--timeout", "1s"]).code, 4);
     // The time at the member can end a little after that of the asker.
     std::thread::sleep(std::time::Duration::from_secs(2));
-    signal("-CONT");
+    answerer.child.signal("CONT");
     assert_eq!(ask(&a, &["t", "in time"], "").0, 0);
     assert_eq!(std::fs::read_to_string(&file).expect("written"), "in time");
 }
@@ -208,7 +198,7 @@ fn streams_end_without_an_error_only_if_the_agent_leaves() {
         let mut answerer = Answerer::start(&a, &["t"], &["cat"]);
         let mut streams = ["events", "subscribe"].map(|name| Subscription::start(name, &a, &[]));
         a.signal(signal);
-        assert_eq!(end_of(&mut answerer.0, PATIENCE), Some(code), "{signal}");
+        assert_eq!(end_of(&mut answerer.child.0, PATIENCE), Some(code), "{signal}");
         assert_eq!(streams.each_mut().map(Subscription::end), [Some(code); 2], "{signal}");
     }
 }

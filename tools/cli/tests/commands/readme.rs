@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::support;
+use crate::support::file_in;
 
 /// A shell script that the test runs in place of cargo. It builds nothing, since the binary and the examples were built
 /// together with this test.
@@ -85,8 +86,7 @@ fn readme_commands_work_as_typed() {
     let release = dir.join("target/release");
     fs::create_dir_all(&release).expect("a folder of our own");
     symlink(bruit, release.join("bruit")).expect("a link in it");
-    let cargo = dir.join("cargo");
-    fs::write(&cargo, CARGO).expect("a file in it");
+    let cargo = file_in(&dir, "cargo", CARGO);
     fs::set_permissions(&cargo, fs::Permissions::from_mode(0o755)).expect("our own file");
     fs::write(dir.join("typed"), with_own_loopback_address(&typed)).expect("a file in it");
 

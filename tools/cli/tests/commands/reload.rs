@@ -8,10 +8,9 @@ use std::process::Stdio;
 
 use serde_json::json;
 
-use crate::service::Running;
-use crate::support::{Agent, Outcome, bruit, command, command_of, run, scratch, until};
+use crate::support::{Agent, Outcome, Running, bruit, command, command_of, run, scratch, until};
 
-fn text(path: &Path) -> &str {
+pub fn text(path: &Path) -> &str {
     path.to_str().expect("a plain path")
 }
 
@@ -71,7 +70,7 @@ fn a_service_reloads_while_no_seed_has_an_address() {
     let mut started = command(&["agent", "--name", "a", "--bind", "127.0.0.1:0", "--config", text(&file)]);
     started.arg("--control").arg(dir.join("other.sock")).stdin(Stdio::null()).stderr(Stdio::null());
     started.env("NOTIFY_SOCKET", dir.join("notify")).env("RUNTIME_DIRECTORY", &dir);
-    let _agent = Running(started.spawn().expect("the binary runs"));
+    let _agent = Running::start(&mut started);
     let ask = |command| bruit(&[command, "--control", text(&socket)], "");
     until("the socket of the service answers", || ask("top").code == 0);
     assert_eq!(ask("reload").stdout, "reloaded: join; other changes follow when a seed has an address\n");

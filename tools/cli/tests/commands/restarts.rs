@@ -3,7 +3,7 @@
 
 use std::net::UdpSocket;
 
-use crate::support::{Agent, TIMEOUT, command, scratch, until};
+use crate::support::{Agent, TIMEOUT, command, file_in, scratch, until};
 
 #[test]
 fn a_stopping_agent_hands_its_keys_to_a_restarted_seed() {
@@ -85,9 +85,8 @@ fn an_address_that_is_no_seed_any_more_gets_no_hellos() {
 #[test]
 fn a_restarted_founder_counts_its_former_cluster() {
     let dir = scratch("founder-waits");
-    let config = dir.join("slow.toml");
-    std::fs::write(&config, "[protocol]\nrevive_interval = \"10m\"\n").expect("a file");
-    let alone = Agent::start_with(&dir, "alone", &[], &["--config", config.to_str().expect("a plain path")]);
+    let config = file_in(&dir, "slow.toml", "[protocol]\nrevive_interval = \"10m\"\n");
+    let alone = Agent::start_with(&dir, "alone", &[], &["--config", &config]);
     for write in [&["set", "k", "v"][..], &["unset", "k"]] {
         let out = alone.ask(&[write, &["--wait", "100%", "--timeout", "200ms", "--json"]].concat());
         let held = &out.json()["held"];
@@ -107,7 +106,7 @@ fn a_restarted_founder_counts_its_former_cluster() {
     assert_eq!(b.ask(&["set", "color", "old", "--wait", "100%", "--timeout", TIMEOUT]).code, 0);
     let addr = a.addr.clone();
     drop(a);
-    let a = Agent::start_with(&dir, "a", &[], &["--bind", &addr, "--config", config.to_str().expect("a plain path")]);
+    let a = Agent::start_with(&dir, "a", &[], &["--bind", &addr, "--config", &config]);
     let held = &a.ask(&["set", "color", "new", "--wait", "100%", "--timeout", TIMEOUT, "--json"]).json()["held"];
     assert!(held["met"] == true && held["held"] == 2, "{held}");
     assert_eq!(b.ask(&["get", "color"]).stdout, "new\n");

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ fn subscriptions_outlast_pauses_of_the_agent() {
     assert_eq!(end_of(&mut shell, PATIENCE), Some(0));
     assert_eq!(topics_subscribed(&a), before);
     for listener in &mut listeners {
-        assert_eq!(listener.child.try_wait().expect("a child"), None, "it still listens");
+        assert_eq!(listener.child.0.try_wait().expect("a child"), None, "it still listens");
     }
 }
 
@@ -192,7 +192,7 @@ fn killed_listeners_lose_their_subscription() {
     let mut stays = Subscription::start("subscribe", &b, &["t"]);
     let mut killed = Subscription::start("subscribe", &b, &["of its own"]);
     until("two topics are subscribed to", || topics_subscribed(&b) == json!(2));
-    killed.child.kill().expect("our child");
+    killed.child.0.kill().expect("our child");
     killed.end();
     until("one topic is subscribed to", || topics_subscribed(&b) == json!(1));
     assert_eq!(a.ask(&["publish", "t", "x", "--class", "urgent"]).code, 0);
@@ -237,19 +237,13 @@ fn slow_listeners_get_a_loss_count() {
     assert_eq!(b.ask(&["info", "--json"]).json()["phase"], "joined", "the agent is unharmed");
 }
 
-/// Sends a signal to a child of this test.
-fn signal(child: &Child, name: &str) {
-    let status = std::process::Command::new("kill").args([name, &child.id().to_string()]).status();
-    assert!(status.expect("kill(1)").success());
-}
-
 #[test]
 fn paused_listeners_stay_subscribed() {
     const N: u64 = 4_000;
     let dir = scratch("rumor-paused");
     let [a, b] = pair_with(&dir, SMALL_BUFFER);
     let mut paused = Subscription::start("subscribe", &b, &["t"]);
-    signal(&paused.child, "-STOP");
+    paused.child.signal("STOP");
     let stopped = Instant::now();
     let stream = UnixStream::connect(&a.control).expect("the socket");
     let (mut publisher, mut answers) = (stream.try_clone().expect("a second end"), BufReader::new(stream).lines());
@@ -264,7 +258,7 @@ fn paused_listeners_stay_subscribed() {
     (0..N).for_each(|_| publish());
     // The pause is longer than the 5 s for which a client may leave an answer unread.
     std::thread::sleep(Duration::from_secs(7).saturating_sub(stopped.elapsed()));
-    signal(&paused.child, "-CONT");
+    paused.child.signal("CONT");
     let (mut heard, mut lost) = (0, 0);
     while heard + lost < N {
         let line = paused.next();

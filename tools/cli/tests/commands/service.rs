@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{Agent, PATIENCE, command, scratch, until};
+use crate::support::{Agent, PATIENCE, Running, command, scratch, until};
 
 #[test]
 fn events_run_a_program() {
@@ -80,33 +81,28 @@ fn the_service_starts_and_reloads_without_a_seed() {
     // The second seed has no address, and needs no name server to find that out.
     for (name, join) in [("a", silent.local_addr().expect("it is bound").to_string()), ("b", "no..name".to_owned())] {
         let [socket, config, control] = ["notify", "toml", "sock"].map(|ending| dir.join(name).with_extension(ending));
-        let systemd = UnixDatagram::bind(&socket).expect("a free path");
-        systemd.set_read_timeout(Some(PATIENCE)).expect("a good timeout");
-        let next = || {
-            let mut buf = [0; 1_024];
-            let len = systemd.recv(&mut buf).expect("a message");
-            String::from_utf8(buf[..len].to_vec()).expect("text")
-        };
+        let next = systemd(&socket);
         fs::write(&config, format!("join = [\"{join}\"]")).expect("a file");
         let mut started = command(&["agent", "--name", name, "--bind", "127.0.0.1:0", "--cluster", "test"]);
         started.arg("--config").arg(&config).arg("--control").arg(control).stdin(Stdio::null()).stderr(Stdio::null());
         started.env("NOTIFY_SOCKET", &socket).env("WATCHDOG_USEC", "600000");
-        let agent = Running(started.spawn().expect("the binary runs"));
+        let agent = Running::start(&mut started);
         until("the start is over", || next().starts_with("READY=1\nSTATUS=still joining"));
         until("it reports that it is healthy", || next() == "WATCHDOG=1\n");
         fs::write(&config, format!("join = [\"{}\"]", seed.addr)).expect("a file");
-        assert!(Command::new("kill").args(["-HUP", &agent.0.id().to_string()]).status().expect("kill(1)").success());
+        agent.signal("HUP");
         until("it joins through the new seed", || next().contains("STATUS=member of a cluster"));
     }
 }
 
-/// A process that is killed when this value is dropped.
-pub struct Running(pub std::process::Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // These calls fail only if the process has already ended.
-        let _ = (self.0.kill(), self.0.wait());
+/// Listens at `socket` as systemd does. Returns a function that waits for the next message.
+fn systemd(socket: &Path) -> impl Fn() -> String + use<> {
+    let systemd = UnixDatagram::bind(socket).expect("a free path");
+    systemd.set_read_timeout(Some(PATIENCE)).expect("a good timeout");
+    move || {
+        let mut buf = [0; 1_024];
+        let len = systemd.recv(&mut buf).expect("a message");
+        String::from_utf8(buf[..len].to_vec()).expect("text")
     }
 }
 
@@ -114,13 +110,7 @@ impl Drop for Running {
 fn systemd_is_told_of_the_state() {
     let dir = scratch("systemd");
     let socket = dir.join("notify");
-    let systemd = UnixDatagram::bind(&socket).expect("a free path");
-    systemd.set_read_timeout(Some(PATIENCE)).expect("a good timeout");
-    let next = || {
-        let mut buf = [0; 1_024];
-        let len = systemd.recv(&mut buf).expect("a message");
-        String::from_utf8(buf[..len].to_vec()).expect("text")
-    };
+    let next = systemd(&socket);
     let control = dir.join("bruit.sock").to_str().expect("a plain path").to_owned();
     let args = ["agent", "--name", "a", "--bind", "127.0.0.1:0", "--profile", "local", "--log-format", "json"];
     let mut started = command(&[&args[..], &["--control", &control]].concat());

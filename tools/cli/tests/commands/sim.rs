@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::support::{self, bruit, scratch};
+use crate::plan::number;
+use crate::support::{self, bruit, file_in, scratch};
 
 fn sim(args: &[&str]) -> Value {
     let out = bruit(&[&["sim"], args, &["--json"]].concat(), "");
@@ -10,10 +11,6 @@ fn sim(args: &[&str]) -> Value {
     let doc = out.json();
     assert_eq!((&doc["schema"], &doc["scenario"]), (&1.into(), &args[0].into()));
     doc
-}
-
-fn number(doc: &Value, path: &str) -> f64 {
-    doc.pointer(path).and_then(Value::as_f64).unwrap_or_else(|| panic!("{path} in {doc}"))
 }
 
 #[test]
@@ -328,9 +325,8 @@ fn sim_all_checks_arguments_first() {
         assert!(out.stderr.contains(name), "{name}: {}", out.stderr);
     }
     assert_eq!(bruit(&["sim", "all"], "").code, 2, "neither a folder nor --json");
-    let file = scratch("sim-no-folder").join("file");
-    std::fs::write(&file, "").expect("a file in our folder");
-    let out = bruit(&["sim", "all", "--only", "loss", "--out", file.to_str().expect("a plain path")], "");
+    let file = file_in(&scratch("sim-no-folder"), "file", "");
+    let out = bruit(&["sim", "all", "--only", "loss", "--out", &file], "");
     assert!(out.code == 1 && out.stderr.contains("name a folder that you may write to"), "{out:?}");
     assert!(!out.stderr.contains("bruit sim loss"), "before anything is played: {out:?}");
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{Agent, TIMEOUT, bruit, scratch};
+use crate::support::{Agent, TIMEOUT, bruit, file_in, scratch};
 
 #[test]
 fn minorities_know_their_standing() {
@@ -34,9 +34,8 @@ fn minorities_know_their_standing() {
 fn isolated_agents_know_it_before_they_declare_deaths() {
     let dir = scratch("isolated");
     // A busy machine takes long to suspect all others. With long suspicions, none of them ends before that.
-    let config = dir.join("patient.toml");
-    std::fs::write(&config, "[protocol]\nsuspicion_factor = 100\n").expect("a file");
-    let voters = ["--voters", "5", "--config", config.to_str().expect("a plain path")];
+    let config = file_in(&dir, "patient.toml", "[protocol]\nsuspicion_factor = 100\n");
+    let voters = ["--voters", "5", "--config", &config];
     let a = Agent::start_with(&dir, "a", &[], &voters);
     let others = ["b", "c", "d", "e"].map(|name| Agent::start_with(&dir, name, &[&a.addr], &voters));
     a.wait(&["--standing", "majority", "--members", "5"]);

@@ -7,16 +7,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, PATIENCE, Subscription, TIMEOUT, bruit, command, end_of, run, scratch, until};
+use crate::support::{Agent, Subscription, TIMEOUT, bruit, command, file_in, join_all, run, scratch, until};
 
 /// Starts three agents, the last one in another zone, and waits until they see each other.
 fn three(dir: &Path) -> [Agent; 3] {
-    let a = Agent::start_with(dir, "a", &[], &["--zone", "eu"]);
-    let b = Agent::start_with(dir, "b", &[&a.addr], &["--zone", "eu"]);
-    let c = Agent::start_with(dir, "c", &[&a.addr], &["--zone", "us"]);
-    let all = [a, b, c];
-    all.iter().for_each(|agent| agent.wait(&["--members", "3"]));
-    all
+    join_all(|name, seeds| Agent::start_with(dir, name, seeds, &["--zone", if name == "c" { "us" } else { "eu" }]))
 }
 
 /// Runs a command, asserts that it succeeds, and returns its output.
@@ -360,7 +355,7 @@ fn slow_watchers_resume_with_current_state() {
     let dir = scratch("state-slow");
     let [a, _b, _c] = three(&dir);
     let mut slow = Subscription::start("watch", &a, &[]);
-    slow.signal("STOP");
+    slow.child.signal("STOP");
     let stopped = Instant::now();
     let mut quick = Subscription::start("watch", &a, &["last"]);
     assert_eq!(quick.next()["event"], "current");
@@ -380,7 +375,7 @@ fn slow_watchers_resume_with_current_state() {
     assert_eq!(quick.next()["value"], "1", "a stopped watcher does not delay others");
     // A client may leave an answer unread for 5 s. This pause is longer.
     std::thread::sleep(Duration::from_millis(5_500).saturating_sub(stopped.elapsed()));
-    slow.signal("CONT");
+    slow.child.signal("CONT");
     let mut keys = std::collections::BTreeMap::new();
     let mut lost = 0;
     loop {
@@ -451,9 +446,8 @@ fn shared_keys_expire_unless_written_again() {
 #[test]
 fn values_longer_than_a_datagram_are_shared() {
     let dir = scratch("state-long");
-    let file = dir.join("long.toml");
-    std::fs::write(&file, "[limits]\nstate_value = 64000\nstate_bytes = 1000000\n").expect("a file");
-    let config = ["--config", file.to_str().expect("a path")];
+    let file = file_in(&dir, "long.toml", "[limits]\nstate_value = 64000\nstate_bytes = 1000000\n");
+    let config = ["--config", &file];
     let a = Agent::start_with(&dir, "a", &[], &config);
     let b = Agent::start_with(&dir, "b", &[&a.addr], &config);
     b.wait(&["--members", "2"]);
@@ -528,7 +522,7 @@ fn invalid_state_commands_are_explained() {
     // A watcher ends after `--count` changes.
     let mut counted = Subscription::start("watch", &a, &["n", "--count", "1"]);
     done(&a, &["set", "n", "--add", "1"]);
-    assert_eq!(end_of(&mut counted.child, PATIENCE), Some(0));
+    assert_eq!(counted.end(), Some(0));
 }
 
 #[test]

@@ -18,6 +18,10 @@ pub const TIMEOUT: &str = "280s";
 /// The longest time for which a test waits for a line in the log of an agent.
 const LOG_WAIT: Duration = Duration::from_secs(280);
 
+/// A configuration with which an agent sends hardly anything by itself, and declares nobody dead during a test.
+pub const SLOW: &str = "[protocol]\nprobe_interval = \"2m\"\ngossip_interval = \"2m\"\n\
+                        pause_to_forgive = \"3m\"\ndown_retention = \"10m\"\nrumor_retention = \"10m\"\n";
+
 /// The exit code and the output of a command.
 #[derive(Debug)]
 pub struct Outcome {
@@ -125,9 +129,58 @@ pub fn scratch(name: &str) -> PathBuf {
     dir
 }
 
+/// Writes a file into `dir`, and returns its path.
+pub fn file_in(dir: &Path, name: &str, text: &str) -> String {
+    let file = dir.join(name);
+    std::fs::write(&file, text).expect("our own file");
+    file.to_str().expect("a plain path").to_owned()
+}
+
+/// Sends the signal `name`, such as `TERM`, to all these processes at the same time.
+pub fn signal(name: &str, pids: impl IntoIterator<Item = u32>) {
+    let status =
+        Command::new("kill").arg(format!("-{name}")).args(pids.into_iter().map(|pid| pid.to_string())).status();
+    assert!(status.expect("kill(1)").success());
+}
+
+/// Reads a line with one JSON document.
+fn json_line(lines: &mut impl BufRead) -> Value {
+    let mut line = String::new();
+    lines.read_line(&mut line).expect("a line");
+    serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
+}
+
+/// A process that is killed when this value is dropped.
+pub struct Running(pub Child);
+
+impl Running {
+    pub fn start(command: &mut Command) -> Self {
+        Self(command.spawn().expect("the binary runs"))
+    }
+
+    /// Starts a process, and returns it with its standard output.
+    pub fn piped(command: &mut Command) -> (Self, BufReader<ChildStdout>) {
+        let mut child = Self::start(command.stdout(Stdio::piped()));
+        let lines = BufReader::new(child.0.stdout.take().expect("a pipe"));
+        (child, lines)
+    }
+
+    /// Sends the process the signal `name`, such as `TERM`.
+    pub fn signal(&self, name: &str) {
+        signal(name, [self.0.id()]);
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // These calls fail only if the process has already ended.
+        let _ = (self.0.kill(), self.0.wait());
+    }
+}
+
 /// A running agent. Dropping this value kills the agent.
 pub struct Agent {
-    child: Child,
+    child: Running,
     /// The path of the agent's control socket.
     pub control: String,
     /// The address that the agent advertises.
@@ -161,10 +214,9 @@ impl Agent {
 
     /// Starts an agent with this command, which must make it log JSON. `control` is the path of its control socket.
     pub fn run(mut command: Command, control: String) -> Self {
-        let mut child = command.stdout(Stdio::piped()).spawn().expect("the binary runs");
+        let (child, mut lines) = Running::piped(&mut command);
         // Close the descriptors that `command` holds for the child process, such as one end of a pseudo-terminal.
         drop(command);
-        let mut lines = BufReader::new(child.stdout.take().expect("a pipe"));
         // Only warnings about seeds come before the line `started`.
         let started = loop {
             let mut line = String::new();
@@ -172,10 +224,7 @@ impl Agent {
             match serde_json::from_str::<Value>(&line) {
                 Ok(started) if started["event"] == "started" => break started,
                 Ok(warning) if warning["message"].as_str().is_some_and(|text| text.starts_with("cannot resolve")) => {}
-                Ok(_) | Err(_) => {
-                    let _ = (child.kill(), child.wait());
-                    panic!("the agent has not started: {line:?}");
-                }
+                Ok(_) | Err(_) => panic!("the agent has not started: {line:?}"),
             }
         };
         let addr = started["addr"].as_str().expect("an address").to_owned();
@@ -184,25 +233,22 @@ impl Agent {
 
     /// Returns the process id of the agent.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.child.0.id()
     }
 
     /// Sends the agent the signal `name`, such as `TERM`.
     pub fn signal(&self, name: &str) {
-        let status = Command::new("kill").args([&format!("-{name}"), &self.pid().to_string()]).status();
-        assert!(status.expect("kill(1)").success());
+        self.child.signal(name);
     }
 
     /// Sends several agents a signal at the same time, so that none of them sees the others change first.
     pub fn signal_all(agents: &[Self], name: &str) {
-        let pids = agents.iter().map(|agent| agent.pid().to_string());
-        let status = Command::new("kill").arg(format!("-{name}")).args(pids).status();
-        assert!(status.expect("kill(1)").success());
+        signal(name, agents.iter().map(Self::pid));
     }
 
     /// Waits until the agent ends, and returns its exit code. Returns `None` after [`PATIENCE`].
     pub fn end(&mut self) -> Option<i32> {
-        end_of(&mut self.child, PATIENCE)
+        end_of(&mut self.child.0, PATIENCE)
     }
 
     /// Returns the next log line of the agent with this event, and skips the lines before it.
@@ -221,7 +267,7 @@ impl Agent {
 
     /// Lets `read` wait for the log. Kills the agent and panics if that takes longer than [`LOG_WAIT`].
     fn read_log<T>(&mut self, read: impl FnOnce(&mut dyn BufRead) -> T) -> T {
-        let (child, (done, is_done)) = (&mut self.child, mpsc::channel::<()>());
+        let (child, (done, is_done)) = (&mut self.child.0, mpsc::channel::<()>());
         std::thread::scope(|scope| {
             let watchdog = scope.spawn(move || {
                 is_done.recv_timeout(LOG_WAIT) == Err(mpsc::RecvTimeoutError::Timeout) && child.kill().is_ok()
@@ -247,24 +293,21 @@ impl Agent {
     }
 }
 
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // These calls fail only if the agent has already ended.
-        let _ = (self.child.kill(), self.child.wait());
-    }
-}
-
 /// Starts up to three agents, called `a`, `b` and `c`, and waits until they see each other.
 pub fn cluster<const N: usize>(dir: &Path) -> [Agent; N] {
-    let mut agents = Vec::new();
-    for i in 0..N {
-        let seeds: Vec<String> = agents.iter().take(1).map(|a: &Agent| a.addr.clone()).collect();
-        let seeds: Vec<&str> = seeds.iter().map(String::as_str).collect();
-        agents.push(Agent::start(dir, ["a", "b", "c"][i], &seeds));
-    }
-    let n = N.to_string();
-    agents.iter().for_each(|agent| agent.wait(&["--members", &n]));
-    agents.try_into().unwrap_or_else(|_| panic!("as many as were started"))
+    join_all(|name, seeds| Agent::start(dir, name, seeds))
+}
+
+/// Starts agents as [`cluster`] does, through `start`, which gets the name of each and its seeds.
+pub fn join_all<const N: usize>(start: impl Fn(&str, &[&str]) -> Agent) -> [Agent; N] {
+    let mut first: Option<String> = None;
+    let agents = std::array::from_fn(|nth| {
+        let agent = start(["a", "b", "c"][nth], first.as_deref().as_slice());
+        first.get_or_insert_with(|| agent.addr.clone());
+        agent
+    });
+    agents.iter().for_each(|agent| agent.wait(&["--members", &N.to_string()]));
+    agents
 }
 
 /// A client that speaks the protocol of the control socket directly.
@@ -285,9 +328,7 @@ impl Client {
     }
 
     pub fn line(&mut self) -> Value {
-        let mut line = String::new();
-        self.0.read_line(&mut line).expect("an answer");
-        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
+        json_line(&mut self.0)
     }
 
     pub fn ask(&mut self, request: &str) -> Value {
@@ -298,38 +339,28 @@ impl Client {
 
 /// A running `bruit subscribe --json` or `bruit watch --json` whose subscription has started.
 pub struct Subscription {
-    pub child: Child,
+    pub child: Running,
     pub lines: BufReader<ChildStdout>,
 }
 
 impl Subscription {
     pub fn start(name: &str, agent: &Agent, args: &[&str]) -> Self {
-        let args = [&[name, "--json", "--control", &agent.control], args].concat();
-        let mut child = command(&args).stdout(Stdio::piped()).spawn().expect("the binary runs");
-        let mut subscription = Self { lines: BufReader::new(child.stdout.take().expect("a pipe")), child };
+        Self::at(&agent.control, &[&[name], args].concat())
+    }
+
+    /// Runs a command that subscribes at the control socket `control`.
+    pub fn at(control: &str, args: &[&str]) -> Self {
+        let (child, lines) = Running::piped(&mut command(&[args, &["--json", "--control", control]].concat()));
+        let mut subscription = Self { child, lines };
         assert_eq!(subscription.next()["event"], "subscribed");
         subscription
     }
 
     pub fn next(&mut self) -> Value {
-        let mut line = String::new();
-        self.lines.read_line(&mut line).expect("a line");
-        serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line:?}"))
-    }
-
-    pub fn signal(&self, name: &str) {
-        let status = Command::new("kill").args([&format!("-{name}"), &self.child.id().to_string()]).status();
-        assert!(status.expect("kill(1)").success());
+        json_line(&mut self.lines)
     }
 
     pub fn end(&mut self) -> Option<i32> {
-        end_of(&mut self.child, PATIENCE)
-    }
-}
-
-impl Drop for Subscription {
-    fn drop(&mut self) {
-        // These calls fail only if the command has already ended.
-        let _ = (self.child.kill(), self.child.wait());
+        end_of(&mut self.child.0, PATIENCE)
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{self, bruit, command, run, scratch};
+use crate::support::{self, bruit, command, file_in, run, scratch};
 
 #[test]
 fn invalid_command_lines_exit_with_2() {
@@ -107,8 +107,7 @@ fn invalid_configurations_exit_with_5() {
 #[test]
 fn config_check_shows_values_and_origins() {
     let dir = scratch("check");
-    let file = dir.join("bruit.toml");
-    std::fs::write(&file, "zone = \"eu\"\n\n[protocol]\nhelpers = 2\n").expect("a file in our folder");
+    let file = file_in(&dir, "bruit.toml", "zone = \"eu\"\n\n[protocol]\nhelpers = 2\n");
     let mut check = command(&["config", "check", "--json", "--changed", "--name", "n", "--config"]);
     check.arg(&file).env("BRUIT_LEAVE_TIMEOUT", "7s").env("BRUIT_PROFIL", "wan");
     let doc = run(check, "").json();

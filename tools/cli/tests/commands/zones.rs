@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::keyring::{OLD, key_file, present_key};
-use crate::support::{Agent, TIMEOUT, bruit, scratch, until};
+use crate::support::{Agent, TIMEOUT, bruit, file_in, scratch, until};
 
 #[test]
 fn stopped_zones_are_unreachable_but_not_dead() {
@@ -82,9 +82,8 @@ fn wrong_zone_settings_are_explained() {
 #[test]
 fn links_to_zones_without_members_are_reported() {
     let dir = scratch("zone-links");
-    let config = dir.join("zones.toml");
-    std::fs::write(&config, "[zones]\nlinks = [\"eu us interval=30s\", \"eu ap\"]\n").expect("a file");
-    let more = |zone| ["--zone", zone, "--config", config.to_str().expect("a plain path")];
+    let config = file_in(&dir, "zones.toml", "[zones]\nlinks = [\"eu us interval=30s\", \"eu ap\"]\n");
+    let more = |zone| ["--zone", zone, "--config", &config];
     let a = Agent::start_with(&dir, "a", &[], &more("eu"));
     let _b = Agent::start_with(&dir, "b", &[&a.addr], &more("us"));
     a.wait(&["--members", "2"]);
