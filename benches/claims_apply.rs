@@ -17,8 +17,7 @@
 
 mod support;
 
-use std::hint::black_box;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bruit::{Rng, Span};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};

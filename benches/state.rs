@@ -41,7 +41,7 @@ impl Written {
     fn new() -> Self {
         let mut written = Self { cluster: Cluster::quiet(MEMBERS), round: 0 };
         let first = written.news();
-        written.take(&first);
+        written.cluster.time_each(&first);
         written
     }
 
