@@ -79,8 +79,8 @@ fn the_last_snapshot_is_written_however_a_node_is_ended() {
 #[test]
 fn a_confirmed_write_is_in_the_files() {
     let scratch = Scratch::new("confirmed");
-    let a = ready(&scratch.builder("first"));
-    let (b, c) = (ready(&scratch.builder("second").seed(a.addr())), ready(&plain("third").seed(a.addr())));
+    let a = ready(scratch.builder("first"));
+    let (b, c) = (ready(scratch.builder("second").seed(a.addr())), ready(plain("third").seed(a.addr())));
     until("all are members", || a.members().len() == 3);
     write(&a, "k", "v");
     assert_eq!(a.wait_stored(0.6, PATIENCE).expect("it runs").coverage.held, 2);
@@ -98,7 +98,7 @@ fn a_folder_is_refused_with_the_cause() {
     let scratch = Scratch::new("refused");
     let dir = scratch.0.join("owner");
     let refusal = |builder: Builder| -> StartError { builder.start().expect_err("the folder is refused") };
-    let node = ready(&scratch.builder("owner"));
+    let node = ready(scratch.builder("owner"));
     let error = refusal(scratch.builder("owner").loops(Loops::one_for_each_core()));
     assert!(matches!(error.folder_error(), Some(FolderError::InUse)));
     assert!(error.to_string().contains(&format!("{dir:?}: it is in use")), "{error}");
@@ -119,9 +119,9 @@ fn a_folder_is_refused_with_the_cause() {
 fn either_file_has_the_state_of_an_orderly_stop() {
     let scratch = Scratch::new("damaged");
     for file in FILES {
-        write(&ready(&scratch.builder("damaged")), "k", file);
+        write(&ready(scratch.builder("damaged")), "k", file);
         fs::write(scratch.0.join("damaged").join(file), "junk").expect("it is writable");
-        let node = ready(&scratch.builder("damaged"));
+        let node = ready(scratch.builder("damaged"));
         assert_eq!(read(&node, "damaged", "k"), Some(file.into()));
         assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file }));
         assert_eq!(fs::read(scratch.0.join(format!("damaged/{file}.damaged"))).expect("it is kept"), b"junk");
@@ -134,9 +134,9 @@ fn a_disk_that_fails_from_the_start_stops_nothing() {
     // Unlike missing permissions, a folder in place of the new file also stops the superuser.
     let obstacle = scratch.0.join("failing/state.new");
     fs::create_dir_all(&obstacle).expect("it is writable");
-    let node = ready(&scratch.builder("failing"));
+    let node = ready(scratch.builder("failing"));
     write(&node, "k", "v");
-    assert_eq!(read(&ready(&plain("peer").seed(node.addr())), "failing", "k"), Some(b"v".into()));
+    assert_eq!(read(&ready(plain("peer").seed(node.addr())), "failing", "k"), Some(b"v".into()));
     until("a notice", || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { os_error: Some(_), .. })));
     let storage = node.storage().expect("it has a folder");
     assert!(storage.is_failing && storage.failures > 0 && storage.last_error.is_some() && storage.stored_at.is_none());
@@ -150,7 +150,7 @@ fn a_disk_that_fails_from_the_start_stops_nothing() {
 #[test]
 fn a_folder_that_was_removed_is_made_again() {
     let scratch = Scratch::new("removed");
-    let node = ready(&scratch.builder("removed"));
+    let node = ready(scratch.builder("removed"));
     fs::rename(scratch.0.join("removed"), scratch.0.join("moved")).expect("it is writable");
     write(&node, "k", "v");
     assert_eq!(node.wait_stored(1.0, PATIENCE).expect("it runs").coverage.held, 1);
@@ -218,7 +218,7 @@ fn a_file_of_absurd_size_is_damaged() {
     let file = fs::File::options().write(true).open(scratch.0.join("absurd").join(FILES[0])).expect("it was written");
     // The file is sparse on Unix.
     file.set_len(if cfg!(unix) { 1 << 40 } else { 100 << 20 }).expect("it is writable");
-    let node = ready(&scratch.builder("absurd"));
+    let node = ready(scratch.builder("absurd"));
     assert_eq!(read(&node, "absurd", "k"), Some(b"absurd".into()));
     assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file: FILES[0] }));
 }
@@ -233,7 +233,7 @@ fn either_lock_excludes_a_second_node() {
     let scratch = Scratch::new("locks");
     let dir = scratch.0.join("locks");
     for path in [dir.clone(), dir.join("lock")] {
-        let node = ready(&scratch.builder("locks"));
+        let node = ready(scratch.builder("locks"));
         let status = Command::new("flock").arg("--nonblock").arg(&path).arg("true").status().expect("flock(1)");
         assert_eq!(status.code(), Some(1), "{path:?}");
         drop(node);
