@@ -7,6 +7,7 @@ mod bulk;
 mod busy;
 mod clocks;
 mod continued;
+mod fold_restarts;
 mod folds;
 mod full;
 mod gone;

@@ -91,10 +91,6 @@ pub struct Cluster {
     writes: u8,
     proposals: u8,
     verdicts: u8,
-    /// The writes that a process has not passed to its successor, and those that have reached a member after a pledge
-    /// of their era. Only the checker looks at these.
-    orphaned: Writes,
-    late: Writes,
 }
 
 impl Folds {
@@ -111,15 +107,10 @@ impl Folds {
                 node
             });
             let ((made, network, formers), snapshot) = (Default::default(), Some(Snapshot::default()));
-            let [now, writes, proposals, verdicts, orphaned, late] = [0; 6];
-            Cluster { nodes, made, network, first, snapshot, formers, now, writes, proposals, verdicts, orphaned, late }
+            let [now, writes, proposals, verdicts] = [0; 4];
+            Cluster { nodes, made, network, first, snapshot, formers, now, writes, proposals, verdicts }
         };
         (0..if self.bounds.restarts > 0 { HOSTS } else { 1 }).map(start).collect()
-    }
-
-    /// Returns the writes whose loss is no violation in this search.
-    pub fn excused(&self, cluster: &Cluster) -> Writes {
-        if self.gap == Some(Gap::OrphanedWrite) { 0 } else { cluster.orphaned & cluster.late }
     }
 
     fn may_restart(&self, cluster: &Cluster) -> bool {
@@ -129,8 +120,7 @@ impl Folds {
     /// Adds the steps that are possible next.
     pub fn list_steps(&self, cluster: &Cluster, steps: &mut Vec<Step>) {
         for (host, node) in cluster.nodes.iter().enumerate() {
-            let is_next = self.may_restart(cluster) && (host == cluster.first || !cluster.formers.is_empty());
-            if is_next && (cluster.do_others_know_each_other(host) || self.gap == Some(Gap::ForgottenJoiner)) {
+            if self.may_restart(cluster) && (host == cluster.first || !cluster.formers.is_empty()) {
                 steps.push(Step::Restart { host, from_disk: false });
                 let has_snapshot = node.has_disk && cluster.snapshot.is_some();
                 steps.extend(has_snapshot.then_some(Step::Restart { host, from_disk: true }));
@@ -195,12 +185,7 @@ impl Folds {
                 nodes[host].store.writes |= 1 << (4 * nodes[host].store.ended_era + u32::from(cluster.writes));
                 cluster.writes += 1;
             }
-            Step::TakeWrite { host, write } => {
-                nodes[host].store.writes |= write;
-                let mut pledges = nodes[host].votes.pledges().iter();
-                let is_late = pledges.any(|pledge| pledge.is_checked && up_to(pledge.proposal.era()) & write != 0);
-                cluster.late |= if is_late && self.bounds.restarts > 0 { write } else { 0 };
-            }
+            Step::TakeWrite { host, write } => nodes[host].store.writes |= write,
             Step::Timer { host } => self.fire_timer(&mut cluster, host),
             Step::Receive { host, message } => self.receive(&mut cluster, host, message),
             Step::Install { host, checkpoint } => {
@@ -219,6 +204,13 @@ impl Folds {
             }
             Step::Meet { host, peer } if self.has(Fault::NewProcessIgnored) && nodes[host].peers[peer].is_up => {
                 nodes[host].peers[peer].boot = nodes[peer].boot;
+            }
+            Step::Meet { host, peer } if self.has(Fault::FormerVoteAssumed) => {
+                let (slot, request) = (nodes[host].slot_of(peer), nodes[host].votes.request(None));
+                if let Some(Request { proposal, .. }) = request {
+                    nodes[host].votes.on_vote(slot, Vote { proposal, waits_for: None });
+                }
+                nodes[host].meet(peer, before.nodes[peer].boot);
             }
             Step::Meet { host, peer } => nodes[host].meet(peer, before.nodes[peer].boot),
             Step::Restart { host, from_disk } => cluster.restart(host, from_disk),
@@ -345,13 +337,6 @@ impl PartialEq for Cluster {
 }
 
 impl Cluster {
-    /// Whether each member on the other two hosts is listed by the other one, or that has not joined yet.
-    fn do_others_know_each_other(&self, host: usize) -> bool {
-        let [a, b] = [1, 2].map(|offset| &self.nodes[(host + offset) % HOSTS]);
-        let knows = |node: &Node, other: &Node| node.peers[other.host].boot == other.boot;
-        !a.is_member || !b.is_member || knows(a, b) && knows(b, a)
-    }
-
     fn send(&mut self, host: usize, proposal: LogId, body: Body) {
         let message = Message { from: host as u8, boot: self.nodes[host].boot, proposal, body };
         if let Err(index) = self.network.binary_search(&message) {
@@ -371,7 +356,6 @@ impl Cluster {
         } else if has_disk {
             self.snapshot = None;
         }
-        self.orphaned |= store.writes & !node.store.writes;
         self.formers.push(Former { host, boot, writes: store.writes });
         self.nodes[host] = node;
     }

@@ -20,8 +20,8 @@ const CONTAINED: &str = "a checkpoint contains each write of its eras that a pro
 const PLEDGED: &str = "each member has pledged a checkpoint, or has gone beyond it";
 const FOLDS: &str = "a checkpoint with all writes is made";
 
-fn is_contained(folds: &Folds, cluster: &Cluster) -> bool {
-    let held = cluster.nodes.iter().fold(0, |all, node| all | node.store.writes) & !folds.excused(cluster);
+fn is_contained(_: &Folds, cluster: &Cluster) -> bool {
+    let held = cluster.nodes.iter().fold(0, |all, node| all | node.store.writes);
     cluster.made.iter().all(|(id, writes)| held & up_to(id.era()) & !writes == 0)
 }
 
@@ -116,10 +116,11 @@ fn each_planted_fault_loses_a_write() {
     for (fault, bounds) in [
         (Fault::LogsNotCompared, CALM),
         (Fault::EraNotEnded, CALM),
-        (Fault::AbsencesHidden, VERDICT),
+        (Fault::AbsencesHidden, Bounds { verdicts: 2, ..CALM }),
         (Fault::MembersNotCompared, RESTART),
         (Fault::NothingInherited, RESTART),
         (Fault::NewProcessIgnored, RESTART),
+        (Fault::FormerVoteAssumed, RESTART),
         (Fault::DiskNotAwaited, DISK),
     ] {
         find_loss(Folds { bounds, fault: Some(fault), gap: None });
@@ -129,7 +130,5 @@ fn each_planted_fault_loses_a_write() {
 /// Once a gap is closed, this fails. Then delete the gap, so that all searches include its histories.
 #[test]
 fn each_known_gap_loses_a_write() {
-    for (gap, restarts) in [(Gap::OrphanedWrite, 1), (Gap::UnnoticedSuccessor, 1), (Gap::ForgottenJoiner, 2)] {
-        find_loss(Folds { bounds: Bounds { restarts, ..CALM }, fault: None, gap: Some(gap) });
-    }
+    find_loss(Folds { bounds: RESTART, fault: None, gap: Some(Gap::UnnoticedSuccessor) });
 }

@@ -33,6 +33,8 @@ pub enum Fault {
     NothingInherited,
     /// The leader is not told that a process has come up, so the vote of its predecessor counts.
     NewProcessIgnored,
+    /// The leader is told that each process has voted before it was replaced, so it repeats no proposal.
+    FormerVoteAssumed,
 }
 
 /// A kind of history in which the engine drops a write. `README.md` describes each.
@@ -40,8 +42,4 @@ pub enum Fault {
 pub enum Gap {
     /// A seed lists the joiner's predecessor as up, and the joiner's introduction is lost.
     UnnoticedSuccessor,
-    /// A seed restarts before the third member has heard of its joiner.
-    ForgottenJoiner,
-    /// A write reaches a member after its pledge, and a process that held it ends without passing it to its successor.
-    OrphanedWrite,
 }

@@ -3,6 +3,10 @@
 //! The leader asks in rounds. The *cutoff* is the time at which all members that are up have pledged. The leader waits
 //! only for members that became absent before the cutoff. All others have pledged, or have inherited a pledge when
 //! they joined. So a fold ends even under constant churn.
+//!
+//! A vote shows the voter's logs only at that moment. A write that reaches it later comes from a process that has not
+//! voted yet, and whose own vote would reveal the write. If such a process may have ended, the proposal is *doubtful*.
+//! When all have confirmed it, the leader repeats it under a new id, so that all compare their logs again.
 
 use super::{Input, Output, Pledge, Request, View, Vote, Votes};
 use crate::bounded::MemberSlot;
@@ -14,6 +18,9 @@ use crate::types::{Instant, NodeId, Span};
 const SLOW_ROUND: u32 = 4;
 /// The maximum number of successive rounds in which the leader asks only the members that have not agreed yet.
 const QUICK_ROUNDS: u32 = 32;
+/// The maximum number of doubtful proposals that a leader repeats in one fold. While restarts overlap, all are doubtful.
+/// A write escapes a repetition only if it moves on once more, from another process that then ends without a vote.
+const REPEATS_MAX: u8 = 2;
 /// A member assumes that the leader of a compaction has failed if no request comes for this many settle times.
 pub(super) const SILENCE: u32 = 3 * SLOW_ROUND;
 /// Before a member leads a compaction, it waits a while for each member with a lower id, but for at most this many.
@@ -24,6 +31,8 @@ const NOTICE_PAUSE: Span = Span::secs(60);
 /// The answer of a member to the checkpoint that this node has proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Answer {
+    /// No member has been up in this slot since the proposal.
+    Vacant,
     None,
     /// The member has agreed, but waits for an unreachable member that may have further writes.
     Waiting,
@@ -46,7 +55,21 @@ pub(super) struct Proposal {
     logs: u64,
     totals: u64,
     members: u64,
-    pub cutoff: Option<Instant>,
+    cutoff: Option<Instant>,
+    /// Whether this node knew of an absent process when it made the proposal.
+    had_absences: bool,
+    /// Whether a process that may have further writes may have been replaced before its vote.
+    is_doubtful: bool,
+    /// The number of doubtful proposals that were repeated before this one.
+    repeats: u8,
+}
+
+impl Proposal {
+    /// See [`Votes::on_member_return`]. The member may be back as another process.
+    pub fn on_member_return(&mut self, since: Instant) {
+        self.cutoff.take_if(|cutoff| *cutoff >= since);
+        self.is_doubtful |= self.had_absences && self.cutoff.is_none();
+    }
 }
 
 /// The pace at which the leader asks and reports. No vote counts more or less because of it.
@@ -97,7 +120,8 @@ impl Votes {
     pub fn on_member_change(&mut self, up: Option<MemberSlot>) {
         let Some(leading) = &mut self.leading else { return };
         if let Some(slot) = up {
-            self.answers[slot.index()] = Answer::None;
+            let former = core::mem::replace(&mut self.answers[slot.index()], Answer::None);
+            leading.proposal.is_doubtful |= former == Answer::None;
         }
         leading.rounds.count = 0;
     }
@@ -146,19 +170,22 @@ impl Votes {
         output: &mut Output,
     ) -> Option<Leading> {
         let Input { now, settle_time, ref view, .. } = *input;
-        let Proposal { id, versions: proposed, .. } = leading.proposal;
+        let Proposal { id, versions: proposed, is_doubtful, repeats, .. } = leading.proposal;
         let is_confirmed = self.count_votes(input, &mut leading, output) && output.is_pledge_safe(input.disk);
         let is_due = is_confirmed || now.since(leading.rounds.digests_at) >= settle_time / 2;
         let versions = if is_due { view.versions_digest(id.era()) } else { Some(proposed) };
-        if is_confirmed && versions == Some(proposed) {
+        let is_agreed = is_confirmed && versions == Some(proposed);
+        // All members that are up have answered, so a missing answer is that of a member that has gone.
+        let is_repeated = is_agreed && repeats < REPEATS_MAX && (is_doubtful || self.answers.contains(&Answer::None));
+        if is_agreed && !is_repeated {
             output.make = Some(id);
             return None;
         }
-        if versions.is_some_and(|versions| versions != proposed) {
+        if is_repeated || versions.is_some_and(|versions| versions != proposed) {
             let notice_from = leading.rounds.notice_from;
             leading = self.propose(input, id.era(), new_id, output)?;
-            leading.rounds.notice_from = notice_from;
-        } else if is_due && leading.rounds.missing_votes > 0 {
+            (leading.rounds.notice_from, leading.proposal.repeats) = (notice_from, repeats + u8::from(is_repeated));
+        } else if is_due && (leading.rounds.missing_votes > 0 || self.answers.contains(&Answer::Waiting)) {
             leading.proposal.logs = view.logs_digest(id.era()).unwrap_or(leading.proposal.logs);
             (leading.proposal.totals, leading.rounds.digests_at) = (view.totals_digest(id), now);
         }
@@ -197,10 +224,23 @@ impl Votes {
             output.end_era = Some(id);
         }
         output.store = true;
-        self.answers.fill(Answer::None);
+        self.answers.fill(Answer::Vacant);
+        for slot in view.up() {
+            self.answers[slot.index()] = Answer::None;
+        }
         let missing_votes = view.up().len() as u32;
         Some(Leading {
-            proposal: Proposal { id, versions, logs, totals: view.totals_digest(id), members: 0, cutoff: None },
+            proposal: Proposal {
+                id,
+                versions,
+                logs,
+                totals: view.totals_digest(id),
+                members: 0,
+                cutoff: None,
+                had_absences: view.absent_before(now).is_some(),
+                is_doubtful: false,
+                repeats: 0,
+            },
             rounds: Rounds {
                 digests_at: now,
                 slow_at: now,
@@ -216,6 +256,7 @@ impl Votes {
         let (Leading { proposal, rounds }, answers, view) = (leading, &self.answers, &input.view);
         let with = |answer| view.up().iter().copied().filter(move |slot| answers[slot.index()] == answer);
         let (silent, is_anyone_waiting) = (with(Answer::None).next(), with(Answer::Waiting).next().is_some());
+        debug_assert!(with(Answer::Vacant).next().is_none(), "each member that comes up is reported");
         rounds.missing_votes = with(Answer::None).count() as u32;
         if silent.is_none() {
             proposal.cutoff.get_or_insert(input.now);
@@ -233,7 +274,7 @@ impl Votes {
     /// Whether the present round includes the member at `slot`.
     pub fn asks(&self, slot: MemberSlot) -> bool {
         self.leading.as_ref().is_some_and(|Leading { rounds, .. }| match self.answers[slot.index()] {
-            Answer::None => true,
+            Answer::Vacant | Answer::None => true,
             Answer::Waiting => rounds.is_slow || rounds.count == 1,
             Answer::Confirmed => rounds.is_slow,
         })
@@ -264,13 +305,15 @@ impl Votes {
         let leading = self.leading.as_mut().filter(|leading| leading.proposal.id == vote.proposal);
         let Some(Leading { proposal, rounds }) = leading else { return Tally::Late };
         rounds.awaited = vote.waits_for.or(rounds.awaited);
+        // This node will not see how an absence ends of which only the voter knows.
+        proposal.is_doubtful |= vote.waits_for.is_some() && !proposal.had_absences;
         let new = if vote.waits_for.is_some() { Answer::Waiting } else { Answer::Confirmed };
         match (core::mem::replace(&mut self.answers[slot.index()], new), new) {
             // The member for which this voter waited may be back. Reset the cutoff time, so that the leader waits for
             // that member again if it fails before voting.
             (Answer::Waiting, Answer::Confirmed) => proposal.cutoff = None,
             (Answer::None, _) => rounds.missing_votes = rounds.missing_votes.saturating_sub(1),
-            (Answer::Waiting | Answer::Confirmed, _) => return Tally::Recorded,
+            (Answer::Vacant | Answer::Waiting | Answer::Confirmed, _) => return Tally::Recorded,
         }
         if rounds.missing_votes == 0 && rounds.next_slot.is_none() { Tally::Complete } else { Tally::Recorded }
     }

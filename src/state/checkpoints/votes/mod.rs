@@ -153,9 +153,11 @@ impl Votes {
     /// Handles the return of a member that has been absent since `since`. Resets the cutoffs from that time on, so that
     /// the fold waits for the member again if it fails before voting.
     pub fn on_member_return(&mut self, since: Instant) {
-        let own = self.leading.as_mut().map(|leading| &mut leading.proposal.cutoff);
-        for cutoff in self.pledges.cutoffs().chain(own) {
+        for cutoff in self.pledges.cutoffs() {
             cutoff.take_if(|cutoff| *cutoff >= since);
+        }
+        if let Some(leading) = &mut self.leading {
+            leading.proposal.on_member_return(since);
         }
     }
 }

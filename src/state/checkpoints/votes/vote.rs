@@ -24,10 +24,12 @@ impl Votes {
         if request.members != input.view.members_digest() || !can_fold {
             return output;
         }
+        // A return resets the cutoff. It may have brought writes of a process that the leader never sees.
+        let is_settled = self.pledges.find(proposal).is_some_and(|pledge| pledge.is_checked && pledge.cutoff.is_some());
+        if !is_settled && !self.has_same_logs(input, request) {
+            return output;
+        }
         if !self.has_checked(proposal) {
-            if !self.has_same_logs(input, request) {
-                return output;
-            }
             let pledge = Pledge { proposal, leader: from.boot, number: request.number, cutoff: None, is_checked: true };
             self.pledges.add(pledge, input.installed);
             output.store = true;
