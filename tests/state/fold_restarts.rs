@@ -94,18 +94,18 @@ fn a_fold_succeeds_while_restarts_overlap() {
     for seed in 1..=3 {
         let (mut world, hosts) = with_former_writers::<8>(seed);
         let (leader, turn) = (hosts[0], |nth: usize| hosts[1 + nth % 7]);
-        let folded_at = (0..60).find(|nth| {
+        let has_folded = (0..60).any(|nth| {
             world.crash(turn(nth + 2), Death::Silent);
-            if *nth >= 2 {
-                restart(&mut world, turn(*nth), leader);
+            if nth >= 2 {
+                restart(&mut world, turn(nth), leader);
             }
-            if *nth == 2 {
+            if nth == 2 {
                 fill(&mut world, leader);
             }
             world.run_for(Span::secs(1));
             checkpoints(&world, leader) > 0
         });
-        assert!(folded_at.is_some(), "seed {seed}");
+        assert!(has_folded, "seed {seed}");
     }
 }
 
@@ -122,10 +122,25 @@ fn hide_successor(world: &mut Cluster, [a, b, c]: [HostId; 3]) {
 }
 
 #[test]
-fn a_fold_waits_for_a_successor_whose_seed_has_restarted() {
+fn a_fold_waits_for_a_successor_that_only_its_seed_has_seen() {
     for seed in 1..=2 {
+        let (mut world, hosts) = with_former_writers(seed);
+        hide_successor(&mut world, hosts);
+        world.meddle(None);
+        world.run_for(VOTING);
+        expect_nothing_dropped(&mut world, &hosts);
+    }
+}
+
+#[test]
+fn a_fold_waits_for_a_successor_whose_seed_has_restarted() {
+    for (seed, has_voted) in [(1, false), (2, false), (1, true), (2, true)] {
         let (mut world, hosts @ [a, b, _]) = with_former_writers(seed);
         hide_successor(&mut world, hosts);
+        if has_voted {
+            world.meddle(None);
+            world.run_for(VOTING / 2);
+        }
         restart(&mut world, b, a);
         world.meddle(None);
         world.run_for(VOTING);

@@ -6,7 +6,7 @@ use arrayvec::ArrayVec;
 use bruit::Span;
 
 use crate::node::{Facts, HOSTS, Node, Store, Tick, Writes, process, up_to};
-use crate::search::{Bounds, Fault, Gap};
+use crate::search::{Bounds, Fault};
 use crate::state::store::LogId;
 use crate::votes::{Disk, Input, Pledge, Request, Vote};
 
@@ -15,8 +15,6 @@ use crate::votes::{Disk, Input, Pledge, Request, Vote};
 pub struct Folds {
     pub bounds: Bounds,
     pub fault: Option<Fault>,
-    /// The gap that the search includes. It leaves out the other ones.
-    pub gap: Option<Gap>,
 }
 
 /// One step of a history.
@@ -284,7 +282,7 @@ impl Folds {
         }
     }
 
-    /// The joiner gets the notes and the members of the seed. The seed waits for it, unless it lists the name as up.
+    /// The joiner gets the notes and the members of the seed. The seed waits for it.
     fn join(&self, cluster: &mut Cluster, host: usize, seed: usize) {
         let (from, node) = (cluster.nodes[seed].clone(), &mut cluster.nodes[host]);
         if !self.has(Fault::NothingInherited) {
@@ -298,12 +296,11 @@ impl Folds {
             }
         }
         node.is_member = true;
-        let (boot, seed) = (node.boot, &mut cluster.nodes[seed]);
-        if !seed.peers[host].is_up && seed.peers[host].absent_since.is_none() {
+        let known = &mut cluster.nodes[seed].peers[host];
+        let since = if known.is_up { &mut known.succeeded_at } else { &mut known.absent_since };
+        if since.is_none() && !(known.is_up && self.has(Fault::SuccessorUnnoticed)) {
             cluster.now += 1;
-            seed.peers[host].absent_since = Some(cluster.now);
-        } else if seed.peers[host].is_up && self.gap != Some(Gap::UnnoticedSuccessor) {
-            seed.meet(host, boot);
+            *since = Some(cluster.now);
         }
     }
 

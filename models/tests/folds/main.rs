@@ -12,7 +12,7 @@ mod votes;
 use bruit as types;
 use cluster::{Cluster, Folds, Step};
 use node::{Node, up_to};
-use search::{Bounds, Fault, Gap};
+use search::{Bounds, Fault};
 use stand_ins::{bounded, state};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
@@ -68,9 +68,9 @@ const VERDICT: Bounds = Bounds { verdicts: 1, ..CALM };
 const RESTART: Bounds = Bounds { restarts: 1, ..CALM };
 const DISK: Bounds = Bounds { has_disk: true, ..RESTART };
 
-/// Visits every state outside the gaps. Fails with the steps that break a promise.
+/// Visits every state. Fails with the steps that break a promise.
 fn explore(bounds: Bounds) {
-    let checker = Folds { bounds, fault: None, gap: None }.checker();
+    let checker = Folds { bounds, fault: None }.checker();
     let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
     checker.assert_properties();
     println!("{} states with {bounds:?}", checker.unique_state_count());
@@ -80,7 +80,7 @@ fn explore(bounds: Bounds) {
 fn find_loss(folds: Folds) {
     let checker = folds.checker().finish_when(HasDiscoveries::AnyOf([CONTAINED].into())).spawn_bfs().join();
     let path = checker.discovery(CONTAINED).unwrap_or_else(|| panic!("no write is lost in {folds:?}"));
-    println!("a write is lost with {:?} and {:?}:", folds.fault, folds.gap);
+    println!("a write is lost with {:?}:", folds.fault);
     path.into_actions().iter().for_each(|step| println!("    {step:?}"));
 }
 
@@ -121,14 +121,9 @@ fn each_planted_fault_loses_a_write() {
         (Fault::NothingInherited, RESTART),
         (Fault::NewProcessIgnored, RESTART),
         (Fault::FormerVoteAssumed, RESTART),
+        (Fault::SuccessorUnnoticed, RESTART),
         (Fault::DiskNotAwaited, DISK),
     ] {
-        find_loss(Folds { bounds, fault: Some(fault), gap: None });
+        find_loss(Folds { bounds, fault: Some(fault) });
     }
-}
-
-/// Once a gap is closed, this fails. Then delete the gap, so that all searches include its histories.
-#[test]
-fn each_known_gap_loses_a_write() {
-    find_loss(Folds { bounds: RESTART, fault: None, gap: Some(Gap::UnnoticedSuccessor) });
 }

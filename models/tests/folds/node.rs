@@ -30,6 +30,14 @@ pub struct Peer {
     pub boot: u8,
     pub is_up: bool,
     pub absent_since: Option<Tick>,
+    /// The time at which a joiner has asked for the members while its predecessor was up. No notes pass this on.
+    pub succeeded_at: Option<Tick>,
+}
+
+impl Peer {
+    fn awaited_since(self) -> Option<Tick> {
+        self.absent_since.into_iter().chain(self.succeeded_at).min()
+    }
 }
 
 /// The part of a process that a snapshot stores, besides the pledges.
@@ -114,9 +122,9 @@ impl Node {
 
     /// Lists a process as up. This ends the absence of its host.
     pub fn meet(&mut self, host: usize, boot: u8) {
-        let former = std::mem::replace(&mut self.peers[host], Peer { boot, is_up: true, absent_since: None });
+        let former = std::mem::replace(&mut self.peers[host], Peer { boot, is_up: true, ..Peer::default() });
         self.votes.on_member_change(Some(self.slot_of(host)));
-        if let Some(since) = former.absent_since {
+        if let Some(since) = former.awaited_since() {
             self.votes.on_member_return(instant(since));
         }
     }
@@ -148,7 +156,7 @@ impl View for Facts {
 
     /// Names the same member for all absences, since the name goes only into reports.
     fn absent_before(&self, cutoff: Instant) -> Option<NodeId> {
-        let mut absences = self.peers.iter().filter_map(|peer| peer.absent_since);
+        let mut absences = self.peers.iter().filter_map(|peer| peer.awaited_since());
         absences.any(|since| instant(since) <= cutoff).then_some(NodeId::from_u64(u64::MAX))
     }
 

@@ -1,4 +1,4 @@
-//! The choices that define a search: its bounds, a planted fault, and a known gap.
+//! The choices that define a search: its bounds, and a planted fault.
 
 /// How much may happen in one history.
 #[derive(Clone, Copy, Debug)]
@@ -35,11 +35,6 @@ pub enum Fault {
     NewProcessIgnored,
     /// The leader is told that each process has voted before it was replaced, so it repeats no proposal.
     FormerVoteAssumed,
-}
-
-/// A kind of history in which the engine drops a write. `README.md` describes each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Gap {
-    /// A seed lists the joiner's predecessor as up, and the joiner's introduction is lost.
-    UnnoticedSuccessor,
+    /// A seed does not wait for a joiner whose predecessor it lists as up.
+    SuccessorUnnoticed,
 }

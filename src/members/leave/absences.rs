@@ -24,9 +24,24 @@ const ABSENCES_MAX: usize = 1_024;
 pub(in crate::members) struct Absence {
     id: NodeId,
     since: Instant,
-    /// The boot id and the [hash of the address](hash_of) of the missing process, if known. Then the wait for it ends only
-    /// when this instance, or another at this address, comes up.
-    process: Option<(BootId, u64)>,
+    /// If the process is known, the wait for it ends only when this instance, or another at its address, comes up.
+    process: Option<Process>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Process {
+    boot: BootId,
+    /// The [hash](hash_of) of the address.
+    addr: u64,
+    /// Whether it has begun to join while its predecessor at this address was up. Only this node's folds wait for it.
+    /// Others would learn only the name, and take the predecessor for its return.
+    is_successor: bool,
+}
+
+impl Absence {
+    fn is_successor(&self) -> bool {
+        self.process.is_some_and(|process| process.is_successor)
+    }
 }
 
 /// Returns a hash of an address. Addresses are only compared here, and the hash takes a quarter of their memory.
@@ -66,11 +81,15 @@ impl Absences {
         since: Instant,
         process: Option<(BootId, SocketAddr)>,
     ) {
-        let process = process.map(|(boot, addr)| (boot, hash_of(addr)));
+        let up = table.find(id).filter(|slot| table.get(*slot).state.is_up());
+        let process = process.map(|(boot, addr)| {
+            let is_successor = up.is_some_and(|slot| table.get(slot).boot != boot && table.addr(slot) == addr);
+            Process { boot, addr: hash_of(addr), is_successor }
+        });
         let list = &mut self.list;
         list.retain(|absence| cx.now() < absence.since + cx.params.down_retention);
-        let is_up = table.find(id).is_some_and(|slot| process.is_none() && table.get(slot).state.is_up());
-        if is_up || list.iter().any(|absence| absence.id == id && (process.is_none() || absence.process == process)) {
+        let covers = |known: &Absence| known.process == process || process.is_none() && !known.is_successor();
+        if up.is_some() && process.is_none() || list.iter().any(|known| known.id == id && covers(known)) {
             return;
         }
         if list.len() < list.capacity() {
@@ -94,8 +113,9 @@ impl Absences {
     pub(in crate::members) fn note_return(&mut self, table: &Table, slot: MemberSlot) -> Option<Instant> {
         let (member, mut earliest) = (table.get(slot), None::<Instant>);
         self.list.retain(|absence| {
-            let is_back = absence.id == member.id
-                && absence.process.is_none_or(|(boot, addr)| boot == member.boot || addr == hash_of(table.addr(slot)));
+            let is_at_slot =
+                |process: Process| process.boot == member.boot || process.addr == hash_of(table.addr(slot));
+            let is_back = absence.id == member.id && absence.process.is_none_or(is_at_slot);
             if is_back {
                 earliest = Some(earliest.map_or(absence.since, |earliest| earliest.min(absence.since)));
             }
@@ -107,11 +127,12 @@ impl Absences {
     /// Stops waiting for a member that has left or was removed. With `boot`, its other known instances are still
     /// awaited.
     pub(in crate::members) fn note_left(&mut self, id: NodeId, boot: Option<BootId>) {
-        let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|((absent, _), boot)| absent == boot);
+        let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|(absent, boot)| absent.boot == boot);
         self.list.retain(|absence| absence.id != id || !has_left(absence));
     }
 
     /// Returns the processes that have been absent for less than `down_retention`, each with the time at which it went.
+    /// Leaves out [successors](Process::is_successor).
     pub(crate) fn absent<'a>(
         &'a self,
         cx: &'a Context,
@@ -121,7 +142,8 @@ impl Absences {
         let down = roster.down().iter().map(|slot| table.get(*slot));
         let dead =
             down.filter(|member| member.state == State::Dead).map(|member| (member.id, member.settles_or_down_at));
-        let listed = self.list.iter().map(|absence| (absence.id, absence.since));
+        let listed =
+            self.list.iter().filter(|absence| !absence.is_successor()).map(|absence| (absence.id, absence.since));
         let is_removed =
             |(id, since): &(NodeId, Instant)| self.removed.iter().any(|(other, at)| other == id && since <= at);
         dead.filter(move |dead| !is_removed(dead))
@@ -140,7 +162,11 @@ impl Absences {
     ) -> Option<NodeId> {
         // `unlisted` has only the latest time, so it may also represent absences from before `cutoff`.
         let unlisted = self.unlisted.filter(|(_, since)| cx.now() < cutoff.min(*since) + cx.params.down_retention);
-        self.absent(cx, table, roster).find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
+        let is_awaited =
+            |absence: &&Absence| absence.is_successor() && cx.now() < absence.since + cx.params.down_retention;
+        let successors = self.list.iter().filter(is_awaited).map(|absence| (absence.id, absence.since));
+        let mut absent = self.absent(cx, table, roster).chain(successors);
+        absent.find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
     }
 
     /// Waits for a missing process that this node's seed has reported. With `stands_for_more`, it represents several.
@@ -156,11 +182,8 @@ impl Absences {
 
     /// Whether any process that may hold unseen writes is missing, apart from a joiner at this address.
     pub(crate) fn has_absent_besides(&self, cx: &Context, table: &Table, roster: &Roster, joiner: SocketAddr) -> bool {
-        let is_joiner = |id| {
-            self.list
-                .iter()
-                .any(|absence| absence.id == id && absence.process.is_some_and(|(_, addr)| addr == hash_of(joiner)))
-        };
+        let is_there = |process: Process| process.addr == hash_of(joiner);
+        let is_joiner = |id| self.list.iter().any(|absence| absence.id == id && absence.process.is_some_and(is_there));
         self.absent(cx, table, roster).any(|(id, _)| !is_joiner(id))
     }
 
@@ -212,6 +235,24 @@ mod tests {
             absences.note(&fx.cx, &fx.table, id(1), at(0), Some((boot(instance), addr(address))));
             assert_eq!(absences.note_return(&fx.table, MemberSlot::new(1)), ends.then_some(at(0)), "{why}");
             assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).count(), usize::from(!ends), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_successor_is_awaited_but_not_passed_on() {
+        let cases = [
+            (9, 1, false, "it has the address of the member that is up"),
+            (9, 9, true, "it runs elsewhere"),
+            (1, 1, true, "it is the member itself, which is being displaced"),
+        ];
+        for (instance, address, is_passed_on, why) in cases {
+            let mut fx = Fixture::new(Phase::Joined, 1);
+            let mut absences = Absences::new(&fx.cx.params.limits);
+            absences.note(&fx.cx, &fx.table, id(1), at(0), Some((boot(instance), addr(address))));
+            assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).count(), usize::from(is_passed_on), "{why}");
+            assert_eq!(absences.absent_before(&fx.cx, &fx.table, &fx.roster, at(0)), Some(id(1)), "{why}");
+            fx.set_now(at(0) + fx.cx.params.down_retention);
+            assert_eq!(absences.absent_before(&fx.cx, &fx.table, &fx.roster, at(0)), None, "{why}");
         }
     }
 

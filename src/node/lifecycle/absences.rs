@@ -15,9 +15,10 @@ impl Node {
     pub(in crate::node) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
         self.members.join.on_page_request(&mut self.cx, sender, raw)?;
         // A node whose name is taken may retry for ever, so do not record it. If it gets the name, the compaction of
-        // shared keys waits for the name's former holder.
+        // shared keys waits for the name's former holder. Of two processes at one address, the later one has the name.
+        let table = &self.members.table;
         let is_taken =
-            self.members.table.find(sender.id).is_some_and(|slot| self.members.table.get(slot).state.is_up());
+            table.find(sender.id).is_some_and(|slot| table.get(slot).state.is_up() && table.addr(slot) != sender.addr);
         if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
             self.members.note_absence(&self.cx, sender.id, self.cx.now(), Some((sender.boot, sender.addr)));
         }
