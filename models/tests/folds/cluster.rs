@@ -6,7 +6,7 @@ use arrayvec::ArrayVec;
 use bruit::Span;
 
 use crate::node::{Facts, HOSTS, Node, Store, Tick, Writes, process, up_to};
-use crate::search::{Bounds, Fault, Gap};
+use crate::search::{Bounds, Fault};
 use crate::state::store::LogId;
 use crate::votes::{Disk, Input, Pledge, Request, Vote};
 
@@ -15,8 +15,6 @@ use crate::votes::{Disk, Input, Pledge, Request, Vote};
 pub struct Folds {
     pub bounds: Bounds,
     pub fault: Option<Fault>,
-    /// The gap that the search includes. It leaves out the other ones.
-    pub gap: Option<Gap>,
 }
 
 /// One step of a history.
@@ -91,10 +89,6 @@ pub struct Cluster {
     writes: u8,
     proposals: u8,
     verdicts: u8,
-    /// The writes that a process has not passed to its successor, and those that have reached a member after a pledge
-    /// of their era. Only the checker looks at these.
-    orphaned: Writes,
-    late: Writes,
 }
 
 impl Folds {
@@ -111,15 +105,10 @@ impl Folds {
                 node
             });
             let ((made, network, formers), snapshot) = (Default::default(), Some(Snapshot::default()));
-            let [now, writes, proposals, verdicts, orphaned, late] = [0; 6];
-            Cluster { nodes, made, network, first, snapshot, formers, now, writes, proposals, verdicts, orphaned, late }
+            let [now, writes, proposals, verdicts] = [0; 4];
+            Cluster { nodes, made, network, first, snapshot, formers, now, writes, proposals, verdicts }
         };
         (0..if self.bounds.restarts > 0 { HOSTS } else { 1 }).map(start).collect()
-    }
-
-    /// Returns the writes whose loss is no violation in this search.
-    pub fn excused(&self, cluster: &Cluster) -> Writes {
-        if self.gap == Some(Gap::OrphanedWrite) { 0 } else { cluster.orphaned & cluster.late }
     }
 
     fn may_restart(&self, cluster: &Cluster) -> bool {
@@ -129,8 +118,7 @@ impl Folds {
     /// Adds the steps that are possible next.
     pub fn list_steps(&self, cluster: &Cluster, steps: &mut Vec<Step>) {
         for (host, node) in cluster.nodes.iter().enumerate() {
-            let is_next = self.may_restart(cluster) && (host == cluster.first || !cluster.formers.is_empty());
-            if is_next && (cluster.do_others_know_each_other(host) || self.gap == Some(Gap::ForgottenJoiner)) {
+            if self.may_restart(cluster) && (host == cluster.first || !cluster.formers.is_empty()) {
                 steps.push(Step::Restart { host, from_disk: false });
                 let has_snapshot = node.has_disk && cluster.snapshot.is_some();
                 steps.extend(has_snapshot.then_some(Step::Restart { host, from_disk: true }));
@@ -195,12 +183,7 @@ impl Folds {
                 nodes[host].store.writes |= 1 << (4 * nodes[host].store.ended_era + u32::from(cluster.writes));
                 cluster.writes += 1;
             }
-            Step::TakeWrite { host, write } => {
-                nodes[host].store.writes |= write;
-                let mut pledges = nodes[host].votes.pledges().iter();
-                let is_late = pledges.any(|pledge| pledge.is_checked && up_to(pledge.proposal.era()) & write != 0);
-                cluster.late |= if is_late && self.bounds.restarts > 0 { write } else { 0 };
-            }
+            Step::TakeWrite { host, write } => nodes[host].store.writes |= write,
             Step::Timer { host } => self.fire_timer(&mut cluster, host),
             Step::Receive { host, message } => self.receive(&mut cluster, host, message),
             Step::Install { host, checkpoint } => {
@@ -219,6 +202,13 @@ impl Folds {
             }
             Step::Meet { host, peer } if self.has(Fault::NewProcessIgnored) && nodes[host].peers[peer].is_up => {
                 nodes[host].peers[peer].boot = nodes[peer].boot;
+            }
+            Step::Meet { host, peer } if self.has(Fault::FormerVoteAssumed) => {
+                let (slot, request) = (nodes[host].slot_of(peer), nodes[host].votes.request(None));
+                if let Some(Request { proposal, .. }) = request {
+                    nodes[host].votes.on_vote(slot, Vote { proposal, waits_for: None });
+                }
+                nodes[host].meet(peer, before.nodes[peer].boot);
             }
             Step::Meet { host, peer } => nodes[host].meet(peer, before.nodes[peer].boot),
             Step::Restart { host, from_disk } => cluster.restart(host, from_disk),
@@ -292,7 +282,7 @@ impl Folds {
         }
     }
 
-    /// The joiner gets the notes and the members of the seed. The seed waits for it, unless it lists the name as up.
+    /// The joiner gets the notes and the members of the seed. The seed waits for it.
     fn join(&self, cluster: &mut Cluster, host: usize, seed: usize) {
         let (from, node) = (cluster.nodes[seed].clone(), &mut cluster.nodes[host]);
         if !self.has(Fault::NothingInherited) {
@@ -306,12 +296,11 @@ impl Folds {
             }
         }
         node.is_member = true;
-        let (boot, seed) = (node.boot, &mut cluster.nodes[seed]);
-        if !seed.peers[host].is_up && seed.peers[host].absent_since.is_none() {
+        let known = &mut cluster.nodes[seed].peers[host];
+        let since = if known.is_up { &mut known.succeeded_at } else { &mut known.absent_since };
+        if since.is_none() && !(known.is_up && self.has(Fault::SuccessorUnnoticed)) {
             cluster.now += 1;
-            seed.peers[host].absent_since = Some(cluster.now);
-        } else if seed.peers[host].is_up && self.gap != Some(Gap::UnnoticedSuccessor) {
-            seed.meet(host, boot);
+            *since = Some(cluster.now);
         }
     }
 
@@ -345,13 +334,6 @@ impl PartialEq for Cluster {
 }
 
 impl Cluster {
-    /// Whether each member on the other two hosts is listed by the other one, or that has not joined yet.
-    fn do_others_know_each_other(&self, host: usize) -> bool {
-        let [a, b] = [1, 2].map(|offset| &self.nodes[(host + offset) % HOSTS]);
-        let knows = |node: &Node, other: &Node| node.peers[other.host].boot == other.boot;
-        !a.is_member || !b.is_member || knows(a, b) && knows(b, a)
-    }
-
     fn send(&mut self, host: usize, proposal: LogId, body: Body) {
         let message = Message { from: host as u8, boot: self.nodes[host].boot, proposal, body };
         if let Err(index) = self.network.binary_search(&message) {
@@ -371,7 +353,6 @@ impl Cluster {
         } else if has_disk {
             self.snapshot = None;
         }
-        self.orphaned |= store.writes & !node.store.writes;
         self.formers.push(Former { host, boot, writes: store.writes });
         self.nodes[host] = node;
     }

@@ -12,7 +12,7 @@ mod votes;
 use bruit as types;
 use cluster::{Cluster, Folds, Step};
 use node::{Node, up_to};
-use search::{Bounds, Fault, Gap};
+use search::{Bounds, Fault};
 use stand_ins::{bounded, state};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
@@ -20,8 +20,8 @@ const CONTAINED: &str = "a checkpoint contains each write of its eras that a pro
 const PLEDGED: &str = "each member has pledged a checkpoint, or has gone beyond it";
 const FOLDS: &str = "a checkpoint with all writes is made";
 
-fn is_contained(folds: &Folds, cluster: &Cluster) -> bool {
-    let held = cluster.nodes.iter().fold(0, |all, node| all | node.store.writes) & !folds.excused(cluster);
+fn is_contained(_: &Folds, cluster: &Cluster) -> bool {
+    let held = cluster.nodes.iter().fold(0, |all, node| all | node.store.writes);
     cluster.made.iter().all(|(id, writes)| held & up_to(id.era()) & !writes == 0)
 }
 
@@ -68,9 +68,9 @@ const VERDICT: Bounds = Bounds { verdicts: 1, ..CALM };
 const RESTART: Bounds = Bounds { restarts: 1, ..CALM };
 const DISK: Bounds = Bounds { has_disk: true, ..RESTART };
 
-/// Visits every state outside the gaps. Fails with the steps that break a promise.
+/// Visits every state. Fails with the steps that break a promise.
 fn explore(bounds: Bounds) {
-    let checker = Folds { bounds, fault: None, gap: None }.checker();
+    let checker = Folds { bounds, fault: None }.checker();
     let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
     checker.assert_properties();
     println!("{} states with {bounds:?}", checker.unique_state_count());
@@ -80,7 +80,7 @@ fn explore(bounds: Bounds) {
 fn find_loss(folds: Folds) {
     let checker = folds.checker().finish_when(HasDiscoveries::AnyOf([CONTAINED].into())).spawn_bfs().join();
     let path = checker.discovery(CONTAINED).unwrap_or_else(|| panic!("no write is lost in {folds:?}"));
-    println!("a write is lost with {:?} and {:?}:", folds.fault, folds.gap);
+    println!("a write is lost with {:?}:", folds.fault);
     path.into_actions().iter().for_each(|step| println!("    {step:?}"));
 }
 
@@ -116,20 +116,14 @@ fn each_planted_fault_loses_a_write() {
     for (fault, bounds) in [
         (Fault::LogsNotCompared, CALM),
         (Fault::EraNotEnded, CALM),
-        (Fault::AbsencesHidden, VERDICT),
+        (Fault::AbsencesHidden, Bounds { verdicts: 2, ..CALM }),
         (Fault::MembersNotCompared, RESTART),
         (Fault::NothingInherited, RESTART),
         (Fault::NewProcessIgnored, RESTART),
+        (Fault::FormerVoteAssumed, RESTART),
+        (Fault::SuccessorUnnoticed, RESTART),
         (Fault::DiskNotAwaited, DISK),
     ] {
-        find_loss(Folds { bounds, fault: Some(fault), gap: None });
-    }
-}
-
-/// Once a gap is closed, this fails. Then delete the gap, so that all searches include its histories.
-#[test]
-fn each_known_gap_loses_a_write() {
-    for (gap, restarts) in [(Gap::OrphanedWrite, 1), (Gap::UnnoticedSuccessor, 1), (Gap::ForgottenJoiner, 2)] {
-        find_loss(Folds { bounds: Bounds { restarts, ..CALM }, fault: None, gap: Some(gap) });
+        find_loss(Folds { bounds, fault: Some(fault) });
     }
 }

@@ -1,4 +1,4 @@
-//! The choices that define a search: its bounds, a planted fault, and a known gap.
+//! The choices that define a search: its bounds, and a planted fault.
 
 /// How much may happen in one history.
 #[derive(Clone, Copy, Debug)]
@@ -33,15 +33,8 @@ pub enum Fault {
     NothingInherited,
     /// The leader is not told that a process has come up, so the vote of its predecessor counts.
     NewProcessIgnored,
-}
-
-/// A kind of history in which the engine drops a write. `README.md` describes each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Gap {
-    /// A seed lists the joiner's predecessor as up, and the joiner's introduction is lost.
-    UnnoticedSuccessor,
-    /// A seed restarts before the third member has heard of its joiner.
-    ForgottenJoiner,
-    /// A write reaches a member after its pledge, and a process that held it ends without passing it to its successor.
-    OrphanedWrite,
+    /// The leader is told that each process has voted before it was replaced, so it repeats no proposal.
+    FormerVoteAssumed,
+    /// A seed does not wait for a joiner whose predecessor it lists as up.
+    SuccessorUnnoticed,
 }
