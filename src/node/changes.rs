@@ -8,10 +8,15 @@ use crate::state::{EVERY_MISSING_MEMBER, MemberRequests};
 
 impl Node {
     /// Reports the membership changes to the other components. Usually there are none.
+    #[inline]
     pub(super) fn report_changes(&mut self) {
-        if self.members.changes.noted().is_empty() {
-            return;
+        if !self.members.changes.noted().is_empty() {
+            self.report_noted_changes();
         }
+    }
+
+    #[inline(never)]
+    fn report_noted_changes(&mut self) {
         let now = self.cx.now();
         let noted = self.members.changes.noted().len();
         if let Some(snapshots) = &mut self.snapshots {
@@ -78,10 +83,15 @@ impl Node {
     }
 
     /// Carries out the membership changes that the replicated state has requested, such as the end of joining.
+    #[inline]
     pub(super) fn serve_state_requests(&mut self) {
-        if self.states.requests.is_empty() {
-            return;
+        if !self.states.requests.is_empty() {
+            self.serve_waiting_requests();
         }
+    }
+
+    #[cold]
+    fn serve_waiting_requests(&mut self) {
         let MemberRequests { raise_above, copied, removed } = core::mem::take(&mut self.states.requests);
         for id in removed {
             if id == EVERY_MISSING_MEMBER {

@@ -69,6 +69,7 @@ struct Records {
 
 impl Records {
     /// Returns the time to live of an entry in milliseconds (0 for none), its key, and its value.
+    #[inline]
     fn content(&self, slot: EntrySlot) -> (u32, &[u8], &[u8]) {
         let entry = &self.entries[slot.index()];
         debug_assert!(entry.is_held(), "a superseded entry has no key and no value");
