@@ -26,7 +26,7 @@ fn lose(world: &mut Cluster, is_lost: impl Fn(&Passing<'_>) -> bool + Send + 'st
 
 /// Returns members in the order of their ids, so the first one leads folds. Former processes have added 8 to `n`.
 fn with_former_writers<const N: usize>(seed: u64) -> (Cluster, [HostId; N]) {
-    let (mut world, mut hosts) = cluster(seed, N as u32);
+    let (mut world, mut hosts) = small_stores(seed, N as u32);
     hosts.sort_by_key(|host| world.id(*host));
     add_and_restart(&mut world, hosts[2], hosts[0], 8);
     world.run_for(Span::secs(10));
