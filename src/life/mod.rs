@@ -82,7 +82,7 @@ impl Life {
 
     /// Whether the node is a member, or a leaving one, that has stopped waiting for the keys of its cluster.
     pub const fn has_caught_up(&self) -> bool {
-        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.is_ready())
+        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.has_caught_up())
     }
 
     /// Returns the progress of a member that is not leaving.

@@ -6,6 +6,10 @@
 //! already. So it first waits until former members would have contacted it (`members/repair/reconnect.rs`). A joiner
 //! whose seed is new and has no state waits too, since that seed may be such a founder. Every wait is bounded.
 //!
+//! The result is [`Life::has_caught_up`](super::Life::has_caught_up), on which folds and the checks of ages depend too. A
+//! condition that only programs should see belongs in `Node::is_ready`, which also demands that the node has the
+//! cluster's key. `Handle::is_ready` also waits until the node knows where rumors begin.
+//!
 //! The times here are multiples of `revive_interval`, which is called `interval`.
 
 use crate::types::{Instant, NodeId, Span};
@@ -31,7 +35,7 @@ fn founder_wait(interval: Span) -> Span {
 pub(crate) struct Source {
     /// A member that should hold the whole state: the source of this node's copy or, if this node has founded a
     /// cluster, a member that has run for longer. Other members may have joined through this node, and lack the same
-    /// entries.
+    /// entries. When a membership begins, it is set exactly if the node has joined through a seed.
     pub witness: Option<NodeId>,
     /// Until when the seed would wait to be found by an existing cluster, if it had founded a new one at its start.
     seed_waits_until: Option<Instant>,
@@ -111,7 +115,7 @@ impl Readiness {
         Self { source, stage: Stage::CatchingUp { since: Instant::EARLIEST } }
     }
 
-    pub const fn is_ready(&self) -> bool {
+    pub const fn has_caught_up(&self) -> bool {
         matches!(self.stage, Stage::Ready)
     }
 
@@ -178,9 +182,15 @@ impl Readiness {
         stalled >= patience || waited >= interval * CATCH_UP_MAX
     }
 
+    /// Whether the state is complete. `has_agreed` says that a member has had the same fingerprint. If this node has
+    /// founded the cluster and all joiners have gone again, no state can be missing either.
+    pub const fn is_complete(&self, has_agreed: bool, is_alone: bool) -> bool {
+        has_agreed || is_alone && self.source.witness.is_none()
+    }
+
     /// Stops waiting for an existing cluster, and compares the state from the time `since` on.
     pub fn catch_up_from(&mut self, since: Instant) -> Next {
-        debug_assert!(!self.is_ready(), "a member stays ready");
+        debug_assert!(!self.has_caught_up(), "a member stays ready");
         self.stage = Stage::CatchingUp { since };
         Next::CompareFrom(since)
     }

@@ -7,7 +7,7 @@ use bruit::Span;
 use bruit::sim::{Death, Fate, HostId, Passing};
 use bruit::wire::{Kind, Section};
 
-use super::folds::{add, add_and_restart, checkpoints, cluster, dropped, heal, restart};
+use super::folds::{add, add_and_restart, checkpoints, dropped, heal, restart, small_stores};
 use super::shared::{all_see, seen};
 use super::support::Cluster;
 

@@ -18,7 +18,7 @@ fn surveys_find_who_holds_a_write() {
     let all = world.run_until(Span::secs(10), |w| coverage(w).held == 60);
     assert!(all.is_some_and(|took| took < Span::secs(4)), "{:?}", coverage(&world));
     assert!(!coverage(&world).running);
-    // The survey repeats its questions until all members hold the write, and then stops.
+    // The survey repeats its questions only to members that lack the write.
     assert!(coverage(&world).asked < 60 * 12, "{:?}", coverage(&world));
     let asked = coverage(&world).asked;
     world.run_for(Span::secs(2));

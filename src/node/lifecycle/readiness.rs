@@ -125,10 +125,10 @@ impl Node {
     fn catch_up(&mut self, since: Instant) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
         let (waited, stalled) = (now.since(since), now.since(since.max(self.states.sync.repaired_at())));
-        // If this node has founded the cluster and all joiners have gone again, no state can be missing.
-        let is_left_alone = self.cx.life.source().witness.is_none() && self.members.roster.up_count() == 1;
-        let is_complete = self.states.peer_check.take_agreed().is_some() || is_left_alone;
-        if is_complete || self.readiness().is_some_and(|readiness| readiness.gives_up(interval, waited, stalled)) {
+        let Some(&mut readiness) = self.readiness() else { return };
+        let has_agreed = self.states.peer_check.take_agreed().is_some();
+        let is_complete = readiness.is_complete(has_agreed, self.members.roster.up_count() == 1);
+        if is_complete || readiness.gives_up(interval, waited, stalled) {
             if !is_complete {
                 self.cx.notify(Notice::StateIncomplete { waited });
             }

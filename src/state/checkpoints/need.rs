@@ -1,8 +1,8 @@
 //! Decides whether a fold is needed, and up to which era.
 //!
 //! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
-//! the store is three quarters full, or has refused an entry. It covers the oldest eras, enough of them to free half of
-//! the reclaimable entries. The [votes](super::votes) decide which member then leads it.
+//! the store is filled to [`FOLD_AT_PERCENT`], has `limits.state_owners` logs, or has refused an entry. It covers the
+//! oldest eras, enough of them to free half of the reclaimable entries. The [votes](super::votes) decide who leads it.
 
 use super::kept::totals_to_keep;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
@@ -12,6 +12,8 @@ use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, is_set};
 use crate::state::store::{LogId, LogKind, Store};
 
+/// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so.
+const FOLD_AT_PERCENT: u64 = 75;
 /// A compaction must free at least one in this many entries, unless writes are being refused.
 const GAIN_PART: u32 = 16;
 
@@ -47,7 +49,7 @@ impl Need {
             Change::Other => self.has_changed = true,
         }
         let is_due = self.has_changed || self.has_refused || self.stored.saturating_mul(2) >= store.len() / GAIN_PART;
-        is_due && (is_waiting || store.has_shared_keys() && (self.has_refused || is_short_of_room(store, limits)))
+        is_due && (is_waiting || store.has_shared_keys() && (self.has_refused || may_need_fold(store, limits)))
     }
 
     /// If the store needs a fold, returns the era up to which it should cover logs. `is_finished` says whether a log
@@ -61,7 +63,7 @@ impl Need {
         kept: &mut Marks<LogSlot>,
     ) -> Option<u32> {
         let (store, has_refused) = (keys.store, core::mem::take(self).has_refused);
-        if !has_refused && !is_short_of_room(store, limits) {
+        if !has_refused && !may_need_fold(store, limits) {
             return None;
         }
         count_gains(keys, is_finished, gains, kept);
@@ -86,18 +88,19 @@ pub(super) fn log_to_evict(keys: Reader<'_>, id: LogId) -> Option<LogSlot> {
     covered.min_by_key(|log| (keys.held_in(*log).next().is_some(), id_of(log).era()))
 }
 
-/// Whether three quarters of any limit are used, or the store has `limits.state_owners` logs.
-fn is_short_of_room(store: &Store, limits: &Limits) -> bool {
+/// Whether the store is filling, or has so many logs that a fold may be worth it for their sake.
+fn may_need_fold(store: &Store, limits: &Limits) -> bool {
     is_filling(store, limits) || store.log_count() >= limits.state_owners
 }
 
+/// Whether the entries, their bytes or the logs have reached [`FOLD_AT_PERCENT`] of their limit.
 fn is_filling(store: &Store, limits: &Limits) -> bool {
     let uses = [
         (store.len() as usize, limits.state_keys as usize),
         (store.bytes_used(), limits.state_bytes as usize),
         (store.log_count() as usize, Store::own_logs_max(limits)),
     ];
-    uses.iter().any(|(used, max)| used * 4 >= max * 3)
+    uses.iter().any(|(used, max)| *used as u64 * 100 >= *max as u64 * FOLD_AT_PERCENT)
 }
 
 /// Returns the era up to which a fold should cover logs, if one is worth it. `gains` has the number of entries that

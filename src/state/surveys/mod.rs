@@ -138,14 +138,10 @@ impl States {
 
     /// Returns the progress of the last survey.
     pub(crate) fn coverage(&self, cx: &Context, members: &Members) -> Option<Coverage> {
-        let &Stamp { owner, life, version } = self.survey.logs().first()?;
-        let others = surveyed_slots(members).filter(|slot| self.survey.has_confirmed(*slot)).count();
-        let held = others as u32 + u32::from(self.own_status() == Status::Confirmed);
         let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
-        debug_assert!(held <= of);
-        let running = held < of && self.survey.is_running() && cx.phase() != Phase::Left;
-        let (asked, settle) = (self.survey.sent(), members.timing.settle);
-        Some(Coverage { owner, life, version, held, of, asked, running, settle })
+        let coverage = self.survey.coverage(self.own_status(), surveyed_slots(members), of, members.timing.settle)?;
+        // A node that has left runs no timer that could end the survey.
+        Some(Coverage { running: coverage.running && cx.phase() != Phase::Left, ..coverage })
     }
 
     /// Returns the other members that are up, each with its answer to the last survey.

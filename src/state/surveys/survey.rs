@@ -89,7 +89,8 @@ pub struct Coverage {
     pub of: u32,
     /// The number of datagrams in which this survey has asked members. Each answer is one datagram, too.
     pub asked: u64,
-    /// Whether this node still asks the members that have not confirmed yet that they hold the writes.
+    /// Whether this node still asks the members that have not confirmed yet that they hold the writes. It is `false` while
+    /// all have confirmed, and `true` again if a member joins before the survey has ended.
     pub running: bool,
     /// The age from which on fingerprints include a write. Two equal fingerprints do not show whether both nodes hold a
     /// younger write.
@@ -146,18 +147,23 @@ impl Survey {
         }
     }
 
-    pub(super) fn is_running(&self) -> bool {
-        self.request.is_some_and(|request| request.is_running)
+    /// Returns the progress. `others` are the other members that are up, and `of` is the number that should confirm.
+    pub(super) fn coverage(
+        &self,
+        own: Status,
+        others: impl Iterator<Item = MemberSlot>,
+        of: u32,
+        settle: Span,
+    ) -> Option<Coverage> {
+        let SurveyRequest { write: Stamp { owner, life, version }, sent, is_running, .. } = self.request?;
+        let held = others.filter(|slot| self.has_confirmed(*slot)).count() as u32 + u32::from(own == Status::Confirmed);
+        debug_assert!(held <= of);
+        Some(Coverage { owner, life, version, held, of, asked: sent, running: is_running && held < of, settle })
     }
 
     /// Returns the logs that the members should hold, each up to a version.
     pub(super) fn logs(&self) -> &[Stamp] {
         &self.logs
-    }
-
-    /// Returns the number of requests that were sent.
-    pub(super) fn sent(&self) -> u64 {
-        self.request.map_or(0, |request| request.sent)
     }
 
     /// Whether members confirm only the writes that they have on disk.
@@ -335,6 +341,10 @@ mod tests {
         survey
     }
 
+    fn coverage_of(survey: &Survey, of: u32) -> Coverage {
+        survey.coverage(Status::Confirmed, [PEER].into_iter(), of, Span::ZERO).expect("it has begun")
+    }
+
     fn holding(complete: u64) -> Progress {
         Progress { complete, ..Progress::default() }
     }
@@ -375,16 +385,26 @@ mod tests {
     fn rounds_are_bounded_in_size_and_number() {
         let mut survey = begun(false);
         assert!(survey.ask_round(300, |_| Some(true), |_, _| true));
-        assert_eq!(survey.sent(), 1 + ASKED_PER_INTERVAL as u64);
+        assert_eq!(coverage_of(&survey, 2).asked, 1 + ASKED_PER_INTERVAL as u64);
         assert!((3..INTERVALS_MAX).all(|_| survey.ask_round(300, |_| None, |_, _| true)));
-        assert!(!survey.ask_round(300, |_| None, |_, _| true) && !survey.is_running());
+        assert!(!survey.ask_round(300, |_| None, |_, _| true) && !coverage_of(&survey, 2).running);
     }
 
     #[test]
-    fn an_answer_still_counts_after_the_end() {
-        let mut survey = begun(false);
-        survey.end();
-        survey.on_answer(Some(PEER), NONCE, &holding(7));
-        assert!(!survey.is_running() && survey.has_confirmed(PEER));
+    fn a_survey_runs_while_a_member_has_yet_to_confirm() {
+        for (complete, of, is_ended, expected, reason) in [
+            (6, 2, false, (1, true), "the member lacks the write"),
+            (7, 2, false, (2, false), "all have confirmed"),
+            (7, 3, false, (2, true), "another member has joined"),
+            (7, 3, true, (2, false), "an answer still counts after the end"),
+        ] {
+            let mut survey = begun(false);
+            if is_ended {
+                survey.end();
+            }
+            survey.on_answer(Some(PEER), NONCE, &holding(complete));
+            let Coverage { held, running, .. } = coverage_of(&survey, of);
+            assert_eq!((held, running), expected, "{reason}");
+        }
     }
 }
