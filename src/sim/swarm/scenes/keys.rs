@@ -22,7 +22,7 @@ impl Scenes<'_> {
         self.wait(CALM_INTERVALS / 2);
         self.write_among(&self.members.clone(), 3);
         let has_folders = u32::from(self.features.has_folders());
-        let scenes: [Weighted<Self>; 12] = [
+        let scenes: [Weighted<Self>; 13] = [
             (3, Self::writers_come_and_go),
             (5, Self::two_sides),
             (1, Self::one_name_on_two_sides),
@@ -35,6 +35,7 @@ impl Scenes<'_> {
             (2 * has_folders, Self::bad_disk),
             (3 * u32::from(self.features.is_crowded), Self::return_after_fold),
             (3 * has_folders, Self::boot_with_wrong_clock),
+            (3 * u32::from(self.features.is_crowded), Self::restart_between_votes),
         ];
         for _ in 0..=self.rng.below(3) {
             self.one_of_weighted(&scenes)(self);
@@ -44,6 +45,22 @@ impl Scenes<'_> {
 
     pub(super) fn writers_come_and_go(&mut self) {
         self.replace_writers(&self.members.clone());
+    }
+
+    /// Lets a fold stall, because one host hears only a few members, and so probably not the leader. When the others
+    /// have voted, that host writes and restarts.
+    fn restart_between_votes(&mut self) {
+        let (unasked, relay, churning) = (self.member(), self.member(), self.member());
+        for from in self.members.clone() {
+            if from != unasked && from != relay {
+                self.add(Act::Cut(from, unasked));
+            }
+        }
+        self.replace_writers(&[churning]);
+        self.wait(4);
+        self.write_among(&[unasked], 2);
+        self.restart_and_write(unasked);
+        self.add(Act::Heal);
     }
 
     /// Partitions the cluster, for a short time or beyond all retentions. Writers come and go on both sides.
