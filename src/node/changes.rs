@@ -60,7 +60,7 @@ impl Node {
                     self.states.on_owner_forgotten(now, id);
                     self.states.on_member_change(&mut self.cx, &self.members, None);
                 }
-                MembershipChange::Returned(since) => self.states.on_member_return(since),
+                MembershipChange::Returned(since) => self.states.folds.on_member_return(since),
                 MembershipChange::Raised(from) => {
                     self.states.renew_own_state(&mut self.cx, &self.members, from);
                     self.states.on_owner_up(&self.members, LOCAL_SLOT);

@@ -143,7 +143,7 @@ extensions! {
     /// Answers a proposal to compact the shared keys: the sender has promised to accept that checkpoint, and may also
     /// confirm it.
     FoldVote(&'a fold_vote::RawFoldVote) = (fold_vote::CODE, "fold_vote")
-        => node.states.on_fold_vote(&mut node.cx, sender, body),
+        => node.states.folds.on_fold_vote(&mut node.cx, sender, body),
         fold_vote::RawFoldVote => write_record(writer, code, content);
     /// Tells a joining node which compactions of the shared keys its seed has promised to accept, and which absent
     /// members may still hold writes.

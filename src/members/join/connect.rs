@@ -6,7 +6,6 @@ use super::other_clusters::Trust;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Event, JoinRefusal, Notice};
 use crate::members::Members;
-use crate::members::names::Next;
 use crate::members::table::{LOCAL_SLOT, to_stranger};
 use crate::members::updates::queue::Form;
 use crate::members::whois::refuse_hello;
@@ -194,16 +193,6 @@ impl Members {
             cx.disarm(timer);
         }
         self.note_changed(LOCAL_SLOT);
-    }
-
-    /// Carries out a step of a conflict about this node's name.
-    pub(crate) fn defend_name(&mut self, cx: &mut Context, next: Next) {
-        match next {
-            Next::Wait => {}
-            Next::Challenge { addr, is_new } => self.join.challenge_namesake(cx, addr, is_new),
-            Next::Repeat(addr) => self.join.send_hello(cx, addr),
-            Next::Refute(claim) => self.begin_generation_above(cx, &claim),
-        }
     }
 
     /// Whether to drop a datagram from an unknown process, because another cluster may have taken over the address of a

@@ -28,7 +28,7 @@ impl Joining {
     }
 
     /// Sends a hello to a namesake of this member. If it `is_new`, answers to earlier hellos do not count.
-    pub(super) fn challenge_namesake(&mut self, cx: &mut Context, addr: SocketAddr, is_new: bool) {
+    pub(in crate::members) fn challenge_namesake(&mut self, cx: &mut Context, addr: SocketAddr, is_new: bool) {
         let index = self.targets.add(addr, TargetKind::Namesake);
         let Some(target) = index.and_then(|index| self.targets.get_mut(index)) else { return };
         if is_new {

@@ -8,6 +8,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::Event;
 use crate::members::Members;
+use crate::members::names::Next;
 use crate::members::probes::in_flight::Probe;
 use crate::members::table::{LOCAL_SLOT, MembershipChange};
 use crate::members::updates::precedence::supersedes;
@@ -454,6 +455,16 @@ impl Members {
         }
         let next = self.join.names.contest(cx, &self.table, claim, instance);
         self.defend_name(cx, next);
+    }
+
+    /// Carries out a step of a conflict about this node's name.
+    pub(crate) fn defend_name(&mut self, cx: &mut Context, next: Next) {
+        match next {
+            Next::Wait => {}
+            Next::Challenge { addr, is_new } => self.join.challenge_namesake(cx, addr, is_new),
+            Next::Repeat(addr) => self.join.send_hello(cx, addr),
+            Next::Refute(claim) => self.begin_generation_above(cx, &claim),
+        }
     }
 
     /// Refutes a claim about another instance with this node's name.

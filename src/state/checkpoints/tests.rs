@@ -133,6 +133,18 @@ fn a_new_process_votes_on_the_same_proposal() {
 }
 
 #[test]
+fn a_proposal_is_repeated_twice_if_processes_end_without_a_vote() {
+    let mut votes = Votes::new(2, at(0));
+    round(&mut votes, &input(0), 0);
+    let made = [0, 1, 2].map(|nth| {
+        votes.on_member_change(Some(PEER));
+        votes.on_vote(PEER, Vote { proposal: id(5, nth), waits_for: None });
+        round(&mut votes, &input(1), nth + 1).make
+    });
+    assert_eq!(made, [None, None, Some(id(5, 2))]);
+}
+
+#[test]
 fn the_lower_id_keeps_the_lead() {
     for (rival, is_leading) in [(1, false), (3, true)] {
         let mut votes = confirmed_leader();

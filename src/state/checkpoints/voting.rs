@@ -1,5 +1,6 @@
 //! Connects the [votes](super::votes) to the node: gives them their input, and carries out their output.
 
+use super::Folds;
 use super::digests::Digests;
 use super::need::Change;
 use super::votes::{Disk, Input, Output, Pledge, Process, Request, Tally, Vote, Votes};
@@ -16,6 +17,23 @@ use crate::types::{Instant, Name};
 
 /// The maximum number of members that are asked in a gossip interval.
 const ASKED_PER_INTERVAL: usize = 128;
+
+impl Folds {
+    /// Handles the return of a member that has been [absent](super) since the time `since`.
+    pub(crate) fn on_member_return(&mut self, since: Instant) {
+        self.votes.on_member_return(since);
+    }
+
+    /// Records the vote of a member on this node's proposal.
+    pub(crate) fn on_fold_vote(&mut self, cx: &mut Context, sender: Sender, raw: &RawFoldVote) {
+        let vote = raw.proposal().map(|proposal| Vote { proposal, waits_for: raw.waits_for() });
+        match sender.slot.zip(vote).map_or(Tally::Late, |(slot, vote)| self.votes.on_vote(slot, vote)) {
+            Tally::Late => cx.counters.late_answers += 1,
+            Tally::Recorded => {}
+            Tally::Complete => cx.arm_earlier(Timer::Fold, cx.now() + cx.params.gossip_interval / 4),
+        }
+    }
+}
 
 impl States {
     pub(super) fn input_of_votes<'a>(&'a self, cx: &'a Context, members: &'a Members) -> Input<Digests<'a>> {
@@ -69,11 +87,6 @@ impl States {
             cx.arm_earlier(Timer::Fold, cx.now() + cx.params.gossip_interval);
         }
         self.note_need(cx, members, Change::Other);
-    }
-
-    /// Handles the return of a member that has been [absent](super) since the time `since`.
-    pub(crate) fn on_member_return(&mut self, since: Instant) {
-        self.folds.votes.on_member_return(since);
     }
 
     /// Begins to lead a compaction if the store needs one, or takes the next step as its leader. `has_majority` is
@@ -148,16 +161,6 @@ impl States {
         let Some(vote) = output.vote else { return };
         if let Err(reason) = cx.answer(sender, RawFoldVote::new(vote.proposal, vote.waits_for).into()) {
             cx.counters.count_drop(reason);
-        }
-    }
-
-    /// Records the vote of a member on this node's proposal.
-    pub(crate) fn on_fold_vote(&mut self, cx: &mut Context, sender: Sender, raw: &RawFoldVote) {
-        let vote = raw.proposal().map(|proposal| Vote { proposal, waits_for: raw.waits_for() });
-        match sender.slot.zip(vote).map_or(Tally::Late, |(slot, vote)| self.folds.votes.on_vote(slot, vote)) {
-            Tally::Late => cx.counters.late_answers += 1,
-            Tally::Recorded => {}
-            Tally::Complete => cx.arm_earlier(Timer::Fold, cx.now() + cx.params.gossip_interval / 4),
         }
     }
 
