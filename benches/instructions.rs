@@ -29,7 +29,7 @@ use support::state::key_of;
 /// made them, change [`COMPILER`] too.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 204_235;
+    pub const PING_AND_ACK: u64 = 193_435;
     /// 20 datagrams with 48 claims that the node knows.
     pub const KNOWN_CLAIMS: u64 = 111_094;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
@@ -39,9 +39,9 @@ mod counts {
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 62_041;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 700_414;
+    pub const QUIET_MINUTE: u64 = 670_987;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 29_980;
+    pub const KNOWN_RUMORS: u64 = 28_980;
     /// 10 datagrams with 11 rumors that are new to the node.
     pub const NEW_RUMORS: u64 = 64_033;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
@@ -53,9 +53,9 @@ mod counts {
     /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
     pub const DIGESTS: u64 = 396_085;
     /// A read of a counter to which 500 members have added.
-    pub const READ_COUNTER: u64 = 415_392;
+    pub const READ_COUNTER: u64 = 378_875;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 1_050_516;
+    pub const READ_SET: u64 = 958_421;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
