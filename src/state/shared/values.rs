@@ -215,13 +215,15 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
-        let (mut unset, mut merged, mut last) = (None, None::<(MergeRule, &[u8])>, None::<Held<'_>>);
+        let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
+        let (mut latest_at, mut latest) = (None, SharedValue::Absent);
         // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
         let (mut sum, mut all_equal) = (0, true);
         for held in self.counting(key) {
             let rule = held.head.rule;
-            if last.is_none_or(|last| (last.head.clock, last.stamp) < (held.head.clock, held.stamp)) {
-                last = Some(held);
+            if latest_at < Some((held.head.clock, held.stamp)) {
+                latest_at = Some((held.head.clock, held.stamp));
+                latest = if held.head.absent { SharedValue::Absent } else { SharedValue::Bytes(held.content) };
             }
             if held.head.absent {
                 unset = Some(rule);
@@ -242,9 +244,7 @@ impl<'a> Reader<'a> {
         let value = match rule {
             MergeRule::Conflict if unset.is_some() || !all_equal => SharedValue::Conflict,
             MergeRule::Conflict | MergeRule::Max | MergeRule::Min => SharedValue::Bytes(value),
-            MergeRule::Latest => last
-                .filter(|last| !last.head.absent)
-                .map_or(SharedValue::Absent, |last| SharedValue::Bytes(last.content)),
+            MergeRule::Latest => latest,
             MergeRule::Counter => SharedValue::Number(clamped(sum)),
             MergeRule::Set => SharedValue::Set,
         };
