@@ -392,8 +392,8 @@ impl Proposals {
         let usable = |id: &&NodeId| self.is_stable(**id) || self.find(**id).is_some_and(|member| member.failures == 0);
         let future_voters =
             group.voters.iter().filter(|id| !is_gone(id)).count() + group.learners.iter().filter(usable).count();
-        let member = newcomer.filter(|_| future_voters < wanted)?;
-        Some(Proposal::AddLearner { member })
+        let member = newcomer?;
+        (future_voters < wanted).then_some(Proposal::AddLearner { member })
     }
 
     fn position(&self, id: NodeId) -> Result<usize, usize> {

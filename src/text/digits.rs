@@ -5,10 +5,10 @@ use core::str::FromStr;
 /// Reads a number of exactly `digits` hexadecimal digits. Returns `None` for any other text.
 pub(super) fn hex(text: &str, digits: usize) -> Option<u64> {
     let is_hex = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    u64::from_str_radix(text, 16).ok().filter(|_| is_hex)
+    if is_hex { u64::from_str_radix(text, 16).ok() } else { None }
 }
 
 /// Reads a decimal number. Unlike `parse`, refuses a sign.
 pub(super) fn number<T: FromStr>(text: &str) -> Option<T> {
-    text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
+    if text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }

@@ -51,9 +51,9 @@ impl Advertised {
         }
         let [high, low, rest] = words;
         let (ip, port) = (Ipv6Addr::from(u128::from(high) << 64 | u128::from(low)), rest as u16);
-        match ip.to_ipv4_mapped().filter(|_| rest & IS_V4 != 0) {
-            Some(v4) => SocketAddr::new(IpAddr::V4(v4), port),
-            None => SocketAddrV6::new(ip, port, 0, (rest >> 32) as u32).into(),
+        match ip.to_ipv4_mapped() {
+            Some(v4) if rest & IS_V4 != 0 => SocketAddr::new(IpAddr::V4(v4), port),
+            Some(_) | None => SocketAddrV6::new(ip, port, 0, (rest >> 32) as u32).into(),
         }
     }
 }

@@ -440,9 +440,10 @@ impl Loop {
         let woken = self.clock.now();
         let slept = timeout != Some(Duration::ZERO) && self.ready.is_empty();
         while let Some((at, slot)) = self.deadlines.pop_due(woken) {
-            let Some(endpoint) = self.endpoints[slot as usize].as_mut().filter(|_| self.due.push(slot)) else {
+            let Some(endpoint) = &mut self.endpoints[slot as usize] else { continue };
+            if !self.due.push(slot) {
                 continue;
-            };
+            }
             endpoint.io.timeouts += 1;
             if slept {
                 endpoint.histograms.wake_lateness.record(woken.since(at));

@@ -164,7 +164,7 @@ impl Traces {
     }
 
     fn report_standing(&mut self, now: Instant, node: &Node) {
-        let Some(seen) = node.seen_voters().filter(|_| node.phase() == crate::types::Phase::Joined) else { return };
+        let (Some(seen), crate::types::Phase::Joined) = (node.seen_voters(), node.phase()) else { return };
         let standing = seen.standing();
         let severity = match standing {
             Standing::Majority | Standing::Undeclared => Severity::Info,

@@ -106,7 +106,7 @@ impl Inbound {
         loop {
             let (i, from) = self.next;
             let message = self.arrived[..self.len].get(i)?;
-            if let Some(drops) = message.drops.filter(|_| from == 0) {
+            if let (Some(drops), 0) = (message.drops, from) {
                 io.kernel_drops = io.kernel_drops.max(u64::from(drops));
             }
             let end = message.len.min(self.stride);

@@ -114,7 +114,7 @@ impl Attributes {
             let is_final = is_self || self.has_groups && shown.is_some_and(|entry| entry.plain_hash.is_some());
             if !upto.is_some_and(|upto| self.update_key(&key, (generation, upto), is_final, moment)) {
                 let source = self.sources.get(&key);
-                let check = source.and_then(|source| source.missing_since).filter(|_| upto.is_some());
+                let check = if upto.is_some() { source.and_then(|source| source.missing_since) } else { None };
                 let expiry = source.and_then(|source| source.entry.expires);
                 next = [next, expiry, check.map(|_| moment.now + moment.settle_time)].into_iter().flatten().min();
                 self.open.insert(key);

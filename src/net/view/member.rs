@@ -54,7 +54,7 @@ impl ShownAttributes {
             self.has_announced = value.is_some();
         }
         if is_reserved(key) {
-            self.control.put(key, value.filter(|_| is_control(key)));
+            self.control.put(key, if is_control(key) { value } else { None });
             return;
         }
         let hash = |value: &ViewValue| xxh3_64(&[&[key.len() as u8], &**key, value.as_bytes()].concat());

@@ -37,7 +37,7 @@ impl ViewValue {
     pub(super) fn of_parts(is_set: bool, mut list: Vec<Box<[u8]>>) -> Self {
         list.sort_unstable();
         list.dedup();
-        let bytes = list.last().filter(|_| !is_set).map_or(&[][..], |last| last).into();
+        let bytes = if is_set { &[][..] } else { list.last().map_or(&[][..], |last| last) }.into();
         Self { bytes, parts: Some(Arc::new(Parts { is_set, list })) }
     }
 

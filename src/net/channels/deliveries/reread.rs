@@ -57,7 +57,10 @@ impl Reread {
     pub(crate) fn go_on(&mut self, now: Instant, node: &Node, deliveries: &mut Deliveries) -> u64 {
         let mut lost = 0;
         for _ in 0..LOOKUPS_PER_ROUND {
-            let Some(cursor) = self.cursors.first_mut().filter(|_| deliveries.may_reread()) else { break };
+            let Some(cursor) = self.cursors.first_mut() else { break };
+            if !deliveries.may_reread() {
+                break;
+            }
             match node.retained(now, cursor.next) {
                 Some((rumor, payload)) => {
                     lost += deliveries.rumor(&rumor, Some(payload));

@@ -16,7 +16,7 @@ impl Endpoint {
         let began = (!self.encode_measured).then(|| self.shared.now());
         self.encode_measured = true;
         let written = self.write_datagrams(now, buffers);
-        if let Some(began) = began.filter(|_| written > 0) {
+        if let (Some(began), 1..) = (began, written) {
             self.histograms.encode.record(self.shared.now().since(began) / written);
         }
         while let Some(notice) = self.next_notice() {

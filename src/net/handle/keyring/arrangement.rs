@@ -85,7 +85,7 @@ impl Arrangement {
         let is_known = |id: &KeyId| members.iter().all(|member| member.keys.contains(id));
         // After attempts with several keys, the present one is only the key that has let the node join. That is reason
         // enough to keep it if the silent members may lack all others.
-        let chosen = self.first.filter(|_| self.attempts == 0 || has_gaps);
+        let chosen = if self.attempts == 0 || has_gaps { self.first } else { None };
         self.first = chosen.into_iter().chain(self.stored.iter().copied()).find(is_known).or(self.first);
     }
 }

@@ -25,7 +25,7 @@ impl MemberKeys {
     /// Returns the key with which the member encrypts, if it does.
     #[must_use]
     pub fn in_use(&self) -> Option<KeyId> {
-        self.keys.first().copied().filter(|_| !self.sends_unsealed)
+        if self.sends_unsealed { None } else { self.keys.first().copied() }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
