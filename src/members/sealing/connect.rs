@@ -239,4 +239,9 @@ impl Members {
             (Some(_), _) => Some(SealDrop::UnknownKey),
         }
     }
+
+    /// Notes that the member at `slot` is about to be forgotten.
+    pub(in crate::members) fn note_forgetting(&mut self, slot: MemberSlot) {
+        self.unopened.note_forgetting(Topology { table: &self.table, roster: &self.roster, zones: &self.zones }, slot);
+    }
 }

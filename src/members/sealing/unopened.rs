@@ -63,7 +63,7 @@ impl Unopened {
     }
 
     /// Notes that the member at a slot is about to be forgotten.
-    pub(in crate::members) fn note_forgetting(&mut self, topology: Topology<'_>, slot: MemberSlot) {
+    pub(super) fn note_forgetting(&mut self, topology: Topology<'_>, slot: MemberSlot) {
         if is_lost(topology, slot) && !self.has_forgotten_half(topology) {
             let up = topology.reachable_count();
             self.outnumbered_at = has_lost(topology, up).then_some(up);

@@ -8,7 +8,6 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::events::{Capacity, Event};
 use crate::members::Members;
-use crate::members::zones::topology::Topology;
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Claim, Profile, State};
 
@@ -113,7 +112,7 @@ impl Members {
         let member = *self.table.get(slot);
         debug_assert!(!member.state.is_up(), "only members that are down are forgotten");
         let forgotten = self.table.member_ref(cx, slot);
-        self.unopened.note_forgetting(Topology { table: &self.table, roster: &self.roster, zones: &self.zones }, slot);
+        self.note_forgetting(slot);
         self.forgotten.remember(ForgottenMember {
             id: member.id,
             boot: member.boot,
