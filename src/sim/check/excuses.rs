@@ -74,6 +74,8 @@ excuses! {
     READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md": "| has founded its cluster | after 1.5 `revive_interval`s",
     /// Another process has started while links lost many datagrams, and has not become ready. It may be a seed that is alone.
     READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "operations.md": "is ready without the keys, and gets them when one of the two is found",
+    /// The former process on the host was alone until just before it crashed, so its folder lists no member.
+    READY_WITH_LAGGING_FOLDER = "ready_with_lagging_folder" for "ready_holds_state" in "data-folder.md": "if it crashed before it had stored its first member",
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
     READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md": "Agents notice this within `zones.interval` and a few seconds",
     /// The small store of the process has refused an entry.
@@ -149,6 +151,8 @@ excuses! {
     RELEASE_WITH_OLDER_MARGIN = "release_with_older_margin" for "released" in "protocol.md": "and an older voter is the margin 3 %",
     /// Voters have left before the end of a cut, and there are no seats.
     LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md": "the voters that the member holds as up or dead",
+    /// Half of the voters that had stayed have crashed, before those that had left could get seats again.
+    RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md": "only a majority of these three can give it",
 
     /// A ring has older members, and fewer than two others of the present version, or more older ones than a node looks past.
     OLDER_WATCHERS = "older_watchers" for "watchers" in "protocol.md": "past up to eight members of versions below 4",

@@ -138,12 +138,29 @@ impl Fences {
         let has_no_seats = members().all(|(_, node)| node.seated_voters().is_empty());
         let is_leave_missed =
             has_no_seats && running <= voters(world, conditions, |left_at| conditions.cut.since(left_at)) / 2;
-        let excuse = is_leave_missed.then_some(Excuse::LEAVE_MISSED_WITHOUT_SEATS);
+        let returned =
+            members().filter(|(host, _)| is_old(*host) && has_returned_too_late(world, conditions, *host, ttl));
+        let returned = returned.count() as u32;
+        let excuse = first_of([
+            (Excuse::LEAVE_MISSED_WITHOUT_SEATS, is_leave_missed),
+            (Excuse::RETURN_WITHOUT_SEAT, !has_no_seats && running - returned <= (all - returned) / 2),
+        ]);
         for (host, _) in members().filter(|(host, _)| is_old(*host)) {
             let what = || format!("has no valid fence, although it reaches {running} of {all} voters");
             verdicts.judge_unless(Promise::FenceHeld, host, (!is_valid(world, host)).then(what), excuse);
         }
     }
+}
+
+/// Returns whether the voter on a host had left, and has not come back in time to get a seat before another one crashed.
+fn has_returned_too_late(world: &CheckedWorld, conditions: &Conditions, host: HostId, ttl: Span) -> bool {
+    let mut own = conditions.instances.iter().filter(|one| one.host == host).rev();
+    let (Some(present), Some(former)) = (own.next(), own.next()) else { return false };
+    let is_down_too_early = |other: &Instance| {
+        let is_down = other.has_crashed && is_voter(world, other.host) && conditions.instance(other.host).is_none();
+        is_down && other.ended_at > former.ended_at && other.ended_at < Some(present.started_at + ttl)
+    };
+    is_voter(world, host) && !former.has_crashed && conditions.instances.iter().any(is_down_too_early)
 }
 
 /// Checks that for any two valid fences there is a host with which both holders could recently exchange datagrams.

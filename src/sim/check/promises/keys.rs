@@ -12,7 +12,7 @@ use crate::sim::check::Quiet;
 use crate::sim::check::census::has_small_store;
 use crate::sim::check::excuses::{Excuse, first_of};
 use crate::state::SharedValue;
-use crate::types::{BootId, Instant};
+use crate::types::{BootId, Instant, Span};
 
 /// The keys that were written only once, and that must not be lost.
 #[derive(Debug, Default)]
@@ -93,6 +93,7 @@ impl Keys {
         let excuse = first_of([
             (Excuse::READY_ALONE, may_be_alone),
             (Excuse::READY_THROUGH_LONE_SEED, conditions.members(world).any(may_be_lone_seed)),
+            (Excuse::READY_WITH_LAGGING_FOLDER, node.members_up() == 1 && has_lagging_folder(world, conditions, host)),
             (Excuse::READY_IN_LOST_ZONE, is_in_unnoticed_zone(world, conditions, host, node, began)),
             (Excuse::READY_WITHOUT_ROOM, has_small_store(node.params()) && node.counters().state_refused > 0),
         ]);
@@ -159,6 +160,16 @@ impl Keys {
         let is_open = |batch: &&Batch| batch.spread_at.is_none() && batch.losers.is_empty();
         self.batches.iter().filter(is_open).any(|batch| is_orderly(conditions, batch.written_at))
     }
+}
+
+/// Returns whether the former process on a host has crashed before its folder could list any member.
+fn has_lagging_folder(world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
+    let former = conditions.instances.iter().filter(|one| one.host == host).nth_back(1);
+    let Some(crashed_at) = former.filter(|former| former.has_crashed).and_then(|former| former.ended_at) else {
+        return false;
+    };
+    let mut joins = conditions.instances.iter().filter(|other| other.host != host).filter_map(|other| other.joined_at);
+    world.build(host).has_folder() && joins.all(|joined_at| joined_at + Span::secs(1) > crashed_at)
 }
 
 /// Returns whether a process has begun in a zone that was lost so recently that the other zones may not have noticed.
