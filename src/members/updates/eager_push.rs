@@ -65,6 +65,8 @@ pub(crate) struct PendingPush {
     unpushed: Option<UnpushedUpdates>,
     /// Whether any new update that was not pushed yet must also be forwarded to other zones.
     is_for_zones: bool,
+    /// Whether a budget has held such an update back. Gossip stays in the zone, so the next round must include the bridges.
+    is_held_for_zones: bool,
     /// The limit on datagrams that are sent only to spread claims, for example that a member is dead.
     budget: TokenBucket,
     /// The time until which `budget` is suspended, because a member has joined, left or refuted its death.
@@ -74,7 +76,7 @@ pub(crate) struct PendingPush {
 impl PendingPush {
     pub(crate) fn new(params: &Params, now: Instant) -> Self {
         let budget = TokenBucket::new(params.claims_per_second, CLAIMS_BURST.saturating_mul(params.fanout as u32));
-        Self { unpushed: None, is_for_zones: false, budget, unlimited_until: now }
+        Self { unpushed: None, is_for_zones: false, is_held_for_zones: false, budget, unlimited_until: now }
     }
 
     /// Whether any updates wait for their push.
@@ -92,6 +94,11 @@ impl PendingPush {
     /// Makes the next push go to the other zones too.
     pub(in crate::members) const fn include_zones(&mut self) {
         self.is_for_zones = true;
+    }
+
+    /// Returns whether updates for other zones wait for a gossip round, which now sends them.
+    pub(crate) const fn take_held_for_zones(&mut self) -> bool {
+        core::mem::replace(&mut self.is_held_for_zones, false)
     }
 
     pub(super) const fn suspend_budget(&mut self, until: Instant) {
@@ -154,6 +161,7 @@ impl Members {
                 cx.push(self.table.outgoing(*slot, Message::Gossip { continues: false }));
             } else {
                 cx.counters.eager_held += 1;
+                self.push.is_held_for_zones |= bridges.contains(slot);
             }
         }
     }

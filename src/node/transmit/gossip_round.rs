@@ -35,6 +35,11 @@ impl Node {
         if asks {
             self.states.gossip.pull_from(&mut self.cx, &self.members, &peers[..found]);
         }
+        if self.members.push.take_held_for_zones() {
+            for slot in self.members.bridges(&self.cx) {
+                self.cx.push(self.members.table.outgoing(slot, Message::Gossip { continues: false }));
+            }
+        }
         for slot in &peers[..found] {
             let datagrams = if idle { 0 } else { self.datagrams_needed(*slot) };
             for nth in 0..datagrams {
