@@ -153,6 +153,8 @@ excuses! {
     LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md": "the voters that the member holds as up or dead",
     /// Half of the voters that had stayed have crashed, before those that had left could get seats again.
     RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md": "only a majority of these three can give it",
+    /// The member is alone in its zone, and was cut off from members of two others.
+    TWO_BAD_ROUTES = "two_bad_routes" for "bad_route" in "partitions.md": "If it loses links to two zones at once",
 
     /// A ring has older members, and fewer than two others of the present version, or more older ones than a node looks past.
     OLDER_WATCHERS = "older_watchers" for "watchers" in "protocol.md": "past up to eight members of versions below 4",

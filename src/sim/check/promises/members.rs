@@ -37,7 +37,13 @@ pub(super) fn judge_death(
     }
     let is_wrong = subject.ended_at.is_none() && !conditions.was_cut(host, subject.host, calm_at);
     let what = || format!("holds {} as dead, which runs and which it can reach", member.name);
-    verdicts.judge(Promise::BadRoute, host, is_wrong.then(what));
+    let others = || world.hosts().filter(|other| *other != subject.host);
+    let is_alone = others().all(|other| world.zone(other) != world.zone(subject.host));
+    let mut lost =
+        others().filter(|other| conditions.was_cut(*other, subject.host, calm_at)).map(|other| world.zone(other));
+    let has_lost_two = lost.next().is_some_and(|first| lost.any(|zone| zone != first));
+    let excuse = (is_alone && has_lost_two).then_some(Excuse::TWO_BAD_ROUTES);
+    verdicts.judge_unless(Promise::BadRoute, host, is_wrong.then(what), excuse);
 }
 
 /// Checks that all members have noticed the only fault since the cluster was calm, if that is a crash or a lost zone.
