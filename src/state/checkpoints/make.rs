@@ -54,7 +54,6 @@ struct Manifest {
 }
 
 /// The next thing that the leader has to do.
-#[expect(clippy::large_enum_variant, reason = "nothing is allocated after the start")]
 pub(super) enum Next {
     /// Append this entry. Its value is the first `len` bytes of the buffer.
     Entry {
