@@ -212,7 +212,8 @@ fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
 #[test]
 fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
     let params = params_with(&Config::new(Profile::Local), &limits());
-    for seed in 0..120 {
+    // Only in about one of a hundred runs does the seed not know the stopping node yet.
+    for seed in 0..1_000 {
         let mut world = World::new(seed);
         let first = world.start(&Spec::new("a", params.clone()), &[]).expect("a good spec");
         let second = world.start(&Spec::new("b", params.clone()), &[world.addr(first)]).expect("a good spec");
