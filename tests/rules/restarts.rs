@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Death, HostId, Link, Spec, World};
+use bruit::sim::{Death, Fate, HostId, Link, Spec, World};
+use bruit::wire::Kind;
 use bruit::{Class, Config, Handover, Limits, Node, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
 
 use crate::common::clusters::{join_all, name};
@@ -212,8 +213,7 @@ fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
 #[test]
 fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
     let params = params_with(&Config::new(Profile::Local), &limits());
-    // Only in about one of a hundred runs does the seed not know the stopping node yet.
-    for seed in 0..1_000 {
+    for seed in 0..120 {
         let mut world = World::new(seed);
         let first = world.start(&Spec::new("a", params.clone()), &[]).expect("a good spec");
         let second = world.start(&Spec::new("b", params.clone()), &[world.addr(first)]).expect("a good spec");
@@ -223,6 +223,13 @@ fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
         stop(&mut world, first, true);
         world.run_for(Span::millis(seed % 6));
         world.restart(first, None, &[]).expect("it starts");
+        // The seed ignores the stopping node until it has its profile, so a lost introduction must be repeated.
+        let mut to_lose = seed % 4;
+        world.meddle(Some(Box::new(move |passing| {
+            let is_lost = to_lose > 0 && passing.from == second && passing.has(Kind::Profiles);
+            to_lose -= u64::from(is_lost);
+            if is_lost { Fate::Drop } else { Fate::Pass }
+        })));
         world.run_for(Span::millis(seed % 5));
         assert_eq!((hand_over(&mut world, second).0, held(&world, first, 1)), (Some(Handover::Done), 1), "seed {seed}");
     }
