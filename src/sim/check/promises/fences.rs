@@ -154,13 +154,14 @@ impl Fences {
 
 /// Returns whether the voter on a host had left, and has not come back in time to get a seat before another one crashed.
 fn has_returned_too_late(world: &CheckedWorld, conditions: &Conditions, host: HostId, ttl: Span) -> bool {
-    let mut own = conditions.instances.iter().filter(|one| one.host == host).rev();
-    let (Some(present), Some(former)) = (own.next(), own.next()) else { return false };
-    let is_down_too_early = |other: &Instance| {
-        let is_down = other.has_crashed && is_voter(world, other.host) && conditions.instance(other.host).is_none();
-        is_down && other.ended_at > former.ended_at && other.ended_at < Some(present.started_at + ttl)
+    let own = || conditions.instances.iter().filter(|one| one.host == host);
+    let is_down =
+        |one: &&Instance| one.has_crashed && is_voter(world, one.host) && conditions.instance(one.host).is_none();
+    let has_missed_crash = |(former, next): (&Instance, &Instance)| {
+        let mut crashes = conditions.instances.iter().filter(is_down).map(|other| other.ended_at);
+        !former.has_crashed && crashes.any(|at| former.ended_at < at && at < Some(next.started_at + ttl))
     };
-    is_voter(world, host) && !former.has_crashed && conditions.instances.iter().any(is_down_too_early)
+    is_voter(world, host) && own().zip(own().skip(1)).any(has_missed_crash)
 }
 
 /// Checks that for any two valid fences there is a host with which both holders could recently exchange datagrams.
