@@ -10,6 +10,8 @@ use loom::thread::{self, JoinHandle};
 
 use crate::net::lock_free::atomic::AtomicU64;
 use crate::net::lock_free::on_demand::OnDemand;
+use crate::net::lock_free::payloads::Payloads;
+use crate::net::lock_free::queue::Queue;
 use crate::net::lock_free::ring::{Cursor, Ring};
 use crate::net::lock_free::{atomic, seqlock};
 use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
@@ -30,6 +32,8 @@ models! {
     ring_gives_each_item_whole_to_one_reader: 4,
     loop_waker_loses_no_wake_up: 4,
     wake_flag_leaves_no_item_behind: 4,
+    queue_passes_each_payload_whole: 3,
+    queue_wakes_the_loop_for_an_item_behind_a_slow_sender: 3,
     doorbell_wakes_a_reader_for_each_delivery: 4,
     doorbell_wakes_both_readers: 3,
     doorbell_wakes_all_readers_at_the_end: 3,
@@ -135,6 +139,47 @@ fn wake_flag_leaves_no_item_behind() {
         queue.1.load(Acquire) == 3
     });
     producer.join().unwrap();
+}
+
+/// The queue has one slot, so a sender may reuse it as soon as the receiver has copied it.
+fn queue_passes_each_payload_whole() {
+    let shared = Arc::new((Queue::new(1), Payloads::new(1, 1)));
+    let send =
+        |n: u8| spawn(&shared, move |(queue, payloads)| queue.push(|slot| (n, payloads.put(slot, &[n]))).map(|()| n));
+    let pop = || {
+        shared.0.pop_with(|slot, (n, _)| {
+            let mut payload = [0];
+            shared.1.take(slot, &mut payload);
+            assert_eq!(payload, [n], "item and payload are of one sender");
+            n
+        })
+    };
+    let senders = [send(1), send(2)];
+    let mut popped: Vec<u8> = pop().into_iter().collect();
+    let pushed: Vec<u8> = senders.into_iter().filter_map(|sender| sender.join().unwrap().ok()).collect();
+    popped.extend(pop());
+    popped.sort_unstable();
+    assert!(!pushed.is_empty() && popped == pushed);
+}
+
+fn queue_wakes_the_loop_for_an_item_behind_a_slow_sender() {
+    let registry = Registry::default();
+    let waker = Arc::new(LoopWaker::new(&registry, Token).unwrap());
+    let shared = Arc::new((WakeFlag::default(), Queue::new(2), WakeHandle::new(Arc::clone(&waker), 0)));
+    let senders = [(); 2].map(|()| {
+        spawn(&shared, |(flag, queue, handle)| {
+            queue.push(|_| ()).expect("there is room for both");
+            if flag.set() {
+                handle.wake();
+            }
+        })
+    });
+    run_event_loop(&registry, &waker, |_| {
+        shared.0.clear();
+        while shared.1.pop().is_some() {}
+        shared.1.taken() == 2
+    });
+    senders.into_iter().for_each(|sender| sender.join().unwrap());
 }
 
 fn deliver(writer: &mut deliveries::writer::Deliveries, rumor: u64) {

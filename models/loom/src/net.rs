@@ -5,6 +5,8 @@ pub(crate) use crate::stand_ins::handle::{Handle, Incoming};
 #[path = "../../../src/net/lock_free"]
 pub(crate) mod lock_free {
     pub(crate) mod on_demand;
+    pub(crate) mod payloads;
+    pub(crate) mod queue;
     pub(crate) mod ring;
     pub(crate) mod seqlock;
     pub(crate) mod words;

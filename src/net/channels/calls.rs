@@ -12,6 +12,7 @@ use crossbeam_channel::{Receiver, Sender};
 use super::deliveries::Reread;
 use super::shared::Shared;
 use crate::net::error::CommandError;
+use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
 use crate::node::{Input, Node};
 use crate::types::{Instant, Refusal};
 
@@ -90,21 +91,21 @@ type Lent = Arc<Mutex<Vec<Arc<Call>>>>;
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     shared: Arc<Shared>,
-    calls: Sender<Arc<Call>>,
+    calls: Arc<Queue<Arc<Call>>>,
     lent: Lent,
 }
 
 /// The event loop's end of a queue of calls.
 #[derive(Debug)]
 pub(crate) struct CallQueue {
-    pub waiting: Receiver<Arc<Call>>,
+    pub waiting: Outlet<Arc<Call>>,
     /// Keeps the calls alive after the last caller is gone.
     _lent: Lent,
 }
 
 /// Allocates a queue in which `capacity` calls can wait.
 pub(crate) fn queue(shared: &Arc<Shared>, capacity: usize) -> (Caller, CallQueue) {
-    let (calls, waiting) = crossbeam_channel::bounded(capacity);
+    let (calls, waiting) = to_loop(capacity);
     let lent = Lent::default();
     (Caller { shared: Arc::clone(shared), calls, lent: Arc::clone(&lent) }, CallQueue { waiting, _lent: lent })
 }
@@ -114,7 +115,7 @@ impl Caller {
     pub(crate) fn call<R: Send + 'static>(&self, work: impl Work<R>) -> Result<R, CommandError> {
         let (answered, answer) = crossbeam_channel::bounded(1);
         let call = Arc::new(Call { answered, job: Mutex::new(Job { work: Some(work), result: None }) });
-        let result = self.send_and_wait(Arc::clone(&call) as _, &answer).map(|()| {
+        let result = self.send_and_wait(&(Arc::clone(&call) as _), &answer).map(|()| {
             let mut job = locked(&call.job);
             // Drop the captures at once, since they may be encryption keys.
             job.work = None;
@@ -129,7 +130,7 @@ impl Caller {
         self.call(work)?.map_err(CommandError::Refused)
     }
 
-    fn send_and_wait(&self, call: Arc<Call>, answer: &Receiver<()>) -> Result<(), CommandError> {
+    fn send_and_wait(&self, call: &Arc<Call>, answer: &Receiver<()>) -> Result<(), CommandError> {
         self.shared.send(&self.calls, call)?;
         self.shared.receive(answer)
     }

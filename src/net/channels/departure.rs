@@ -1,6 +1,6 @@
 //! The requests of handles to hand keys and rumors over and to leave the cluster, and their results.
 
-use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 use core::time::Duration;
 
@@ -65,12 +65,15 @@ impl Departure {
         self.handover.store(REQUESTED, SeqCst);
     }
 
-    /// Marks a requested handover as running, and returns its time limit.
-    pub(crate) fn start_handover(&self) -> Option<Span> {
-        (self.handover.load(Relaxed) == REQUESTED).then(|| {
-            self.handover.swap(RUNNING, SeqCst);
-            Span::nanos(self.handover_within.load(SeqCst))
-        })
+    /// Whether a handover was requested, and has not begun.
+    pub(crate) fn wants_handover(&self) -> bool {
+        self.handover.load(Acquire) == REQUESTED
+    }
+
+    /// Marks the requested handover as running, and returns its time limit.
+    pub(crate) fn start_handover(&self) -> Span {
+        self.handover.swap(RUNNING, SeqCst);
+        Span::nanos(self.handover_within.load(SeqCst))
     }
 
     /// Returns whether the keys were handed over to another member, or `None` if the last attempt has not ended.

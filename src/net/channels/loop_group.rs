@@ -25,11 +25,10 @@ use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
-use crossbeam_channel::{Receiver, Sender};
-
 use super::counter_lead::PacketCounters;
 use super::shared::Shared;
-use crate::net::lock_free::payloads::{Payloads, Ticket};
+use crate::net::lock_free::payloads::Payloads;
+use crate::net::lock_free::queue::Queue;
 use crate::net::wakeups::loop_waker::WakeFlag;
 use crate::wire::MAX_MAX_DATAGRAM;
 
@@ -41,36 +40,39 @@ const ENDED_WITHIN: Duration = Duration::from_secs(1);
 /// A datagram that another event loop has received.
 #[derive(Debug)]
 pub(crate) struct Passed {
-    pub from: SocketAddr,
-    pub ticket: Ticket,
+    from: SocketAddr,
+    len: usize,
 }
 
 /// The datagrams that wait for one event loop.
 #[derive(Debug)]
 pub(crate) struct Inbox {
-    pub payloads: Payloads,
-    queue: Sender<Passed>,
-    pub waiting: Receiver<Passed>,
+    payloads: Payloads,
+    pub waiting: Queue<Passed>,
     pub woken: WakeFlag,
 }
 
 impl Inbox {
     fn new() -> Self {
-        let (queue, waiting) = crossbeam_channel::bounded(PASSED_MAX);
         let payloads = Payloads::new(PASSED_MAX, MAX_MAX_DATAGRAM);
-        Self { payloads, queue, waiting, woken: WakeFlag::default() }
+        Self { payloads, waiting: Queue::new(PASSED_MAX), woken: WakeFlag::default() }
     }
 
     const fn memory_bytes() -> usize {
-        Payloads::memory_bytes(PASSED_MAX, MAX_MAX_DATAGRAM) + PASSED_MAX * (size_of::<Passed>() + size_of::<usize>())
+        Payloads::memory_bytes(PASSED_MAX, MAX_MAX_DATAGRAM) + Queue::<Passed>::memory_bytes(PASSED_MAX)
     }
 
     /// Adds a datagram. Returns `false` if there is no room.
     fn put(&self, from: SocketAddr, bytes: &[u8]) -> bool {
-        let Some(ticket) = self.payloads.put(bytes) else { return false };
-        let queued = self.queue.try_send(Passed { from, ticket });
-        debug_assert!(queued.is_ok(), "the queue has a slot for each payload");
-        queued.is_ok()
+        self.waiting.push(|slot| Passed { from, len: self.payloads.put(slot, bytes) }).is_ok()
+    }
+
+    /// Copies the next datagram into `room`, and returns it with its source.
+    pub(crate) fn take<'a>(&self, room: &'a mut [u8]) -> Option<(SocketAddr, &'a [u8])> {
+        self.waiting.pop_with(|slot, Passed { from, len }| {
+            self.payloads.take(slot, &mut room[..len]);
+            (from, &room[..len])
+        })
     }
 }
 

@@ -1,13 +1,13 @@
 //! Carries publications from the program into the event loop: a queue, and slots for the payloads. Both are allocated
-//! at start. The publisher copies its payload into a slot and queues a ticket for this slot. The loop copies the
-//! payload out.
+//! at start. The publisher copies its payload into a slot, and the loop copies it out.
 
 use std::sync::{Arc, OnceLock};
 
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Sender;
 
 use crate::net::error::CommandError;
-use crate::net::lock_free::payloads::{Payloads, Ticket};
+use crate::net::lock_free::payloads::Payloads;
+use crate::net::lock_free::queue::{Outlet, Queue, Rejected, to_loop};
 use crate::net::wakeups::loop_waker::WakeFlag;
 use crate::rumors::Publication;
 use crate::types::{Class, Refusal, RumorId, Topic};
@@ -28,7 +28,7 @@ pub(crate) struct Reply {
 struct Queued {
     topic: Topic,
     class: Class,
-    ticket: Ticket,
+    len: usize,
     reply: Option<Reply>,
 }
 
@@ -43,7 +43,7 @@ struct Common {
 #[derive(Debug)]
 pub(crate) struct Publisher {
     common: Arc<Common>,
-    queue: Sender<Queued>,
+    queue: Arc<Queue<Queued>>,
     len_max: usize,
 }
 
@@ -51,14 +51,14 @@ pub(crate) struct Publisher {
 #[derive(Debug)]
 pub(crate) struct Publications {
     common: Arc<Common>,
-    queue: Receiver<Queued>,
+    queue: Outlet<Queued>,
     payload: Box<[u8]>,
 }
 
 /// Makes a queue for `slots` publications, with payloads of at most `len_max` bytes.
 pub(crate) fn publications(slots: usize, len_max: usize) -> (Publisher, Publications) {
     let common = Arc::new(Common { payloads: Payloads::new(slots, len_max), woken: WakeFlag::default() });
-    let (sender, queue) = crossbeam_channel::bounded(slots);
+    let (sender, queue) = to_loop(slots);
     let publisher = Publisher { common: Arc::clone(&common), queue: sender, len_max };
     (publisher, Publications { common, queue, payload: vec![0; len_max].into_boxed_slice() })
 }
@@ -70,14 +70,12 @@ impl Publisher {
         if payload.len() > self.len_max {
             return Err(CommandError::Refused(Refusal::PayloadTooLong { got: payload.len(), max: self.len_max }));
         }
-        let ticket = self.common.payloads.put(payload).ok_or(CommandError::QueueFull)?;
-        // This fails only when the event loop has ended.
-        if let Err(error) = self.queue.try_send(Queued { topic, class, ticket, reply }) {
-            debug_assert!(!error.is_full(), "the queue has a slot for each payload");
-            self.common.payloads.discard(error.into_inner().ticket);
-            return Err(CommandError::Stopped);
-        }
-        Ok(())
+        let queued =
+            self.queue.push(|slot| Queued { topic, class, len: self.common.payloads.put(slot, payload), reply });
+        queued.map_err(|rejected| match rejected {
+            Rejected::Full => CommandError::QueueFull,
+            Rejected::Closed => CommandError::Stopped,
+        })
     }
 
     /// Notes that the event loop is woken for the queued publications. If it returns `true`, the caller must wake the
@@ -89,7 +87,7 @@ impl Publisher {
 
 impl Publications {
     pub(crate) const fn memory_bytes(slots: usize, len_max: usize) -> usize {
-        Payloads::memory_bytes(slots, len_max) + slots * (size_of::<Queued>() + size_of::<usize>()) + len_max
+        Payloads::memory_bytes(slots, len_max) + Queue::<Queued>::memory_bytes(slots) + len_max
     }
 
     /// Whether no publication waits.
@@ -97,9 +95,14 @@ impl Publications {
         self.queue.is_empty()
     }
 
-    /// Returns the number of rounds in which the event loop takes the publications that wait now.
-    pub(crate) fn rounds(&self) -> usize {
-        self.queue.len().div_ceil(PUBLICATIONS_PER_ROUND)
+    /// Returns the position after the last publication that a handle has begun to queue.
+    pub(crate) fn end(&self) -> u64 {
+        self.queue.claimed()
+    }
+
+    /// Whether all publications before this position were taken.
+    pub(crate) fn has_taken(&self, end: u64) -> bool {
+        self.queue.taken() >= end
     }
 
     /// Begins to take publications. Returns whether any wait. The next publication that is queued after this call wakes
@@ -111,10 +114,11 @@ impl Publications {
 
     /// Takes the next publication, with the channel for its answer.
     pub(crate) fn next(&mut self) -> Option<(Publication<'_>, Option<Reply>)> {
-        let Queued { topic, class, ticket, reply } = self.queue.try_recv().ok()?;
-        let payload = &mut self.payload[..ticket.len()];
-        self.common.payloads.take(ticket, payload);
-        Some((Publication { topic, class, payload }, reply))
+        let Queued { topic, class, len, reply } = self.queue.pop_with(|slot, queued| {
+            self.common.payloads.take(slot, &mut self.payload[..queued.len]);
+            queued
+        })?;
+        Some((Publication { topic, class, payload: &self.payload[..len] }, reply))
     }
 }
 

@@ -8,10 +8,12 @@
 
 use core::ops::Range;
 use core::time::Duration;
+use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender};
 
 use crate::config::QUESTION_PAYLOAD_MAX;
+use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
 use crate::node::Node;
 use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
 use crate::types::{Instant, Name, NodeId, Topic};
@@ -131,14 +133,14 @@ pub(crate) enum Report {
 /// The handles' ends of the queues.
 #[derive(Debug)]
 pub(crate) struct HandleEnds {
-    pub orders: Sender<Order>,
+    pub orders: Arc<Queue<Order>>,
     pub reports: Receiver<Report>,
 }
 
 /// The event loop's ends of the queues.
 #[derive(Debug)]
 pub(crate) struct LoopEnds {
-    orders: Receiver<Order>,
+    orders: Outlet<Order>,
     reports: Sender<Report>,
     batches: [Option<Batch>; BATCHES],
     /// How often the node had freed room when a call first found none.
@@ -147,17 +149,16 @@ pub(crate) struct LoopEnds {
 
 /// Allocates the queues.
 pub(crate) fn channel() -> (HandleEnds, LoopEnds) {
-    let (orders_in, orders) = crossbeam_channel::bounded(CALLS + BATCHES);
+    let (orders_in, orders) = to_loop(CALLS + BATCHES);
     let (reports_in, reports) = crossbeam_channel::bounded(REPORTS);
     let loop_ends = LoopEnds { orders, reports: reports_in, batches: [const { None }; BATCHES], refused_at: None };
     (HandleEnds { orders: orders_in, reports }, loop_ends)
 }
 
 impl LoopEnds {
-    /// Returns the number of bytes of the queues' slots, each of which has an extra word.
+    /// Returns the number of bytes of the queues' slots. Each slot of a channel has an extra word.
     pub(crate) const fn memory_bytes() -> usize {
-        (CALLS + BATCHES) * (size_of::<Order>() + size_of::<usize>())
-            + REPORTS * (size_of::<Report>() + size_of::<usize>())
+        Queue::<Order>::memory_bytes(CALLS + BATCHES) + REPORTS * (size_of::<Report>() + size_of::<usize>())
     }
 
     /// Whether a call or a batch waits.
@@ -168,19 +169,19 @@ impl LoopEnds {
     /// Carries out the calls that wait. An order that comes later wakes the event loop again.
     pub(crate) fn take_orders(&mut self, now: Instant, node: &mut Node) {
         for _ in 0..CALLS + BATCHES {
-            match self.orders.try_recv() {
-                Ok(Order::Call(queue, call)) => {
+            match self.orders.pop() {
+                Some(Order::Call(queue, call)) => {
                     let result = carry_out(now, node, &call);
                     if result == Err(QuestionError::NoRoom) {
                         self.refused_at.get_or_insert(node.questions().frees());
                     }
                     self.report(Report::Done(queue, call, result));
                 }
-                Ok(Order::Batch(batch)) => {
+                Some(Order::Batch(batch)) => {
                     let [first, second] = &mut self.batches;
                     *(if first.is_none() { first } else { second }) = Some(batch);
                 }
-                Err(_) => return,
+                None => return,
             }
         }
     }

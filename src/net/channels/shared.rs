@@ -7,7 +7,7 @@ use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::time::Duration;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, SendTimeoutError, Sender};
+use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use super::advertised::Advertised;
 use super::departure::Departure;
@@ -17,6 +17,7 @@ use super::storage::StorageStatus;
 use super::tap::TapQueues;
 use super::vitals::Vitals;
 use crate::net::error::CommandError;
+use crate::net::lock_free::queue::{Queue, Rejected};
 use crate::net::system::address::is_own;
 use crate::net::system::clock::Clock;
 use crate::net::values::fence::Fence;
@@ -154,16 +155,13 @@ impl Shared {
     }
 
     /// Puts a request into a queue to the event loop, and wakes the loop. Waits for room unless the loop hangs.
-    pub(crate) fn send<T>(&self, queue: &Sender<T>, request: T) -> Result<(), CommandError> {
-        let mut unsent = Some(request);
-        let sent = self.while_running(|timeout| match queue.send_timeout(unsent.take()?, timeout) {
+    pub(crate) fn send<T: Clone>(&self, queue: &Queue<T>, request: &T) -> Result<(), CommandError> {
+        let push = || match queue.push(|_| request.clone()) {
             Ok(()) => Some(Ok(())),
-            Err(SendTimeoutError::Disconnected(_)) => Some(Err(CommandError::Stopped)),
-            Err(SendTimeoutError::Timeout(request)) => {
-                unsent = Some(request);
-                None
-            }
-        });
+            Err(Rejected::Closed) => Some(Err(CommandError::Stopped)),
+            Err(Rejected::Full) => None,
+        };
+        let sent = push().or_else(|| self.while_running(|timeout| poll_until(timeout, push)));
         sent.unwrap_or(Err(CommandError::QueueFull)).inspect(|()| self.wake())
     }
 

@@ -21,6 +21,7 @@ use super::view_batch::Batch;
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::config::Limits;
 use crate::members::table::MemberEntry;
+use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
 use crate::net::wakeups::reader_backoff::sleep_for;
 use crate::node::Node;
 use crate::state::SlotContent;
@@ -61,7 +62,7 @@ impl Requests {
 #[derive(Debug)]
 pub(crate) struct FeedReader {
     pub requests: Arc<Requests>,
-    empty: Sender<Batch>,
+    empty: Arc<Queue<Batch>>,
     filled: Receiver<Batch>,
 }
 
@@ -69,7 +70,7 @@ impl FeedReader {
     /// Lends the loop a batch to fill.
     pub(crate) fn lend(&self, shared: &Shared, batch: Batch) {
         // This fails only if the node has ended, which `wait` reports.
-        let _ = self.empty.try_send(batch);
+        let _ = self.empty.push(|_| batch);
         // With the fence in `FeedWriter::send`: the loop finds the batch, or this thread sees that the loop lacks it.
         fence(SeqCst);
         if self.requests.lacks_batch.load(Relaxed) {
@@ -91,7 +92,7 @@ impl FeedReader {
     }
 
     pub(crate) fn lend_directly(&self, batch: Batch) {
-        let _ = self.empty.try_send(batch);
+        let _ = self.empty.push(|_| batch);
     }
 
     pub(crate) fn take_filled(&self) -> Option<Batch> {
@@ -103,7 +104,7 @@ impl FeedReader {
 #[derive(Debug)]
 pub(crate) struct FeedWriter {
     requests: Arc<Requests>,
-    empty: Receiver<Batch>,
+    empty: Outlet<Batch>,
     filled: Sender<Batch>,
     /// The batch, if the last changes were all left out.
     unfilled: Option<Batch>,
@@ -126,7 +127,7 @@ pub(crate) struct FeedWriter {
 /// Makes both sides of a feed.
 pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
     let requests = Arc::new(Requests::default());
-    let (empty_in, empty) = crossbeam_channel::bounded(1);
+    let (empty_in, empty) = to_loop(1);
     let (filled, filled_out) = crossbeam_channel::bounded(1);
     let writer = FeedWriter {
         requests: Arc::clone(&requests),
@@ -188,7 +189,7 @@ impl FeedWriter {
         }
         self.requests.lacks_batch.store(true, Relaxed);
         fence(SeqCst);
-        let Some(mut batch) = self.unfilled.take().or_else(|| self.empty.try_recv().ok()) else { return };
+        let Some(mut batch) = self.unfilled.take().or_else(|| self.empty.pop()) else { return };
         batch.begin(now(), node, request);
         batch.is_last = self.copy_members(node, &mut batch) && self.copy_keys(node, &mut batch);
         self.requests.lacks_batch.store(!batch.is_last, Relaxed);

@@ -4,12 +4,13 @@
 use core::sync::atomic::Ordering::Release;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Sender;
 
 use super::wall_ms;
 use super::watchdog::{Finding, Watchdog};
 use super::writer::{Finished, Job};
 use crate::net::channels::storage::StorageStatus;
+use crate::net::lock_free::queue::Outlet;
 use crate::node::{Node, SnapshotPart};
 use crate::types::Instant;
 
@@ -20,7 +21,7 @@ pub(super) const IN_FLIGHT_MAX: usize = 4;
 /// The queues to the writer thread, and the pool of free buffers.
 pub(crate) struct SnapshotSender {
     pub(super) jobs: Sender<Job>,
-    pub(super) finished: Receiver<Finished>,
+    pub(super) finished: Outlet<Finished>,
     pub(super) ended_node: Sender<Node>,
     /// A stack of the free buffers. All buffers together have room for a whole snapshot.
     pub(super) free: Vec<Box<[u8]>>,
@@ -51,7 +52,7 @@ impl SnapshotSender {
     /// Passes the results of the writer thread to the node. Returns whether a snapshot was stored, has failed or hangs.
     pub(crate) fn take_results(&mut self, now: Instant, node: &mut Node) -> bool {
         let mut has_result = false;
-        while let Ok((Job { attempt, part }, written)) = self.finished.try_recv() {
+        while let Some((Job { attempt, part }, written)) = self.finished.pop() {
             let is_last = part.as_ref().is_some_and(|(part, _)| part.is_last);
             self.free.extend(part.map(|(_, buffer)| buffer));
             self.in_flight -= 1;

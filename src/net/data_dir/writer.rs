@@ -5,13 +5,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Receiver;
 
 use super::disk::RealDisk;
 use super::{BUFFER_LEN, wall_ms};
 use crate::folder::{FILES, Folder};
 use crate::net::channels::shared::Shared;
 use crate::net::channels::storage::StorageStatus;
+use crate::net::lock_free::queue::Queue;
 use crate::net::system::folders::survive_file_size_limit;
 use crate::node::{Node, SnapshotPart};
 
@@ -31,7 +32,7 @@ pub(super) type Finished = (Job, Result<(), Option<i32>>);
 pub(super) struct Writer {
     pub folder: Folder<RealDisk>,
     pub jobs: Receiver<Job>,
-    pub finished: Sender<Finished>,
+    pub finished: Arc<Queue<Finished>>,
     /// Receives the node when it ends, just before `jobs` is disconnected.
     pub ended_node: Receiver<Node>,
     pub shared: Arc<Shared>,
@@ -66,7 +67,7 @@ impl Writer {
                 failed_attempt = Some(job.attempt);
             }
             // The queue has room for all buffers, so this fails only if the node has ended.
-            let _ = self.finished.try_send((job, written));
+            let _ = self.finished.push(|_| (job, written));
             self.shared.wake();
         }
         if let Ok(mut node) = self.ended_node.try_recv() {

@@ -3,6 +3,7 @@
 pub(crate) mod atomic;
 pub(crate) mod on_demand;
 pub(crate) mod payloads;
+pub(crate) mod queue;
 pub(crate) mod ring;
 pub(crate) mod seqlock;
 pub(crate) mod words;

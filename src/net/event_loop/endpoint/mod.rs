@@ -35,6 +35,7 @@ use crate::net::channels::view_feed::{self, FeedWriter};
 use crate::net::data_dir::{self, SnapshotSender};
 use crate::net::error::{StartError, os};
 use crate::net::handle::Handle;
+use crate::net::lock_free::queue::Queue;
 use crate::net::options::Options;
 use crate::net::socket::BoundSocket;
 use crate::net::socket::backlog::Backlog;
@@ -352,8 +353,8 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
     Snapshot::memory_bytes(limits)
         + Backlog::memory_bytes(options.batch, max_datagram)
         + LoopHistograms::memory_bytes()
-        // Each slot of a queue takes one word more than its value.
-        + (options.commands + STATE_CALLS) * (size_of::<Arc<Call>>() + size_of::<usize>())
+        + Queue::<Arc<Call>>::memory_bytes(options.commands + STATE_CALLS)
+        // Each slot of a channel takes one word more than its value.
         + options.changes * (size_of::<Change>() + size_of::<usize>())
         + options.events * (size_of::<Event>() + size_of::<usize>())
         + notices_max * (size_of::<Notice>() + size_of::<usize>())

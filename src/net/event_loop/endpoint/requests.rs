@@ -18,8 +18,8 @@ impl Endpoint {
     /// Carries out the commands of the handles.
     pub(super) fn take_commands(&mut self, now: Instant, buffers: &mut Buffers) {
         // Take at most as many commands as fit into the queue. A command that comes later wakes the event loop again.
-        for _ in 0..self.commands.waiting.capacity().unwrap_or(1) {
-            let Ok(call) = self.commands.waiting.try_recv() else { return };
+        for _ in 0..self.commands.waiting.capacity() {
+            let Some(call) = self.commands.waiting.pop() else { return };
             self.carry_out(now, &call, buffers);
         }
     }
@@ -27,7 +27,7 @@ impl Endpoint {
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
     pub(super) fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
         for _ in 0..STATE_CALLS_PER_ROUND {
-            let Ok(call) = self.state.waiting.try_recv() else { return };
+            let Some(call) = self.state.waiting.pop() else { return };
             self.carry_out(now, &call, buffers);
         }
         self.pending.work |= !self.state.waiting.is_empty();
@@ -123,12 +123,20 @@ impl Endpoint {
 
     /// Makes the node check that another member holds its keys and rumors, if a handle has asked for that.
     pub(crate) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
-        if let Some(within) = self.shared.departure.start_handover() {
-            // The handover includes the rumors that were queued before it was requested.
-            let now = (0..self.publications.rounds()).fold(now, |now, _| self.take_publications(now, buffers));
-            self.node.hand_over(now, within);
-            self.take_output(now, buffers);
+        if !self.shared.departure.wants_handover() {
+            return;
         }
+        // The handover includes the rumors that were queued before it was requested.
+        let (end, mut now) = (self.publications.end(), now);
+        while !self.publications.has_taken(end) {
+            if !self.publications.begin() {
+                // They wait behind a slot that another thread is filling. That thread then wakes the event loop.
+                return;
+            }
+            now = self.take_publications(now, buffers);
+        }
+        self.node.hand_over(now, self.shared.departure.start_handover());
+        self.take_output(now, buffers);
     }
 
     /// Makes the node leave, if a handle has told it to leave and then to end.

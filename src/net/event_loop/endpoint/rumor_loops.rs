@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::Endpoint;
 use crate::config::Limits;
 use crate::net::channels::counter_lead::Lead;
-use crate::net::channels::loop_group::{LoopGroup, Passed};
+use crate::net::channels::loop_group::LoopGroup;
 use crate::net::channels::member_snapshot::Copied;
 use crate::net::channels::shared::Shared;
 use crate::net::socket::buffers::Buffers;
@@ -137,9 +137,7 @@ impl Endpoint {
         let inbox = &group.inboxes[*index];
         inbox.woken.clear();
         for _ in 0..PASSED_PER_ROUND {
-            let Ok(Passed { from, ticket }) = inbox.waiting.try_recv() else { return };
-            let bytes = &mut datagram[..ticket.len()];
-            inbox.payloads.take(ticket, bytes);
+            let Some((from, bytes)) = inbox.take(&mut datagram[..]) else { return };
             self.node.on_passed_datagram(now, from, bytes);
             self.take_output(now, buffers);
         }

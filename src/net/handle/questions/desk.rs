@@ -259,7 +259,7 @@ impl Desk {
                 ticket.deadline.map(|deadline| deadlines.remove(&(deadline, index, serial)));
                 if !matches!(&ticket.caller, Caller::Asker(inbox) if inbox.lock().is_closed) {
                     // This fails only if the node has ended. The thread then fails the call.
-                    has_sent |= self.ends.orders.try_send(Order::Call(index, call)).is_ok();
+                    has_sent |= self.ends.orders.push(|_| Order::Call(index, call)).is_ok();
                     queue.under_way = Some(ticket);
                 }
             }
@@ -276,7 +276,7 @@ impl Desk {
     /// Lends the event loop an empty batch.
     fn lend(&self, mut batch: Batch) {
         batch.bytes.clear();
-        if self.ends.orders.try_send(Order::Batch(batch)).is_ok() {
+        if self.ends.orders.push(|_| Order::Batch(batch)).is_ok() {
             self.shared.wake();
         }
     }
