@@ -57,7 +57,10 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     let params = node.params();
     let lacks_majority = params.voters.as_ref().is_some_and(|voters| {
         let running = members.iter().filter(|(_, member)| voters.include(member.me().tags()));
-        running.count() as u32 * 2 <= voters.count()
+        // Whether the seats are the right ones is judged as `fence_held`.
+        let seats = node.seated_voters();
+        let seated = members.iter().filter(|(_, member)| seats.contains(&member.me().id));
+        running.count() as u32 * 2 <= voters.count() || !seats.is_empty() && seated.count() * 2 <= seats.len()
     });
     first_of([
         (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
