@@ -23,7 +23,7 @@ pub fn up_to(era: u32) -> Writes {
     ((1_u32 << (4 * era.min(2))) - 1) as Writes
 }
 
-/// What a process knows of another host.
+/// A process's knowledge of another host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Peer {
     /// The process in the member table, counted from 1, or 0 if there is none.

@@ -18,7 +18,7 @@ use crate::wire::{Claim, Cookie, Held};
 use predecessors::Predecessors;
 use seniority::{SUCCESSOR_RANK, Seniority};
 
-/// What this node knows about the other instances with its name.
+/// This node's knowledge of the other instances with its name.
 #[derive(Debug)]
 pub(crate) struct Names {
     /// The highest incarnation of this node's name in the member tables of other nodes, as far as this node knows.

@@ -31,7 +31,7 @@ pub(crate) struct Dropped {
     past: Past,
 }
 
-/// What an earlier process has left to this one.
+/// The data that this process has from an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Past {
     /// This process has started without a snapshot.
