@@ -159,7 +159,9 @@ excuses! {
     /// A ring has older members, and fewer than two others of the present version, or more older ones than a node looks past.
     OLDER_WATCHERS = "older_watchers" for "watchers" in "protocol.md": "past up to eight members of versions below 4",
 
-    /// No more than half of the declared voters run, or of those that have a seat.
+    /// Like [`Self::RETURN_WITHOUT_SEAT`]. The members are stranded then.
+    FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md": "only a majority of these three can give it",
+    /// No more than half of the declared voters run.
     FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md": "and a majority of declared voters",
     /// Half of all members that there have been no longer run.
     FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md": "Time does not end this state",

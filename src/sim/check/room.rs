@@ -15,8 +15,13 @@ use crate::wire::NEWEST_PROTOCOL;
 const RETENTION_MAX: Span = Span::secs(60);
 
 /// Returns a violation of [`Check::Capacity`] for each member at which a fold still waits, or whose store is full of totals
-/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing.
-pub(crate) fn unfolded<O: Observer>(world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
+/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing. `lacks_seats` says that the
+/// running voters make a majority only with those that have returned too late to get a seat.
+pub(crate) fn unfolded<O: Observer>(
+    world: &World<O>,
+    lacks_seats: bool,
+    judgements: &mut Judgements,
+) -> Vec<Violation> {
     if world.network.is_cut() {
         return Vec::new();
     }
@@ -25,6 +30,7 @@ pub(crate) fn unfolded<O: Observer>(world: &World<O>, judgements: &mut Judgement
     let excuse = members.iter().find_map(|(_, node)| obstacle(node, &members));
     let excuse = excuse.or(first_of([
         (Excuse::FOLD_WHILE_STRANDED, is_stranded),
+        (Excuse::FOLD_WITHOUT_SEATS, lacks_seats),
         (Excuse::FOLD_AWAITS_ZONE, members.iter().any(|(_, node)| awaits_lost_zone(world, node))),
     ]));
     let judge = |(host, node): &(HostId, &Node)| Some((*host, judgements.judge("room", wrong(node), excuse)?));
@@ -57,10 +63,7 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     let params = node.params();
     let lacks_majority = params.voters.as_ref().is_some_and(|voters| {
         let running = members.iter().filter(|(_, member)| voters.include(member.me().tags()));
-        // Whether the seats are the right ones is judged as `fence_held`.
-        let seats = node.seated_voters();
-        let seated = members.iter().filter(|(_, member)| seats.contains(&member.me().id));
-        running.count() as u32 * 2 <= voters.count() || !seats.is_empty() && seated.count() * 2 <= seats.len()
+        running.count() as u32 * 2 <= voters.count()
     });
     first_of([
         (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),

@@ -202,7 +202,7 @@ impl Stage {
         if let Some(promises) = &self.promises {
             found.extend(promises.unsettled(&self.world, judgements));
             found.extend(judge_watchers(&self.world, judgements));
-            found.extend(unfolded(&self.world, judgements));
+            found.extend(unfolded(&self.world, promises.lacks_seats(), judgements));
         }
         found
     }

@@ -28,6 +28,8 @@ pub(crate) struct Fences {
     removals: u32,
     /// Whether an operator has removed members during a partition, and the members have not recovered from it yet.
     has_removed_side: bool,
+    /// Whether the running voters made a majority, at the last look, only with those that have returned too late for a seat.
+    pub(super) lacks_seats: bool,
 }
 
 /// Returns whether the fence of the node on a host is valid now. The process may be paused.
@@ -118,6 +120,10 @@ impl Fences {
         let running = members().filter(|(host, _)| is_voter(world, *host) && is_old(*host)).count() as u32;
         let declared = members().filter_map(|(host, _)| declared(world, host)).map(Voters::count).max().unwrap_or(0);
         let all = declared.max(voters(world, conditions, |_| false));
+        let returned =
+            members().filter(|(host, _)| is_old(*host) && has_returned_too_late(world, conditions, *host, ttl));
+        let returned = returned.count() as u32;
+        self.lacks_seats = running > all / 2 && running - returned <= (all - returned) / 2;
         if running <= all / 2 {
             self.held_at = None;
             return;
@@ -138,12 +144,9 @@ impl Fences {
         let has_no_seats = members().all(|(_, node)| node.seated_voters().is_empty());
         let is_leave_missed =
             has_no_seats && running <= voters(world, conditions, |left_at| conditions.cut.since(left_at)) / 2;
-        let returned =
-            members().filter(|(host, _)| is_old(*host) && has_returned_too_late(world, conditions, *host, ttl));
-        let returned = returned.count() as u32;
         let excuse = first_of([
             (Excuse::LEAVE_MISSED_WITHOUT_SEATS, is_leave_missed),
-            (Excuse::RETURN_WITHOUT_SEAT, !has_no_seats && running - returned <= (all - returned) / 2),
+            (Excuse::RETURN_WITHOUT_SEAT, !has_no_seats && self.lacks_seats),
         ]);
         for (host, _) in members().filter(|(host, _)| is_old(*host)) {
             let what = || format!("has no valid fence, although it reaches {running} of {all} voters");

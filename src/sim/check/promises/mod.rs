@@ -190,6 +190,11 @@ impl Promises {
         self.sides.fallen(world, &self.conditions, judgements)
     }
 
+    /// Returns whether the running voters make a majority only with those that have returned too late to get a seat.
+    pub const fn lacks_seats(&self) -> bool {
+        self.fences.lacks_seats
+    }
+
     /// Returns whether some keys that were written only once have not reached all members yet, although they must.
     pub fn are_keys_under_way(&self) -> bool {
         self.keys.are_under_way(&self.conditions)
