@@ -93,6 +93,11 @@ impl<S: Slot + Eq> Index<S> {
         Self { cells: boxed_slice(cells, EMPTY), slot_bits, slot_mask: (1 << slot_bits) - 1, slot: PhantomData }
     }
 
+    /// Makes the system provide the memory of an empty index now.
+    pub fn fault_in(&mut self) {
+        super::fault_in(&mut self.cells);
+    }
+
     /// Returns the home cell of an id, where a search for the id begins: the upper half of the id, scaled to the number
     /// of cells.
     fn home(&self, id: NodeId) -> usize {

@@ -9,11 +9,13 @@ mod deadlines;
 mod index;
 mod lists;
 mod marks;
+mod multi_index;
 mod ring;
 mod set_queue;
 mod slot_set;
 mod slots;
 mod transmit_queue;
+mod tree;
 
 pub use arena::Arena;
 pub use budget::TokenBucket;
@@ -21,11 +23,13 @@ pub use compact_timers::CompactTimers;
 pub use deadlines::Deadlines;
 pub use index::Index;
 pub(crate) use marks::Marks;
+pub use multi_index::MultiIndex;
 pub use ring::Ring;
 pub use set_queue::SetQueue;
 pub use slot_set::SlotSet;
 pub use slots::{EntrySlot, LogSlot, MemberSlot, OriginSlot, Slot};
 pub use transmit_queue::{Offer, TRANSMISSIONS_MAX, TransmitQueue};
+pub use tree::Tree;
 
 /// This value in place of the number of a slot means that there is no slot.
 pub(crate) const NONE: u32 = u32::MAX;
@@ -33,4 +37,17 @@ pub(crate) const NONE: u32 = u32::MAX;
 /// Allocates a boxed slice of `n` copies of `value`.
 pub(crate) fn boxed_slice<T: Clone>(n: usize, value: T) -> Box<[T]> {
     vec![value; n].into_boxed_slice()
+}
+
+/// Maps each number to another one, so that the results of a regular sequence look random.
+pub(crate) const fn scatter(number: u32) -> u32 {
+    let mixed = (number ^ number >> 16).wrapping_mul(0x85eb_ca6b);
+    let mixed = (mixed ^ mixed >> 13).wrapping_mul(0xc2b2_ae35);
+    mixed ^ mixed >> 16
+}
+
+/// Makes the system provide the memory of a table of zeros now, and not at the first access to each of its pages.
+pub(crate) fn fault_in(zeros: &mut [u32]) {
+    const PAGE: usize = 4_096;
+    zeros.iter_mut().step_by(PAGE / size_of::<u32>()).for_each(|word| *word = core::hint::black_box(0));
 }

@@ -15,7 +15,7 @@ const BITS: usize = u64::BITS as usize;
 const LEVELS: usize = 4;
 
 /// A set of slots. [`SlotSet::pop`] removes them in rising order. After the highest slot, it goes on with the lowest.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SlotSet<S = u32> {
     words: Box<[u64]>,
     /// The index in `words` at which each level begins. The first level has a bit for each slot, and each further one a
@@ -63,7 +63,6 @@ impl<S: Slot> SlotSet<S> {
     }
 
     /// Whether the set has a slot.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn contains(&self, slot: S) -> bool {
         let at = slot.to_number() as usize;
@@ -86,6 +85,9 @@ impl<S: Slot> SlotSet<S> {
 
     /// Removes a slot.
     pub fn remove(&mut self, slot: S) {
+        if !self.contains(slot) {
+            return;
+        }
         let mut at = slot.to_number() as usize;
         for begin in self.levels {
             let word = &mut self.words[begin + at / BITS];
@@ -97,25 +99,48 @@ impl<S: Slot> SlotSet<S> {
         }
     }
 
+    /// Adds the slots `0..end`, 64 at a time.
+    pub fn insert_below(&mut self, mut end: usize) {
+        for begin in self.levels {
+            self.words[begin..][..end / BITS].fill(u64::MAX);
+            if end % BITS > 0 {
+                self.words[begin + end / BITS] |= bit(end) - 1;
+            }
+            end = end.div_ceil(BITS);
+        }
+    }
+
+    /// Removes all slots.
+    pub fn clear(&mut self) {
+        if !self.is_empty() {
+            self.words.fill(0);
+        }
+    }
+
     /// Removes and returns the next slot. The order is described at [`SlotSet`].
     pub fn pop(&mut self) -> Option<S> {
-        let slot = self.first_from(self.next).or_else(|| self.first_from(0))?;
-        self.remove(S::from_number(slot));
-        self.next = slot + 1;
-        Some(S::from_number(slot))
+        let slot = self.first_around(S::from_number(self.next))?;
+        self.remove(slot);
+        self.next = slot.to_number() + 1;
+        Some(slot)
+    }
+
+    /// Returns the first slot in the set at or above `from`, or else the lowest one.
+    pub fn first_around(&self, from: S) -> Option<S> {
+        self.first_from(from).or_else(|| self.first_from(S::from_number(0)))
     }
 
     /// Returns the first slot in the set at or above `from`. Goes up the levels until it finds a bit that is set, then
     /// down to the lowest slot for which this bit stands.
-    fn first_from(&self, from: u32) -> Option<u32> {
-        let mut at = from as usize;
+    pub fn first_from(&self, from: S) -> Option<S> {
+        let mut at = from.to_number() as usize;
         for (level, begin) in self.levels.iter().enumerate() {
             let end = self.levels.get(level + 1).copied().unwrap_or(self.words.len());
             let word = self.words[*begin..end].get(at / BITS)?;
             let left = word & (u64::MAX << (at % BITS));
             if left != 0 {
                 let found = at / BITS * BITS + left.trailing_zeros() as usize;
-                return Some(self.lowest_below(level, found));
+                return Some(S::from_number(self.lowest_below(level, found)));
             }
             at = at / BITS + 1;
         }
@@ -188,6 +213,15 @@ mod tests {
                     set.check_invariants();
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_range_is_added_at_once() {
+        for end in [0, 1, 63, 64, 65, 4_096, 4_097, 5_000] {
+            let mut set = SlotSet::<u32>::new(5_000);
+            set.insert_below(end);
+            assert!(core::iter::from_fn(|| set.pop()).eq(0..end as u32) && set.is_empty(), "below {end}");
         }
     }
 }
