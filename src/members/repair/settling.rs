@@ -3,7 +3,11 @@
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::types::Instant;
+use crate::types::{Instant, Span};
+
+/// The number of changes that settle in one call, and the pause before the next ones.
+const SETTLED_AT_ONCE: usize = 256;
+const PAUSE: Span = Span::micros(100);
 
 impl Members {
     /// Updates the fingerprint after a change of the member at a slot. The caller must have called
@@ -30,7 +34,8 @@ impl Members {
     /// Adds those changes to the fingerprint of the membership that are old enough to have reached all members.
     pub(crate) fn on_settle_timer(&mut self, cx: &mut Context) {
         let now = cx.now();
-        while let Some(slot) = self.fingerprint.settling_slot(0) {
+        for _ in 0..SETTLED_AT_ONCE {
+            let Some(slot) = self.fingerprint.settling_slot(0) else { return };
             let member = self.table.get_mut(slot);
             let due = member.settles_at();
             if due <= now {
@@ -46,5 +51,6 @@ impl Members {
             }
             self.fingerprint.settle_later();
         }
+        cx.arm(Timer::Settle, now + PAUSE);
     }
 }
