@@ -69,8 +69,8 @@ pub(crate) enum Timer {
     Rumors,
     /// Request the next page of rumor digests again, because the peer has not answered.
     RumorWalk,
-    /// Age the entries of the replicated state: add them to the fingerprint, expire them, or forget them.
-    StateAges,
+    /// Take a step of the jobs on the replicated state, and handle the entries whose deadline has come.
+    StateWork,
     /// Request the next page of the replicated state again, because the peer has not answered.
     StateWalk,
     /// Handle a timeout in a comparison of the replicated state: repeat the last message, or give up.
@@ -155,7 +155,7 @@ macro_rules! fixed_timers {
 }
 
 fixed_timers! {
-    Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateAges StateWalk
+    Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
     RumorHandover AgeCheck

@@ -17,7 +17,6 @@ impl Node {
 
     #[inline(never)]
     fn report_noted_changes(&mut self) {
-        let now = self.cx.now();
         let noted = self.members.changes.noted().len();
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.changes += 1;
@@ -41,7 +40,7 @@ impl Node {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     let generation = self.members.table.get(slot).incarnation.generation();
                     self.states.emit_owner_changed(&mut self.cx, id, Some(generation));
-                    self.states.on_owner_up(&self.members, slot);
+                    self.states.on_owner_up(&mut self.cx, &self.members, slot);
                     self.states.on_member_change(&mut self.cx, &self.members, Some(slot));
                     self.tell_if_stranded(slot);
                     if !was_up {
@@ -57,19 +56,20 @@ impl Node {
                 }
                 MembershipChange::Forgotten(id) => {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
-                    self.states.on_owner_forgotten(now, id);
+                    self.states.on_owner_forgotten(&mut self.cx, id);
                     self.states.on_member_change(&mut self.cx, &self.members, None);
                 }
                 MembershipChange::Returned(since) => self.states.folds.on_member_return(since),
                 MembershipChange::Raised(from) => {
                     self.states.renew_own_state(&mut self.cx, &self.members, from);
-                    self.states.on_owner_up(&self.members, LOCAL_SLOT);
+                    self.states.on_owner_up(&mut self.cx, &self.members, LOCAL_SLOT);
                     self.members.announce(&mut self.cx, LOCAL_SLOT, Form::Profile, None);
                 }
             }
         }
         debug_assert_eq!(self.members.changes.noted().len(), noted, "the other components never change the membership");
         self.members.changes.clear();
+        self.states.work_ahead(&mut self.cx, &self.members);
     }
 
     /// Reports a membership change in an event loop that handles only rumors.

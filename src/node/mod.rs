@@ -259,7 +259,11 @@ impl Node {
             }
             Input::Write(write) => self.states.on_write(&mut self.cx, &self.members, &write),
             Input::WriteShared(write) => self.states.on_write_shared(&mut self.cx, &self.members, &write, None),
-            Input::ResetState => self.states.on_reset_command(&mut self.cx, &self.members),
+            Input::ResetState => {
+                let begun = self.states.on_reset_command(&mut self.cx, &self.members);
+                self.states.work_ahead(&mut self.cx, &self.members);
+                begun
+            }
             Input::Survey { owner, life: generation, version } => self.states.on_survey_command(
                 &mut self.cx,
                 &self.members,

@@ -7,7 +7,7 @@ use crate::fences::Fences;
 use crate::types::{Instant, Span};
 
 impl Node {
-    /// Runs the timers that are due.
+    /// Runs the timers that are due, and then a step of the [jobs](crate::state::jobs).
     pub(super) fn on_tick(&mut self) {
         let now = self.cx.now();
         let Some(due) = self.cx.next_due().filter(|due| *due <= now) else { return };
@@ -16,12 +16,19 @@ impl Node {
         if self.cx.params.lag_grace && lag > self.cx.params.lag_tolerance && !self.cx.division.only_rumors {
             self.on_late_timers();
         }
+        self.states.jobs.refill();
+        let mut has_work = false;
         // The bound guarantees termination. Few timers are due again at once, such as `Forget` with more work to do.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
+            has_work |= timer == Timer::StateWork;
             self.on_timer(due, timer);
         }
         debug_assert!(self.poll_timeout().is_none_or(|next| next > now), "no timer is due at once for ever");
+        if has_work {
+            let has_majority = self.minority().is_none();
+            self.states.on_work_timer(&mut self.cx, &self.members, has_majority);
+        }
     }
 
     /// Treats this node as short of processor time. The timer of fast suspicion does not count: it is due so often that
@@ -48,8 +55,8 @@ impl Node {
             Timer::Recall => self.on_recall_timer(),
             Timer::Contest => self.on_contest_timer(),
             Timer::Fold => {
-                let has_majority = self.minority().is_none();
-                self.states.on_fold_timer(&mut self.cx, &self.members, has_majority);
+                self.states.folds.on_timer();
+                self.states.jobs.wake(&mut self.cx);
             }
             Timer::Join => self.on_join_timer(),
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
@@ -61,7 +68,8 @@ impl Node {
             Timer::StreamHoles => self.rumors.on_holes_timer(&mut self.cx, &self.members),
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
-            Timer::StateAges => self.states.on_state_ages_timer(&mut self.cx, &self.members),
+            // The jobs take one step in each tick, after all other timers.
+            Timer::StateWork => {}
             Timer::AgeCheck => {
                 let is_stranded = self.minority().is_some();
                 self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);
@@ -72,7 +80,10 @@ impl Node {
             }
             Timer::Survey => self.states.on_survey_timer(&mut self.cx, &self.members),
             Timer::Averages => self.averaging.on_averages_timer(&mut self.cx, &self.members),
-            Timer::StateResend => self.states.on_state_resend_timer(&mut self.cx),
+            Timer::StateResend => {
+                self.states.resets.on_timer();
+                self.states.jobs.wake(&mut self.cx);
+            }
             Timer::StateComparison => self.states.on_state_comparison_timer(&mut self.cx, &self.members),
             Timer::StateFetch => self.states.on_state_fetch_timer(&mut self.cx, &self.members),
             Timer::Admission => self.on_admission_timer(),

@@ -1,25 +1,45 @@
 //! Tells which logs and writes the installed [checkpoint](super::checkpoints) has replaced.
 
-use super::encoding::{Checkpoint, Fate};
-use super::store::{LogId, LogKind, Stamp, Store};
+use super::manifest::{Checkpoint, Fate};
+use super::store::{Budget, LogId, LogKind, Stamp, Store};
 use crate::types::NodeId;
 
 /// The checkpoint that this node has installed, if any.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Installed(Option<Checkpoint>);
+pub(super) struct Installed {
+    present: Option<Checkpoint>,
+    /// The checkpoint that will count as soon as all that it replaces is marked.
+    next: Option<Checkpoint>,
+}
 
 impl Installed {
     pub const fn get(&self) -> Option<Checkpoint> {
-        self.0
+        self.present
     }
 
     pub fn set(&mut self, new: Checkpoint) {
         debug_assert!(self.is_pending(new.id), "a checkpoint is installed once");
-        self.0 = Some(new);
+        *self = Self { present: Some(new), next: None };
+    }
+
+    /// Notes that a checkpoint is about to be installed.
+    pub const fn prepare(&mut self, next: Checkpoint) {
+        self.next = Some(next);
+    }
+
+    /// Whether a log is about to become [void](Self::voids). Its pages are ignored already.
+    pub fn will_void(&self, store: &Store, log: LogId) -> bool {
+        self.next.is_some_and(|next| replaces(&next, store, log))
+    }
+
+    /// Whether the installed checkpoint, or the one that is about to be, has merged this total in a log under a member's
+    /// name.
+    pub fn will_have_folded(&self, store: &Store, write: &Stamp) -> bool {
+        self.has_folded(store, write) || Self { present: self.next, next: None }.has_folded(store, write)
     }
 
     pub fn id(&self) -> Option<LogId> {
-        self.0.map(|installed| installed.id)
+        self.present.map(|installed| installed.id)
     }
 
     /// Whether a log is that of the installed checkpoint.
@@ -45,7 +65,7 @@ impl Installed {
 
     /// Whether a log is *void*: the installed checkpoint has replaced it, so its pages are ignored.
     pub fn voids(&self, store: &Store, log: LogId) -> bool {
-        let (Some(installed), true) = (&self.0, self.closes(log)) else { return false };
+        let (Some(installed), true) = (&self.present, self.closes(log)) else { return false };
         let is_held = log.kind().is_of_writer() && store.find_log(log.owner, log.generation).is_some();
         !is_held && replaces(installed, store, log)
     }
@@ -53,7 +73,7 @@ impl Installed {
     /// Whether the installed checkpoint has replaced this write to a counter, maximum or minimum.
     pub fn has_folded(&self, store: &Store, write: &Stamp) -> bool {
         match write.log().kind() {
-            LogKind::Named => self.0.is_some_and(|installed| {
+            LogKind::Named => self.present.is_some_and(|installed| {
                 installed.seal.named_lines > 0 && write.version <= installed.version_of(store, write.log())
             }),
             LogKind::Values => false,
@@ -64,7 +84,7 @@ impl Installed {
     /// Returns the version up to which the installed checkpoint includes a writer's log that it has replaced. Returns 0
     /// for all other logs.
     pub fn folded_version(&self, store: &Store, log: LogId) -> u64 {
-        match self.0 {
+        match self.present {
             Some(installed) if log.kind().is_of_writer() && self.voids(store, log) => installed.version_of(store, log),
             Some(_) | None => 0,
         }
@@ -72,9 +92,10 @@ impl Installed {
 
     /// Returns the highest generation of a member among the source logs of the installed checkpoint, or 0.
     pub fn last_generation(&self, store: &Store, owner: NodeId) -> u32 {
-        let Some(installed) = self.0.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
-        let lines = (0..installed.seal.lines).map_while(|index| installed.line(store, index));
-        lines.filter(|line| line.upto.owner == owner).map(|line| line.upto.life).max().unwrap_or(0)
+        let Some(installed) = self.present.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
+        let end = installed.lines_up_to(store, LogId { owner, generation: u32::MAX });
+        let last = end.checked_sub(1).and_then(|index| installed.line(store, index));
+        last.filter(|line| line.upto.owner == owner).map_or(0, |line| line.upto.life)
     }
 }
 
@@ -90,18 +111,33 @@ pub(super) fn replaces(checkpoint: &Checkpoint, store: &Store, log: LogId) -> bo
     }
 }
 
-/// Whether the checkpoint `new` includes all writes that `former` has merged: it descends from `former`, or from its
-/// parent and the same logs.
-pub(super) fn is_contained_in(store: &Store, former: &Checkpoint, new: &Checkpoint) -> bool {
-    let is_ancestor = |id: LogId| new.seal.parent == Some(id) || new.line_of(store, id).is_some();
-    let parent = former.seal.parent;
-    let is_in_new = |index| {
-        former.line(store, index).is_some_and(|line| {
-            let same = new.line_of(store, line.upto.log());
-            line.fate == Fate::Kept
-                || line.upto.log().kind() == LogKind::Checkpoint
-                || same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
-        })
-    };
-    is_ancestor(former.id) || parent.is_none_or(is_ancestor) && (0..former.seal.lines).all(is_in_new)
+/// A [job](super::jobs) that finds out whether the checkpoint `new` includes all writes that `former` has merged: it
+/// descends from `former`, or from its parent and the same logs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Ancestry {
+    next_line: u32,
+}
+
+impl Ancestry {
+    /// Takes a step. Returns the result after the last one.
+    pub fn step(&mut self, store: &Store, former: &Checkpoint, new: &Checkpoint, budget: &mut Budget) -> Option<bool> {
+        let is_ancestor = |id: LogId| new.seal.parent == Some(id) || new.line_of(store, id).is_some();
+        if is_ancestor(former.id) || !former.seal.parent.is_none_or(is_ancestor) {
+            return Some(is_ancestor(former.id));
+        }
+        while self.next_line < former.seal.lines {
+            budget.take(2 * Budget::CHANGE).then_some(())?;
+            let is_in_new = former.line(store, self.next_line).is_some_and(|line| {
+                let same = new.line_of(store, line.upto.log());
+                line.fate == Fate::Kept
+                    || line.upto.log().kind() == LogKind::Checkpoint
+                    || same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
+            });
+            if !is_in_new {
+                return Some(false);
+            }
+            self.next_line += 1;
+        }
+        Some(true)
+    }
 }

@@ -18,12 +18,15 @@
 //! only if it misses no earlier one.
 
 mod checkpoints;
+mod chores;
 mod cleanup;
 pub(crate) mod disk;
 pub(crate) mod encoding;
 mod installed;
+pub(crate) mod jobs;
 pub(crate) mod join;
 mod keys;
+mod manifest;
 pub(crate) mod messages;
 mod reader;
 mod repair;
@@ -53,7 +56,7 @@ pub(crate) use keys::{
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, boxed_slice};
+use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, SlotSet, boxed_slice};
 use crate::config::{Limits, Sends};
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
@@ -62,12 +65,18 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId};
 use crate::wire::StateWant;
 use checkpoints::Folds;
+use chores::Chores;
+use cleanup::capacity::Forgetting;
 use cleanup::expiry::Scrub;
+use cleanup::garbage::Garbage;
+use cleanup::reset::Resets;
 use disk::estimates::Estimates;
 use disk::kept::Kept;
 use installed::Installed;
+use jobs::Jobs;
 use join::bootstrap::{Copied, FirstCopy};
 use join::peer_check::PeerCheck;
+use keys::generations::Generations;
 use keys::watch::Watches;
 use reader::Reader;
 use repair::fetch::Fetching;
@@ -90,7 +99,15 @@ pub(crate) struct States {
     writers: WriterLogs,
     installed: Installed,
     pub folds: Folds,
+    pub jobs: Jobs,
+    pub chores: Chores,
+    garbage: Garbage,
+    forgetting: Forgetting,
+    pub resets: Resets,
     scrub: Scrub,
+    /// The slot at which the search for an empty log continues.
+    next_released: LogSlot,
+    pub generations: Generations,
     pub gossip: Gossip,
     pub sync: SyncStatus,
     session: Session,
@@ -119,7 +136,7 @@ pub(crate) struct States {
     serving: Serving,
     /// Scratch bit sets, indexed by log slot and by entry slot.
     log_marks: Marks<LogSlot>,
-    slot_marks: Marks<EntrySlot>,
+    slot_marks: SlotSet<EntrySlot>,
     pub survey: Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
@@ -164,14 +181,21 @@ impl States {
             fetching: Fetching::new(),
             serving: Serving::new(),
             log_marks: Marks::new(Store::log_slots(limits)),
-            slot_marks: Marks::new(Store::entry_slots(limits)),
+            slot_marks: SlotSet::new(Store::entry_slots(limits)),
             first_copy: FirstCopy::Idle,
             kept: None,
             estimates: Estimates::new(Store::entry_slots(limits), now),
             peer_check: PeerCheck::default(),
             assembly: Assembly::new(limits, now),
             survey: Survey::new(limits.members as usize),
+            jobs: Jobs::new(),
+            chores: Chores::new(Store::log_slots(limits)),
+            garbage: Garbage::new(Store::log_slots(limits)),
+            forgetting: Forgetting::default(),
+            resets: Resets::default(),
             scrub: Scrub::new(),
+            next_released: LogSlot::FIRST,
+            generations: Generations::default(),
             scratch: boxed_slice(Store::entry_len_max(limits), 0),
             requests: MemberRequests::default(),
             change_age: Histogram::default(),
@@ -189,7 +213,9 @@ impl States {
             + CompactTimers::memory_bytes(Store::entry_slots(limits))
             + Gossip::memory_bytes(Store::log_slots(limits))
             + Marks::memory_bytes(Store::log_slots(limits))
-            + Marks::memory_bytes(Store::entry_slots(limits))
+            + SlotSet::memory_bytes(Store::entry_slots(limits))
+            + Chores::memory_bytes(Store::log_slots(limits))
+            + Garbage::memory_bytes(Store::log_slots(limits))
             + Estimates::memory_bytes(Store::entry_slots(limits))
             + Folds::memory_bytes(limits)
             + Store::entry_len_max(limits)
@@ -215,12 +241,6 @@ impl States {
     fn take_scratch(&mut self) -> Box<[u8]> {
         debug_assert!(!self.scratch.is_empty(), "one entry is written at a time");
         core::mem::take(&mut self.scratch)
-    }
-
-    /// Takes the cleared bit set `log_marks` out of this struct. The caller must put it back.
-    fn take_log_marks(&mut self) -> Marks<LogSlot> {
-        self.log_marks.clear();
-        core::mem::take(&mut self.log_marks)
     }
 
     /// Records that the fingerprint has changed, unless it still is `before`.

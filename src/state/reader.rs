@@ -4,7 +4,6 @@
 use super::disk::estimates::Estimates;
 use super::installed::Installed;
 use super::store::{LogId, Store};
-use crate::bounded::EntrySlot;
 use crate::types::NodeId;
 
 /// The store, with all that decides which of its entries count.
@@ -25,7 +24,6 @@ impl Reader<'_> {
 
     /// Returns the number of entries in the store that have not lapsed.
     pub(crate) fn live_len(self) -> u32 {
-        let is_live = |slot: &EntrySlot| self.store.get(*slot).is_held() && !self.estimates.has_lapsed(*slot);
-        self.store.used_slots().filter(is_live).count() as u32
+        self.store.held_slots().filter(|slot| !self.estimates.has_lapsed(*slot)).count() as u32
     }
 }

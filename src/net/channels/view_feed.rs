@@ -172,7 +172,7 @@ impl FeedWriter {
     /// Sends the thread a batch, if there are changes or requests, and if the thread has lent one.
     pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) {
         let request = self.requests.last.load(SeqCst);
-        if request == 0 {
+        if request == 0 || node.is_renewing() {
             return;
         }
         if let Some(marks) = self.unused_marks.take() {

@@ -20,3 +20,5 @@ mod stats;
 mod views;
 #[cfg(feature = "sim")]
 mod watchers;
+#[cfg(feature = "sim")]
+mod work;

@@ -28,7 +28,7 @@ impl Node {
     #[must_use]
     pub fn state(&self, now: Instant, owner: NodeId, key: &[u8]) -> Option<StateView<'_>> {
         let slot = self.states.store.find(owner, key)?;
-        self.states.reader().view_of(&self.cx, &self.members, now, slot)
+        self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, slot)
     }
 
     /// Returns the value that this node has written to a key.
@@ -40,7 +40,7 @@ impl Node {
     /// Returns the value that an event has reported, if it still is the latest.
     #[must_use]
     pub fn state_at(&self, now: Instant, changed: &StateRef) -> Option<StateView<'_>> {
-        let view = self.states.reader().view_of(&self.cx, &self.members, now, changed.slot)?;
+        let view = self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, changed.slot)?;
         let is_latest = (view.owner, view.life, view.version) == (changed.owner, changed.life, changed.version);
         is_latest.then_some(view)
     }
@@ -52,7 +52,7 @@ impl Node {
         let mut slot = EntrySlot::new(slot);
         loop {
             slot = self.states.store.first_held_from(slot)?;
-            if let Some(view) = self.states.reader().view_of(&self.cx, &self.members, now, slot) {
+            if let Some(view) = self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, slot) {
                 return Some((slot.number(), view));
             }
             slot = slot.next();

@@ -49,6 +49,11 @@ impl Node {
         store.changed = Some(marks);
     }
 
+    /// Whether this node's attributes are being written in a new generation, so that a view would show a part of them.
+    pub(crate) fn is_renewing(&self) -> bool {
+        self.states.chores.is_renewing(&self.states.store, self.cx.me.id)
+    }
+
     /// Returns the content of a slot of the store that has been in use.
     pub(crate) fn slot_content(&self, slot: EntrySlot) -> SlotContent<'_> {
         self.states.reader().slot_content(slot)

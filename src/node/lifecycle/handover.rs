@@ -1,6 +1,6 @@
 //! Connects the [rules of a handover](crate::life::handover) with the members, the replicated state and the rumors.
 
-use crate::bounded::{EntrySlot, MemberSlot};
+use crate::bounded::MemberSlot;
 use crate::context::Timer;
 use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
 use crate::members::join::targets::TargetKind;
@@ -26,10 +26,7 @@ impl Node {
         self.set_now(now);
         // A joining node holds only copies of what members hold, and keys that are not durable end with their owners
         // anyway.
-        let store = &self.states.store;
-        let mut slots =
-            core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
-        let has_keys = self.cx.phase() == Phase::Joined && slots.any(|slot| !store.get(slot).is_ephemeral());
+        let has_keys = self.cx.phase() == Phase::Joined && self.states.store.has_durable_entries();
         let handing = Handing::new(now, within, has_keys, self.states.own_writes.count, self.rumors.last_own());
         self.life().handover = Some(handing);
         if has_keys {

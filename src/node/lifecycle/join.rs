@@ -147,7 +147,8 @@ impl Node {
         debug_assert_eq!(self.cx.phase(), Phase::Joining, "only a joining node becomes a member");
         let own = self.members.table.get(LOCAL_SLOT).incarnation;
         let held = self.members.join.names.highest_held().map_or(own, |held| held.max(own));
-        let Some(incarnation) = held.max(self.states.reader().last_written_generation(&self.cx, held)).next_life()
+        let Some(incarnation) =
+            held.max(self.states.generations.highest(self.states.reader(), self.cx.me.id, held)).next_life()
         else {
             return;
         };
@@ -157,7 +158,7 @@ impl Node {
         self.rumors.begin_receiving_rumors(&mut self.cx, &self.members, seed);
         self.states.end_first_transfer(&mut self.cx);
         self.members.take_incarnation(&mut self.cx, incarnation);
-        self.states.on_owner_up(&self.members, LOCAL_SLOT);
+        self.states.on_owner_up(&mut self.cx, &self.members, LOCAL_SLOT);
         let known_at = self.members.begin_membership(&mut self.cx);
         if let Some(fences) = &mut self.fences {
             fences.begin(&mut self.cx, known_at);

@@ -1,6 +1,6 @@
 //! Connects the [rules of readiness](crate::life::readiness) with the members and the replicated state.
 
-use crate::bounded::{EntrySlot, MemberSlot};
+use crate::bounded::MemberSlot;
 use crate::context::{Sender, Timer};
 use crate::events::Notice;
 use crate::life::readiness::{Arrival, Cluster, Next, Readiness};
@@ -38,10 +38,12 @@ impl Node {
             has_met_all_recalled: self.members.join.recall.has_met_all(),
             settle_time: self.members.settle_time(),
         };
-        let store = &self.states.store;
-        let mut slots =
-            core::iter::successors(store.first_held_from(EntrySlot::FIRST), |slot| store.first_held_from(slot.next()));
-        let holds_older = |age: Span| slots.any(|slot| store.get(slot).born.age(now) > age + margin);
+        // The copy is not complete before its checkpoint counts.
+        if self.states.folds.is_installing() {
+            self.life().change_source(|source| source.is_copy_complete = false);
+        }
+        let oldest = self.states.store.oldest();
+        let holds_older = |age: Span| oldest.is_some_and(|born| born.age(now) > age + margin);
         let readiness = self.cx.life.get_mut(&self.access).readiness();
         let next = readiness.map(|readiness| readiness.begin(now, interval, arrival, holds_older));
         self.get_ready(next);
@@ -124,6 +126,9 @@ impl Node {
     /// fingerprint.
     fn catch_up(&mut self, since: Instant) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
+        if self.states.folds.is_installing() {
+            return self.cx.arm(Timer::StateCheck, now + self.cx.params.gossip_interval / 4);
+        }
         let (waited, stalled) = (now.since(since), now.since(since.max(self.states.sync.repaired_at())));
         let Some(&mut readiness) = self.readiness() else { return };
         let has_agreed = self.states.peer_check.take_agreed().is_some();

@@ -109,7 +109,8 @@ impl Node {
     /// Removes all other members from the table, and resets this node's incarnation, so that it can join again.
     fn forget_all_members(&mut self) {
         let now = self.cx.now();
-        self.states.on_owner_forgotten(now, self.cx.me.id);
+        let me = self.cx.me.id;
+        self.states.on_owner_forgotten(&mut self.cx, me);
         for slot in self.members.table.used_slots(MemberSlot::FIRST.next()) {
             if let Some(member) = self.members.table.at(slot) {
                 if self.members.is_reachable(slot) {

@@ -12,6 +12,7 @@ use crate::snapshot as format;
 use crate::snapshot::{Kind, RawBegin, RawOwn, Record, RestoreError};
 use crate::state::disk::snapshot_pages::PageFault;
 use crate::state::messages::fold_notes::RawFoldNotes;
+use crate::state::store::Budget;
 use crate::types::{Incarnation, Instant, Name, Phase, Span};
 use crate::wire::StatePage;
 
@@ -220,7 +221,7 @@ impl Node {
         // Deadlines are rounded up to whole milliseconds.
         let now = self.cx.now();
         self.set_now(Instant::from_nanos(now.as_nanos().next_multiple_of(Span::millis(1).as_nanos()).max(1_000_000)));
-        self.states.on_state_ages_timer(&mut self.cx, &self.members);
+        self.states.handle_deadlines(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
         self.set_now(now);
     }
 }

@@ -11,7 +11,7 @@ use crate::seal::KeyId;
 use crate::snapshot::{Kind, RECORD_HEAD, RawBegin, RawLog, RawMember, RawOwn, put};
 use crate::state::disk::snapshot_pages::PAGE_BYTES;
 use crate::state::messages::fold_notes::RawFoldNotes;
-use crate::state::store::Store;
+use crate::state::store::{Budget, Store};
 use crate::types::{Instant, NAME_MAX};
 use crate::wire::{RawAddr, RawStatePage, STATE_ENTRY_MAX};
 
@@ -20,6 +20,8 @@ const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512 + super::major
 /// If a snapshot grows beyond this multiple of the size of the node's data, keys change faster than they are copied.
 /// The caller is then [asked](SnapshotPart::is_behind) to take the rest at once.
 const BEHIND_FACTOR: u64 = 2;
+/// A call may look at one entry for this many bytes of its buffer.
+const BYTES_PER_LOOK: usize = 4;
 
 /// A part of a snapshot: the first `len` bytes of the buffer that was passed to [`Node::poll_snapshot`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -81,6 +83,7 @@ impl Node {
     /// Writes the next part of a snapshot into `buf`, which may have any length but 0. Returns `None` if no snapshot is
     /// [due](Node::snapshot_due). `wall_ms` is the wall clock in milliseconds since 1970.
     ///
+    /// The work of a call is bounded by the length of `buf`, so a part may be short or empty although more follow.
     /// The node may get inputs between two parts, unless a part [is behind](SnapshotPart::is_behind). The finished
     /// snapshot has the keys as they were at its last part. After that part, call [`Node::snapshot_stored`] or
     /// [`Node::snapshot_failed`].
@@ -95,7 +98,9 @@ impl Node {
             Stage::Writing(writing) => writing,
             Stage::Idle | Stage::Storing(_) => self.begin_snapshot(&mut snapshots, now, 0),
         };
-        let mut len = 0;
+        // A longer buffer asks for more work.
+        let allowed = self.states.jobs.step().left().max(u32::try_from(buf.len() / BYTES_PER_LOOK).unwrap_or(u32::MAX));
+        let (mut len, mut budget) = (0, Budget::new(allowed));
         let is_last = loop {
             if writing.step != Step::Ended && self.states.store.is_copy_spoiled() {
                 writing = self.begin_snapshot(&mut snapshots, writing.began_at, writing.discarded + writing.len);
@@ -108,9 +113,20 @@ impl Node {
             if taken < rest.len() || writing.step == Step::Ended {
                 break taken == rest.len();
             }
+            if budget.left() == 0 {
+                // The search for changes can be outrun too.
+                writing.discarded += u64::from(allowed).saturating_sub(len as u64);
+                break false;
+            }
+            // These jobs report dropped writes. If the snapshot lacked the writes, the reports could be lost with the node.
+            let states = &mut self.states;
+            if writing.step == Step::State && (states.folds.is_installing() || states.store.first_garbage().is_some()) {
+                states.continue_visible_jobs(&mut self.cx, &self.members, &mut states.jobs.step());
+                break false;
+            }
             snapshots.records.clear();
             writing.taken = 0;
-            self.write_next_records(&mut snapshots, &mut writing, wall_ms);
+            self.write_next_records(&mut snapshots, &mut writing, wall_ms, &mut budget);
             debug_assert!(snapshots.records.len() <= records_len_max(&self.cx.params.limits), "nothing is allocated");
         };
         let store = &self.states.store;
@@ -150,7 +166,13 @@ impl Node {
     }
 
     /// Takes the next step of a snapshot, which may write no record.
-    fn write_next_records(&mut self, snapshots: &mut Snapshots, writing: &mut Writing, wall_ms: u64) {
+    fn write_next_records(
+        &mut self,
+        snapshots: &mut Snapshots,
+        writing: &mut Writing,
+        wall_ms: u64,
+        budget: &mut Budget,
+    ) {
         let out = &mut snapshots.records;
         match writing.step {
             Step::Members(cursor) => {
@@ -174,7 +196,7 @@ impl Node {
                 if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {
                     put(out, Kind::Clock, &[&wall_ms.to_le_bytes()]);
                 }
-                if !self.states.copy_next(&mut self.cx, &self.members, out) {
+                if !self.states.copy_next(&mut self.cx, &self.members, out, budget) {
                     self.write_last_records(snapshots, wall_ms);
                     writing.step = Step::Ended;
                 }

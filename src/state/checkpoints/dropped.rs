@@ -3,15 +3,15 @@
 //! This happens only if a member was away for longer than `down_retention`, a backup was restored, or two clusters were
 //! founded separately. The writes are not repeated, because a concurrent checkpoint that includes them may still win.
 
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::EntrySlot;
 use crate::config::Limits;
 use crate::events::{Key, Notice};
 use crate::measure::Counters;
-use crate::state::encoding::Checkpoint;
-use crate::state::installed::{is_contained_in, replaces};
+use crate::state::installed::replaces;
+use crate::state::manifest::Checkpoint;
 use crate::state::reader::Reader;
 use crate::state::shared::values::{has_element_upto, is_set};
-use crate::state::store::LogKind;
+use crate::state::store::{LogId, LogKind, Store};
 use crate::types::{BootId, Instant, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
@@ -44,10 +44,27 @@ enum Past {
 /// The process that installs a checkpoint.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Installer {
-    pub now: Instant,
-    pub boot: BootId,
-    /// Whether it has not been a member yet.
-    pub is_joining: bool,
+    boot: BootId,
+    /// Whether the checkpoint is a child of the one that this process has.
+    is_child: bool,
+    /// Whether members have merged or reported all that this process holds, except for its own writes.
+    trusts: bool,
+}
+
+impl Installer {
+    /// Whether the former checkpoint may have writes that the new one lacks, and that nobody has reported.
+    pub const fn doubts_former(self) -> bool {
+        !self.is_child && !self.trusts
+    }
+
+    /// Returns the version after which a checkpoint replaces the writes of a log without containing them.
+    pub fn lost_after(self, store: &Store, new: &Checkpoint, log: LogId) -> Option<u64> {
+        if !log.kind().is_of_writer() || !replaces(new, store, log) {
+            return None;
+        }
+        let is_own = || store.writer_of(log).is_some_and(|writer| writer.boot == self.boot);
+        new.line_of(store, log).map(|line| line.upto.version).or_else(|| (!self.trusts || is_own()).then_some(0))
+    }
 }
 
 /// The last checkpoint that has lost here against a concurrent one.
@@ -112,49 +129,33 @@ impl Dropped {
         counters.state_writes_dropped += 1;
     }
 
-    /// Tells the program that a log's writes to shared keys after `version` are lost, unless others have
-    /// overwritten them anyway.
-    pub(super) fn report_after(&mut self, counters: &mut Counters, keys: Reader<'_>, log: LogSlot, version: u64) {
-        for slot in keys.store.entries_after(log, version) {
-            let entry = keys.store.get(slot);
-            // The removals in a set count even after an unset.
-            let is_overwritten = keys.held_at(slot).is_some_and(|held| !is_set(&held) && keys.is_superseded(&held));
-            if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
-                self.report(counters, keys, slot);
-            }
-        }
-    }
-
-    /// Reports the writes that a checkpoint is about to replace without containing them.
-    pub(super) fn report_replaced(
+    /// Tells the program that the write in a slot is lost, unless others have overwritten it anyway.
+    pub(in crate::state) fn report_unless_overwritten(
         &mut self,
         counters: &mut Counters,
         keys: Reader<'_>,
-        me: Installer,
-        new: &Checkpoint,
+        slot: EntrySlot,
     ) {
-        let is_child = new.seal.parent == keys.installed.id();
+        let entry = keys.store.get(slot);
+        // The removals in a set count even after an unset.
+        let is_overwritten = keys.decoded(slot).is_some_and(|held| !is_set(&held) && keys.is_superseded(&held));
+        if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
+            self.report(counters, keys, slot);
+        }
+    }
+
+    /// Describes this process for the installation of a checkpoint. `is_joining` says that it has not been a member yet.
+    pub(super) fn installer(&self, boot: BootId, is_joining: bool, is_child: bool) -> Installer {
         // A checkpoint lists only the latest logs that earlier checkpoints have replaced, so an unlisted log need not be
         // lost. If this node passed its logs to a member before it stopped, that member has merged or reported them. A
         // new node has only logs that came from members.
-        let is_newcomer = self.past == Past::Nothing && me.is_joining;
-        let trusts = (self.past == Past::HandedOver || is_newcomer) && !is_child;
-        for log in keys.store.logs() {
-            let id = keys.store.log(log).id();
-            let line = new.line_of(keys.store, id);
-            let is_own = keys.store.writer_of(id).is_some_and(|writer| writer.boot == me.boot);
-            if id.kind().is_of_writer() && replaces(new, keys.store, id) && (line.is_some() || !trusts || is_own) {
-                self.report_after(counters, keys, log, line.map_or(0, |line| line.upto.version));
-            }
-        }
-        if let Some(former) =
-            keys.installed.get().filter(|former| !is_child && !trusts && !is_contained_in(keys.store, former, new))
-        {
-            // The two checkpoints may differ in any key, and the source logs are gone. So report the keys of both.
-            self.report_after(counters, keys, former.log, 0);
-            self.report_after(counters, keys, new.log, 0);
-            self.rival = Some(Rival { era: former.id.era(), lost_at: me.now });
-        }
+        let is_newcomer = self.past == Past::Nothing && is_joining;
+        Installer { boot, is_child, trusts: (self.past == Past::HandedOver || is_newcomer) && !is_child }
+    }
+
+    /// Notes that the checkpoint `former` has lost against a concurrent one.
+    pub(super) const fn note_rival(&mut self, now: Instant, former: LogId) {
+        self.rival = Some(Rival { era: former.era(), lost_at: now });
     }
 
     /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:
@@ -175,8 +176,8 @@ impl Dropped {
                     && is_unknown()
             }
             LogKind::Values => {
-                let was_dropped = id.at(record.floor.min(installed.version_of(keys.store, id)));
-                keys.installed.closes(id) && is_unknown() && has_element_upto(&held, &was_dropped)
+                let was_dropped = || id.at(record.floor.min(installed.version_of(keys.store, id)));
+                is_set(&held) && keys.installed.closes(id) && is_unknown() && has_element_upto(&held, &was_dropped())
             }
             LogKind::Named | LogKind::Checkpoint => return,
         };
@@ -204,13 +205,16 @@ mod tests {
         ] {
             let mut keys = Keys::new(64);
             let listed = keys.write_log(1, [(0, 1)]);
-            let mut new = keys.make(1);
-            new.seal.parent = has_parent.then_some(new.id);
+            let new = keys.make(1);
             keys.add(listed, 1, 1);
-            keys.write_log(1, [(2, 1)]);
+            let unlisted = keys.write_log(1, [(2, 1)]);
             let (mut dropped, mut counters) = (Dropped { past, ..Dropped::new(&keys.limits) }, Counters::default());
-            let me = Installer { now: Instant::ZERO, boot: BootId::from_u64(1), is_joining };
-            dropped.report_replaced(&mut counters, keys.reader(), me, &new);
+            let me = dropped.installer(BootId::from_u64(1), is_joining, !has_parent);
+            for log in [listed, unlisted] {
+                let after = me.lost_after(&keys.store, &new, keys.store.log(log).id()).unwrap_or(u64::MAX);
+                let slots = keys.store.entries_after(log, after);
+                slots.for_each(|slot| dropped.report_unless_overwritten(&mut counters, keys.reader(), slot));
+            }
             let report = |key: &u8| Notice::WriteDropped { key: Keys::key(*key), writer: None };
             assert!(core::iter::from_fn(|| dropped.pop()).eq(lost.iter().map(report)), "{reason}");
             assert_eq!(counters.state_writes_dropped, lost.len() as u64);

@@ -1,19 +1,28 @@
 //! A store with logs of counters, for the unit tests of folds.
 
+use super::kept::FoldMarks;
+use super::lineage::Eras;
 use super::make::{Maker, Next};
-use crate::bounded::{LogSlot, Marks};
+use crate::bounded::LogSlot;
 use crate::config::Limits;
 use crate::events::Key;
 use crate::state::disk::estimates::Estimates;
-use crate::state::encoding::{Checkpoint, ContributionHead, ContributionWriter};
+use crate::state::encoding::{ContributionHead, ContributionWriter};
 use crate::state::installed::Installed;
+use crate::state::manifest::Checkpoint;
 use crate::state::reader::Reader;
-use crate::state::store::{Born, LogId, LogKind, Store};
+use crate::state::shared::values::Held;
+use crate::state::store::{Born, Budget, LogId, LogKind, Store};
 use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Draft, Nature};
 
 pub(super) fn checkpoint_of(era: u32) -> LogId {
     LogId::of_checkpoint(era, 2, 0)
+}
+
+/// Runs a job in the smallest steps, and returns its result.
+pub(super) fn finish<T>(mut step: impl FnMut(&mut Budget) -> Option<T>) -> T {
+    (0..100_000).find_map(|_| step(&mut Budget::new(1))).expect("each step makes progress")
 }
 
 pub(super) struct Keys {
@@ -39,8 +48,8 @@ impl Keys {
         Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed }
     }
 
-    pub fn log_marks(&self) -> Marks<LogSlot> {
-        Marks::new(Store::log_slots(&self.limits))
+    pub fn held_in(&self, log: LogSlot) -> impl Iterator<Item = Held<'_>> {
+        self.store.entries_after(log, 0).filter_map(|slot| self.reader().held_at(slot))
     }
 
     /// Adds the log of a new writer, who adds these amounts to the counters with these numbers.
@@ -61,10 +70,12 @@ impl Keys {
 
     /// Writes a checkpoint of the logs up to `era`, without installing it.
     pub fn make(&mut self, era: u32) -> Checkpoint {
-        let firsts = Marks::new(Store::entry_slots(&self.limits));
-        let mut maker = Maker::new(self.reader(), era, self.log_marks(), firsts, Vec::new());
+        let (marks, eras) = (&mut FoldMarks::new(&self.limits), &mut Eras::new(&self.limits));
+        let mut maker = Maker::new(checkpoint_of(era), marks);
         let (log, mut buf) = (self.add_log(checkpoint_of(era)), vec![0; Store::entry_len_max(&self.limits)]);
-        while let Next::Entry { key, len, nature } = maker.next(self.reader(), &self.limits, &mut buf) {
+        while let Next::Entry { key, len, nature } =
+            finish(|budget| maker.next(self.reader(), &self.limits, (marks, eras), budget, &mut buf))
+        {
             self.append(log, key, &buf[..len], nature);
         }
         Checkpoint::in_log(&self.store, log).expect("it is complete")

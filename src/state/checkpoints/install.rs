@@ -1,137 +1,253 @@
-//! Installs a complete [checkpoint](super), and atomically drops the logs that it replaces.
+//! Installs a complete [checkpoint](super). It counts from one moment, at which the logs that it replaces are hidden.
+//! Marking these before, and removing them afterwards, is a [job](crate::state::jobs).
+//!
+//! No snapshot ends meanwhile. So after a power cut, the node installs the checkpoint again, and reports again.
 
+use super::Job;
 use super::dropped::Installer;
 use super::need::Change;
+use super::spent_sets::SpentSets;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
-use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::encoding::Checkpoint;
-use crate::state::installed::replaces;
+use crate::state::installed::{Ancestry, replaces};
+use crate::state::manifest::Checkpoint;
 use crate::state::shared::overwriting::is_total;
-use crate::state::shared::values::is_set;
-use crate::state::store::{EntryStage, LogKind, Store};
+use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stop, Tour};
+
+/// The installation of a checkpoint.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Install {
+    new: Checkpoint,
+    me: Installer,
+    /// Whether the former checkpoint has writes that the new one may lack.
+    is_rival: bool,
+    /// Whether this node has verified the proposal's digests, and had the checkpoint's parent. No value changes then.
+    is_expected: bool,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// Finds out whether the new checkpoint contains the former one.
+    Compare(Ancestry),
+    /// Reports the writes that are lost, and dooms the logs and entries that the checkpoint replaces.
+    Doom(Tour, LogPlan),
+    /// Removes all that is doomed, and then reviews the store if `reviews` is set.
+    Sweep { reviews: bool },
+    /// Rechecks the entries of shared keys from this slot on.
+    Review(EntrySlot),
+    /// Dooms the entries of sets that have no effect any more.
+    Sets(SpentSets),
+}
+
+/// The work for the entries of one log, before the checkpoint counts.
+#[derive(Clone, Copy, Debug, Default)]
+struct LogPlan {
+    /// The version up to which the checkpoint includes entries that have targets or go by themselves.
+    folded_upto: u64,
+    /// The version after which the writes are lost, if any are.
+    lost_after: Option<u64>,
+}
 
 impl States {
-    /// Installs the log in a slot if it is a checkpoint that has just become complete. This may delete other logs.
+    /// Begins to install the log in a slot if it is a checkpoint that has just become complete.
     pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
-        if !self.installed.is_pending(self.store.log(log).id()) {
+        let id = self.store.log(log).id();
+        if !self.installed.is_pending(id) {
             return;
         }
         let Some(new) = Checkpoint::in_log(&self.store, log) else { return };
-        let root = self.root();
-        // No value changes if this node has verified the proposal's digests, and has the checkpoint's parent installed.
-        let is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == self.installed.id();
+        let folds = &mut self.folds;
+        if let Some(present) = &folds.install {
+            let is_best = folds.next_install.into_iter().chain([present.new.id]).all(|other| id.outranks(other));
+            folds.next_install = if is_best { Some(id) } else { folds.next_install };
+            return;
+        }
+        if let Job::Make(_, draft) = core::mem::take(&mut folds.job) {
+            self.store.discard(draft);
+        }
         let is_joining = members.table.get(LOCAL_SLOT).incarnation.generation() == 0;
-        let (me, (folds, keys)) = (Installer { now: cx.now(), boot: cx.me.boot, is_joining }, self.folds_and_keys());
-        folds.dropped.report_replaced(&mut cx.counters, keys, me, &new);
-        self.drop_folded_entries(cx, &new, is_expected);
-        self.installed.set(new);
-        self.release_logs(cx, |store, log| replaces(&new, store, store.log(log).id()));
-        self.store.mark_all_changed();
-        self.folds.on_installed(new.id);
-        self.end_era(new.id);
-        self.peer_check.restart(&self.store, cx.me.id);
-        self.review_entries(cx, &new, is_expected);
-        // A node that has not confirmed the fold may lack writes that still need a removal. It learns from the others
-        // what they have dropped.
-        if is_expected {
-            self.sweep_closed_sets(cx, members);
-        }
-        self.note_root_change(cx.now(), root);
-        self.note_need(cx, members, Change::Other);
+        let me = folds.dropped.installer(cx.me.boot, is_joining, new.seal.parent == self.installed.id());
+        let stage = Stage::Compare(Ancestry::default());
+        folds.install = Some(Install { new, me, is_rival: false, is_expected: false, stage });
+        // From now on, the logs that it replaces get no more entries.
+        self.installed.prepare(new);
+        self.writers.end_era(new.id.era());
+        self.jobs.wake(cx);
     }
 
-    /// Drops the entries of sets in [closed](super) logs that have no effect any more.
-    fn sweep_closed_sets(&mut self, cx: &mut Context, members: &Members) {
-        let mut from = EntrySlot::FIRST;
-        while let Some(first) =
-            self.reader().next_key_with(from, |held| is_set(held) && self.installed.closes(held.stamp.log()))
-        {
-            from = first.slot.next();
-            let has_several_writers = self.reader().others(&first).next().is_some();
-            if let (Some(key), true) = (Key::new(first.key), has_several_writers) {
-                self.drop_spent_sets(cx, members, key.as_bytes());
+    /// Takes the next steps of the installation, if there is one.
+    pub(in crate::state) fn continue_install(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
+        while let Some(mut install) = self.folds.install.filter(|_| budget.left() > 0) {
+            let next = self.install_step(cx, members, &mut install, budget);
+            self.folds.install = next.map(|stage| Install { stage, ..install });
+            if next.is_none() {
+                self.note_need(cx, members, Change::Other);
+                let waiting = self.folds.next_install.take();
+                if let Some(log) =
+                    waiting.and_then(|LogId { owner, generation }| self.store.find_log(owner, generation))
+                {
+                    self.install_if_complete(cx, members, log);
+                }
             }
         }
     }
 
-    /// Drops single entries that a new checkpoint makes obsolete: the counters, maxima and minima that it has merged
-    /// from logs under members' names, and the writes that its replaced entries had overwritten.
-    ///
-    /// Emits change events for the entries that the checkpoint replaces without including them. If it `is_expected`, it
-    /// does so only for writer logs.
-    fn drop_folded_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
-        let mut from = LogSlot::FIRST;
-        while let Some(log) = self.store.first_log_from(from) {
-            from = log.next();
-            let id = self.store.log(log).id();
-            let is_named = id.kind() == LogKind::Named;
-            if !(is_named && new.seal.named_lines > 0 || replaces(new, &self.store, id)) {
-                continue;
+    /// Works until the budget is spent or the stage ends. Returns the stage to continue with.
+    fn install_step(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        install: &mut Install,
+        budget: &mut Budget,
+    ) -> Option<Stage> {
+        Some(match install.stage {
+            Stage::Compare(mut ancestry) => {
+                if let Some(former) = self.installed.get().filter(|_| install.me.doubts_former()) {
+                    let Some(is_contained) = ancestry.step(&self.store, &former, &install.new, budget) else {
+                        return Some(Stage::Compare(ancestry));
+                    };
+                    install.is_rival = !is_contained;
+                }
+                Stage::Doom(Tour::default(), LogPlan::default())
             }
-            let (upto, mut next) = (new.version_of(&self.store, id), self.store.first_after(log, 0));
-            while let Some(slot) = next {
-                next = self.store.next_in_log(slot);
-                let Some(held) = self.reader().held_at(slot) else { continue };
-                let is_folded = held.stamp.version <= upto;
-                if is_named && !(is_folded && is_total(&held)) {
-                    continue;
+            Stage::Doom(mut tour, mut plan) => {
+                if self.doom_replaced(cx, install, (&mut tour, &mut plan), budget).is_none() {
+                    return Some(Stage::Doom(tour, plan));
                 }
-                if !is_folded && (!is_expected || id.kind().is_of_writer()) {
-                    self.emit_changed(cx, slot, true);
-                }
-                if is_folded && id.kind() != LogKind::Totals {
-                    self.drop_targets(cx, &[slot], None);
-                }
-                if is_named {
+                self.switch_to(cx, install);
+                Stage::Sweep { reviews: true }
+            }
+            Stage::Sweep { reviews } => {
+                self.sweep_logs(cx, budget);
+                while let Some(slot) = self.store.first_doomed_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
+                    budget.spend_on(&self.store, slot);
                     self.drop_obsolete(cx, slot);
                 }
+                if budget.left() == 0 {
+                    return Some(install.stage);
+                }
+                self.store.end_doom();
+                reviews.then_some(Stage::Review(EntrySlot::FIRST))?
+            }
+            Stage::Review(from) => match self.review_entries(cx, install, from, budget) {
+                Some(rest) => Stage::Review(rest),
+                None => Stage::Sets(SpentSets::new(&mut self.folds.marks)),
+            },
+            Stage::Sets(mut sets) => {
+                let (store, rest) = (&mut self.store, (&self.estimates, &self.installed));
+                match sets.step(cx, members, (store, rest), &mut self.folds.marks, budget) {
+                    None => Stage::Sets(sets),
+                    Some(has_spent) => has_spent.then_some(Stage::Sweep { reviews: false })?,
+                }
+            }
+        })
+    }
+
+    /// Reports the writes that the checkpoint replaces without containing them, and dooms all that it replaces. That
+    /// includes the counters, maxima and minima that it has merged from logs under members' names. Also drops the writes
+    /// that merged entries had overwritten. Returns `Some` after the last log.
+    fn doom_replaced(
+        &mut self,
+        cx: &mut Context,
+        install: &Install,
+        (tour, plan): (&mut Tour, &mut LogPlan),
+        budget: &mut Budget,
+    ) -> Option<()> {
+        loop {
+            match tour.next(&self.store, budget)? {
+                Stop::Log(log) => {
+                    // The search in the manifest takes several searches for its entries.
+                    budget.spend(2 * Budget::CHANGE);
+                    let (store, id) = (&self.store, self.store.log(log).id());
+                    let is_replaced = replaces(&install.new, store, id);
+                    let is_rival = install.is_rival && (self.installed.is(id) || id == install.new.id);
+                    let has_folded = id.kind() == LogKind::Named || is_replaced && id.kind() == LogKind::Values;
+                    *plan = LogPlan {
+                        folded_upto: if has_folded { install.new.version_of(store, id) } else { 0 },
+                        // Two rivals may differ in any key, and their source logs are gone. So report the keys of both.
+                        lost_after: if is_rival { Some(0) } else { install.me.lost_after(store, &install.new, id) },
+                    };
+                    if let Some(after) = if plan.folded_upto > 0 { Some(0) } else { plan.lost_after } {
+                        tour.enter(store, log, after);
+                    }
+                    if is_replaced {
+                        self.store.doom_log(log);
+                    }
+                }
+                Stop::Entry(slot) if self.store.get(slot).is_shared() => {
+                    budget.spend_on(&self.store, slot);
+                    let stamp = self.store.stamp_of(slot);
+                    if plan.lost_after.is_some_and(|after| stamp.version > after) {
+                        let (folds, keys) = self.folds_and_keys();
+                        folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot);
+                    }
+                    let is_named = stamp.log().kind() == LogKind::Named;
+                    let held = self.reader().held_at(slot);
+                    if stamp.version <= plan.folded_upto && held.is_some_and(|held| !is_named || is_total(&held)) {
+                        self.drop_targets(cx, &[slot], None);
+                        self.store.set_doomed(slot, is_named);
+                    }
+                }
+                Stop::Entry(_) | Stop::EndOfLog(_) => {}
+                Stop::End => return Some(()),
             }
         }
     }
 
-    /// Releases the logs that `is_released` selects, with all their entries.
-    pub(super) fn release_logs(&mut self, cx: &mut Context, is_released: impl Fn(&Store, LogSlot) -> bool) {
-        let (root, mut released) = (self.root(), self.take_log_marks());
-        self.store.logs().filter(|log| is_released(&self.store, *log)).for_each(|log| released.insert(log));
-        for slot in self.store.used_slots() {
-            let entry = *self.store.get(slot);
-            match entry.stage() {
-                _ if entry.stage() == EntryStage::Free || !released.contains(entry.log()) => continue,
-                EntryStage::Settling | EntryStage::Settled => self.store.remove(slot),
-                EntryStage::Superseded | EntryStage::Free => self.store.release_ghost(slot),
-            }
-            self.deadlines.cancel(slot);
+    /// Makes the checkpoint count in place of all that is doomed.
+    fn switch_to(&mut self, cx: &Context, install: &mut Install) {
+        let (new, former) = (install.new, self.installed.id());
+        install.is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == former;
+        self.garbage.changed_checkpoint = if install.is_expected { None } else { former };
+        if let (Some(former), true) = (former, install.is_rival) {
+            self.folds.dropped.note_rival(cx.now(), former);
         }
-        let mut from = LogSlot::FIRST;
-        while let Some(log) = self.store.first_log_from(from) {
-            from = log.next();
-            if released.contains(log) {
-                self.release_log(log);
-            }
-        }
-        self.log_marks = released;
-        self.note_root_change(cx.now(), root);
+        self.installed.set(new);
+        self.store.note_installed(new.log);
+        self.store.hide_doomed();
+        self.folds.on_installed(new.id);
+        self.writers.end_era_of(new.id, &self.installed);
+        self.peer_check.restart(&self.store, cx.me.id);
     }
 
-    /// Rechecks all entries of shared keys after a checkpoint was installed. Reports those that came too late for it,
-    /// emits change events if it was unexpected, and schedules the removal of the writes that were unset.
-    fn review_entries(&mut self, cx: &mut Context, new: &Checkpoint, is_expected: bool) {
-        for slot in self.store.used_slots() {
-            let entry = *self.store.get(slot);
-            let Some(held) = entry.is_held().then(|| self.reader().held_at(slot)).flatten() else { continue };
-            let is_unset = held.stamp.log().kind() == LogKind::Totals && held.has_stamps();
+    /// Rechecks the entries of shared keys from a slot on. Reports those that came too late for the checkpoint, emits
+    /// change events if it was unexpected, schedules the removal of the writes that were unset, and dooms the entries of
+    /// sets that have no element left. Returns the slot at which to continue.
+    fn review_entries(
+        &mut self,
+        cx: &mut Context,
+        install: &Install,
+        mut from: EntrySlot,
+        budget: &mut Budget,
+    ) -> Option<EntrySlot> {
+        while budget.take(1) {
+            let slot = self.store.first_held_from(from)?;
+            from = slot.next();
+            let Some(held) = self.reader().held_at(slot) else { continue };
+            let kind = held.stamp.log().kind();
+            let is_unset = kind == LogKind::Totals && held.has_stamps();
+            budget.spend(1);
+            if kind == LogKind::Values || is_unset {
+                budget.spend_on(&self.store, slot);
+            }
+            // A node that has not confirmed the fold may lack writes that still need a removal. It learns from the
+            // others what they have dropped.
+            if install.is_expected && self.reader().is_spent(cx, held) {
+                self.store.set_doomed(slot, true);
+            }
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report_if_late(&mut cx.counters, keys, slot);
-            if entry.log() == new.log && !is_expected {
+            if self.store.get(slot).log() == install.new.log && !install.is_expected {
+                budget.spend(Budget::SEARCH);
                 self.emit_changed(cx, slot, false);
             }
-            if is_unset && entry.stage() == EntryStage::Settled {
+            if is_unset && self.store.get(slot).stage() == EntryStage::Settled {
                 self.schedule_obsolete_checks(cx, slot);
             }
         }
-        self.arm_deadlines(cx);
+        Some(from)
     }
 }

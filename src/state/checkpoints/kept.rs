@@ -1,55 +1,124 @@
-//! Selects the logs of totals that stay beside a new [checkpoint](super).
+//! Selects the logs of totals that stay beside a new [checkpoint](super):
+//!
+//! - A checkpoint has one entry for each key. If concurrent writes have different merge rules, it merges only those
+//!   of one rule.
+//! - An unset must stay as long as one of its targets can still be live.
 
 use super::digests::is_covered;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
+use crate::config::Limits;
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
-use crate::state::store::LogKind;
+use crate::state::store::{Budget, LogKind, Rules, Stop, Store, Tour};
 
-/// Marks the logs whose [totals](crate::state::shared) a checkpoint of this era cannot replace:
-///
-/// - A checkpoint has one entry for each key. If concurrent writes have different merge rules, it merges only those
-///   of one rule.
-/// - An unset must stay as long as one of its targets can still be live.
-pub(super) fn totals_to_keep(keys: Reader<'_>, era: u32, kept: &mut Marks<LogSlot>) {
-    kept.clear();
-    let store = keys.store;
-    let is_candidate = |held: &Held<'_>| is_total(held) && is_covered(&held.stamp, era);
-    let mut from = EntrySlot::FIRST;
-    while let Some(first) = keys.next_key_with(from, is_candidate) {
-        from = first.slot.next();
-        if keys.contributions_to(first.key).filter(is_candidate).all(|held| held.head.rule == first.head.rule) {
-            continue;
-        }
-        let all = || keys.counting(first.key).filter(is_candidate);
-        let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
-        let rule = all().min_by_key(rank).map(|held| held.head.rule);
-        all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(store.get(held.slot).log()));
+/// The marks that the jobs of a fold share. Only one of these jobs runs at a time.
+#[derive(Debug)]
+pub(super) struct FoldMarks {
+    /// The logs that stay.
+    pub kept: Marks<LogSlot>,
+    /// The entries of the keys that a pass has handled.
+    pub handled: Marks<EntrySlot>,
+}
+
+impl FoldMarks {
+    pub fn new(limits: &Limits) -> Self {
+        Self { kept: Marks::new(Store::log_slots(limits)), handled: Marks::new(Store::entry_slots(limits)) }
     }
-    // Iterate to a fixed point: keeping one log may require keeping the logs that unset its totals.
-    loop {
-        let has_target = |held: Held<'_>, kept: &Marks<LogSlot>| {
-            held.named_stamps().any(|target| match target.log().kind() {
-                LogKind::Checkpoint => false,
-                LogKind::Totals => {
-                    target.log().era() > era
-                        || store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
+
+    pub const fn memory_bytes(limits: &Limits) -> usize {
+        Marks::memory_bytes(Store::log_slots(limits)) + Marks::memory_bytes(Store::entry_slots(limits))
+    }
+
+    /// Marks all entries of the key of `held` as handled, and pays for a look at them. Returns `false` if that was done
+    /// before.
+    pub fn begin_key(&mut self, store: &Store, held: &Held<'_>, budget: &mut Budget) -> bool {
+        if self.handled.contains(held.slot) {
+            return false;
+        }
+        for slot in store.contributions(held.key) {
+            self.handled.insert(slot);
+            budget.spend(Budget::SEARCH);
+        }
+        true
+    }
+}
+
+/// A [job](crate::state::jobs) that marks the logs whose [totals](crate::state::shared) a checkpoint cannot replace.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeptLogs {
+    era: u32,
+    /// The slot at which the search for keys with several rules continues, until it has ended.
+    next_slot: Option<EntrySlot>,
+    unsets: Tour,
+    /// Whether the present tour has kept a log, which may require keeping the logs that unset its totals.
+    has_kept: bool,
+}
+
+impl KeptLogs {
+    pub fn new(era: u32, marks: &mut FoldMarks) -> Self {
+        marks.kept.clear();
+        marks.handled.clear();
+        Self { era, next_slot: Some(EntrySlot::FIRST), unsets: Tour::default(), has_kept: false }
+    }
+
+    /// Takes a step. Returns `Some` after the last one.
+    pub fn step(&mut self, keys: Reader<'_>, marks: &mut FoldMarks, budget: &mut Budget) -> Option<()> {
+        let store = keys.store;
+        while let Some(from) = self.next_slot {
+            budget.take(1).then_some(())?;
+            let slot = store.first_held_from(from);
+            self.next_slot = slot.map(EntrySlot::next);
+            if let Some(held) = slot.and_then(|slot| keys.held_at(slot)).filter(|held| self.is_candidate(held)) {
+                budget.spend(Budget::SEARCH);
+                if store.rules_of(held.key) == Rules::Several && marks.begin_key(store, &held, budget) {
+                    self.keep_other_rules(keys, held.key, &mut marks.kept);
                 }
-                LogKind::Named | LogKind::Values => target.log().era() > era || keys.may_count(held.key, &target),
-            })
-        };
-        let mut is_last = true;
-        for log in store.logs() {
-            let id = store.log(log).id();
-            let may_go = id.kind() == LogKind::Totals && id.era() <= era && !kept.contains(log);
-            if may_go && keys.held_in(log).any(|held| has_target(held, kept)) {
-                kept.insert(log);
-                is_last = false;
             }
         }
-        if is_last {
-            return;
+        loop {
+            match self.unsets.next(store, budget)? {
+                Stop::Log(log) => {
+                    let id = store.log(log).id();
+                    if id.kind() == LogKind::Totals && id.era() <= self.era && !marks.kept.contains(log) {
+                        self.unsets.enter(store, log, 0);
+                    }
+                }
+                Stop::Entry(slot) => {
+                    let Some(unset) = keys.held_at(slot).filter(|held| held.has_stamps()) else { continue };
+                    budget.spend_on(store, slot);
+                    if self.has_live_target(keys, &unset, &marks.kept) {
+                        marks.kept.insert(store.get(slot).log());
+                        self.has_kept = true;
+                        self.unsets.leave();
+                    }
+                }
+                Stop::End if !core::mem::take(&mut self.has_kept) => return Some(()),
+                Stop::End | Stop::EndOfLog(_) => {}
+            }
         }
+    }
+
+    fn is_candidate(&self, held: &Held<'_>) -> bool {
+        is_total(held) && is_covered(&held.stamp, self.era)
+    }
+
+    /// Chooses the rule of a key's total, and keeps the logs with the other ones.
+    fn keep_other_rules(&self, keys: Reader<'_>, key: &[u8], kept: &mut Marks<LogSlot>) {
+        let all = || keys.counting(key).filter(|held| self.is_candidate(held));
+        let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
+        let rule = all().min_by_key(rank).map(|held| held.head.rule);
+        all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(keys.store.get(held.slot).log()));
+    }
+
+    fn has_live_target(&self, keys: Reader<'_>, unset: &Held<'_>, kept: &Marks<LogSlot>) -> bool {
+        unset.named_stamps().any(|target| match target.log().kind() {
+            LogKind::Checkpoint => false,
+            LogKind::Totals => {
+                target.log().era() > self.era
+                    || keys.store.find_log(target.owner, target.life).is_some_and(|log| kept.contains(log))
+            }
+            LogKind::Named | LogKind::Values => target.log().era() > self.era || keys.may_count(unset.key, &target),
+        })
     }
 }

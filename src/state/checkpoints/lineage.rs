@@ -3,9 +3,12 @@
 //! A member that has missed several [folds](super) holds logs and a checkpoint that the newest one did not replace
 //! itself. Only inherited lines show it that its writes are contained. Without them it must report them all as dropped.
 
+use core::cmp::Reverse;
+use std::collections::BinaryHeap;
+
 use crate::config::Limits;
-use crate::state::encoding::{Checkpoint, Fate, Line};
-use crate::state::store::{LogKind, Store};
+use crate::state::manifest::{Checkpoint, Fate, Line};
+use crate::state::store::{Budget, LogKind, Store};
 
 /// The maximum number of earlier checkpoints that a manifest inherits.
 const ANCESTORS_MAX: usize = 48;
@@ -22,22 +25,6 @@ pub(super) struct Lineage {
 }
 
 impl Lineage {
-    /// Selects the lines of `parent`. `eras` is scratch space, and its capacity limits the result too.
-    pub fn of(parent: &Checkpoint, store: &Store, limits: &Limits, eras: &mut Vec<u32>) -> Self {
-        let logs_max = (limits.state_keys as usize / KEYS_PER_LOG)
-            .max(ANCESTORS_MAX)
-            .min(limits.state_bytes as usize / BYTES_PART / Line::LEN);
-        let eras_of = |is_wanted: fn(LogKind) -> bool| {
-            let lines = (0..parent.seal.lines).map_while(|index| parent.line(store, index));
-            let folded = lines.filter(|line| line.fate == Fate::Folded).map(|line| line.upto.log());
-            folded.filter(move |log| is_wanted(log.kind())).map(|log| log.era())
-        };
-        Self {
-            checkpoints_from: first_era(eras_of(|kind| kind == LogKind::Checkpoint), ANCESTORS_MAX, eras),
-            logs_from: first_era(eras_of(LogKind::is_of_writer), logs_max, eras),
-        }
-    }
-
     /// Whether the new manifest repeats a line of the parent's.
     pub fn inherits(self, line: &Line) -> bool {
         let log = line.upto.log();
@@ -51,25 +38,84 @@ impl Lineage {
     }
 }
 
-/// Returns the lowest era from which on there are at most `max` of these eras.
-fn first_era(all: impl Iterator<Item = u32>, max: usize, kept: &mut Vec<u32>) -> u32 {
-    let (max, mut first) = (max.min(kept.capacity() / 2), 0);
-    let mut trim = |kept: &mut Vec<u32>| {
-        if kept.len() > max {
-            let (_, newest_dropped, _) = kept.select_nth_unstable_by_key(max, |era| !era);
-            first = first.max(newest_dropped.saturating_add(1));
-            kept.truncate(max);
+/// Returns the maximum number of writer logs that a manifest inherits.
+const fn logs_max(limits: &Limits) -> usize {
+    let (of_keys, of_bytes) =
+        (limits.state_keys as usize / KEYS_PER_LOG, limits.state_bytes as usize / BYTES_PART / Line::LEN);
+    let wanted = if of_keys > ANCESTORS_MAX { of_keys } else { ANCESTORS_MAX };
+    if wanted < of_bytes { wanted } else { of_bytes }
+}
+
+/// The newest eras of the lines that were read so far, the oldest of them on top.
+#[derive(Debug)]
+pub(super) struct Eras {
+    checkpoints: BinaryHeap<Reverse<u32>>,
+    logs: BinaryHeap<Reverse<u32>>,
+}
+
+impl Eras {
+    pub fn new(limits: &Limits) -> Self {
+        Self {
+            checkpoints: BinaryHeap::with_capacity(ANCESTORS_MAX + 1),
+            logs: BinaryHeap::with_capacity(logs_max(limits) + 1),
         }
-    };
-    kept.clear();
-    for era in all {
-        if kept.len() == kept.capacity() {
-            trim(kept);
-        }
-        kept.push(era);
     }
-    trim(kept);
-    first
+
+    pub const fn memory_bytes(limits: &Limits) -> usize {
+        (ANCESTORS_MAX + logs_max(limits) + 2) * size_of::<u32>()
+    }
+}
+
+/// A [job](crate::state::jobs) that selects the lines of the parent.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Selection {
+    next_line: u32,
+    found: Lineage,
+}
+
+impl Selection {
+    pub fn new(eras: &mut Eras) -> Self {
+        eras.checkpoints.clear();
+        eras.logs.clear();
+        Self::default()
+    }
+
+    /// Takes a step. Returns the result after the last one.
+    pub fn step(
+        &mut self,
+        parent: &Checkpoint,
+        store: &Store,
+        limits: &Limits,
+        eras: &mut Eras,
+        budget: &mut Budget,
+    ) -> Option<Lineage> {
+        while let Some(line) = parent.line(store, self.next_line) {
+            budget.take(Budget::SEARCH).then_some(())?;
+            self.next_line += 1;
+            let (era, Lineage { checkpoints_from, logs_from }) = (line.upto.log().era(), &mut self.found);
+            match (line.fate, line.upto.log().kind()) {
+                (Fate::Kept, _) | (_, LogKind::Named) => {}
+                (_, LogKind::Checkpoint) => add_era(
+                    era,
+                    ANCESTORS_MAX.min(Store::own_logs_max(limits)),
+                    &mut eras.checkpoints,
+                    checkpoints_from,
+                ),
+                (_, LogKind::Values | LogKind::Totals) => {
+                    add_era(era, logs_max(limits).min(Store::own_logs_max(limits)), &mut eras.logs, logs_from)
+                }
+            }
+        }
+        Some(self.found)
+    }
+}
+
+/// Adds an era to the newest ones, and raises `first` so that at most `max` of all eras are as high.
+fn add_era(era: u32, max: usize, newest: &mut BinaryHeap<Reverse<u32>>, first: &mut u32) {
+    newest.push(Reverse(era));
+    if let Some(Reverse(dropped)) = (newest.len() > max).then(|| newest.pop()).flatten() {
+        *first = dropped.saturating_add(1).max(*first);
+    }
 }
 
 #[cfg(test)]
@@ -82,12 +128,12 @@ mod tests {
             (&[], 0, "there are none"),
             (&[5, 3, 4], 0, "all fit"),
             (&[5, 3, 4, 3], 4, "equal eras go together"),
-            (&[9, 1, 8, 2, 7, 3, 6, 4, 5, 10], 8, "there are more than the scratch space holds"),
+            (&[9, 1, 8, 2, 7, 3, 6, 4, 5, 10], 8, "they come in any order"),
         ];
-        for (eras, first, reason) in cases {
-            let mut scratch = Vec::with_capacity(6);
-            assert_eq!(first_era(eras.iter().copied(), 3, &mut scratch), first, "{reason}");
-            assert_eq!(scratch.capacity(), 6);
+        for (eras, expected, reason) in cases {
+            let (mut newest, mut first) = (BinaryHeap::new(), 0);
+            eras.iter().for_each(|era| add_era(*era, 3, &mut newest, &mut first));
+            assert_eq!((first, newest.len()), (expected, eras.len().min(3)), "{reason}");
         }
     }
 }

@@ -1,56 +1,45 @@
 //! Computes the entries of a checkpoint that all members have confirmed: the totals, the manifest, and the seal.
 
-use super::digests::is_covered;
-use super::kept::totals_to_keep;
-use super::lineage::Lineage;
+use arrayvec::ArrayVec;
+
+use super::digests::{Watch, is_covered};
+use super::kept::{FoldMarks, KeptLogs};
+use super::lineage::{Eras, Lineage, Selection};
 use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::config::Limits;
 use crate::events::Key;
-use crate::state::encoding::{ContributionHead, ContributionWriter, Fate, Line, SEAL_KEY, Seal, manifest_key};
+use crate::state::encoding::{ContributionHead, ContributionWriter};
+use crate::state::manifest::{Fate, Line, SEAL_KEY, Seal, manifest_key};
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, clamped, extreme};
-use crate::state::store::{LogKind, Store};
-use crate::types::{Class, MergeRule};
+use crate::state::store::{Budget, LogCursor, LogId, LogKind, Store};
+use crate::types::{Class, MergeRule, NodeId};
 use crate::wire::{KEY_MAX, Nature};
 
 /// The maximum number of logs that one entry of a checkpoint's manifest lists. Such an entry fits any datagram.
 const LINES_IN_ENTRY_MAX: usize = 48;
 const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
 
-/// Returns the entries of a new checkpoint, one after the other. Reads skip those that the caller has stored already,
-/// because the checkpoint is not installed yet.
+/// A [job](crate::state::jobs) that returns the entries of a new checkpoint, one after the other.
+///
+/// The totals of two keys may be from different moments. That does no harm while `watch` has seen no change: each unset
+/// that arrives then lists the checkpoint too, and so has the same effect whether or not the total includes its targets.
 #[derive(Debug)]
 pub(super) struct Maker {
-    era: u32,
+    pub watch: Watch,
     stage: Stage,
-    /// The logs that stay beside the checkpoint.
-    kept: Marks<LogSlot>,
-    /// One entry of each key that gets a total.
-    firsts: Marks<EntrySlot>,
-    /// The slots of all logs, sorted by id.
-    logs: Vec<u32>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "there is only one, and nothing is allocated after the start")]
 enum Stage {
-    Start,
-    /// The totals of the keys in `firsts` between these slots come next.
-    Totals {
-        from: EntrySlot,
-        end: EntrySlot,
-    },
+    Kept(KeptLogs),
+    /// The totals of the keys from this slot on come next.
+    Totals(EntrySlot),
+    Lineage(Selection),
     Manifest(Manifest),
     Done,
-}
-
-/// The progress of merging the lines about the logs in the store with those that the parent passes on.
-#[derive(Clone, Copy, Debug)]
-struct Manifest {
-    seal: Seal,
-    lineage: Lineage,
-    next_log: usize,
-    next_inherited: u32,
 }
 
 /// The next thing that the leader has to do.
@@ -73,139 +62,202 @@ impl Next {
 }
 
 impl Maker {
-    /// Begins a checkpoint of the logs up to `era`. The other arguments are scratch space.
-    pub fn new(keys: Reader<'_>, era: u32, mut kept: Marks<LogSlot>, firsts: Marks<EntrySlot>, logs: Vec<u32>) -> Self {
-        totals_to_keep(keys, era, &mut kept);
-        Self { era, stage: Stage::Start, kept, firsts, logs }
+    /// Begins the checkpoint with this id.
+    pub fn new(id: LogId, marks: &mut FoldMarks) -> Self {
+        Self { watch: Watch::new(id.era(), Some(id)), stage: Stage::Kept(KeptLogs::new(id.era(), marks)) }
     }
 
-    /// Returns the scratch space.
-    pub fn into_buffers(self) -> (Marks<LogSlot>, Marks<EntrySlot>, Vec<u32>) {
-        (self.kept, self.firsts, self.logs)
-    }
-
-    /// Writes the value of the next entry into `buf`.
-    pub fn next(&mut self, keys: Reader<'_>, limits: &Limits, buf: &mut [u8]) -> Next {
+    /// Writes the value of the next entry into `buf`. Returns `None` if the budget is spent.
+    pub fn next(
+        &mut self,
+        keys: Reader<'_>,
+        limits: &Limits,
+        (marks, eras): (&mut FoldMarks, &mut Eras),
+        budget: &mut Budget,
+        buf: &mut [u8],
+    ) -> Option<Next> {
+        let (era, store) = (self.watch.era, keys.store);
         loop {
-            self.stage = match self.stage {
-                Stage::Start => Stage::Totals { from: EntrySlot::FIRST, end: self.mark_keys(keys) },
-                Stage::Totals { from, end } if from == end => Stage::Manifest(self.begin_manifest(keys, limits)),
-                Stage::Totals { from, end } => {
-                    self.stage = Stage::Totals { from: from.next(), end };
-                    let Some(total) = self.total_at(keys, from, buf) else { continue };
-                    return total;
+            match &mut self.stage {
+                Stage::Kept(kept) => {
+                    kept.step(keys, marks, budget)?;
+                    marks.handled.clear();
+                    self.stage = Stage::Totals(EntrySlot::FIRST);
                 }
-                Stage::Manifest(manifest) => return self.continue_manifest(keys, manifest, buf),
-                Stage::Done => return Next::Done,
+                Stage::Totals(from) => {
+                    budget.take(1).then_some(())?;
+                    let Some(slot) = store.first_held_from(*from) else {
+                        self.stage = Stage::Lineage(Selection::new(eras));
+                        continue;
+                    };
+                    *from = slot.next();
+                    let held = keys.held_at(slot).filter(|held| is_folded(store, held, era, &marks.kept));
+                    let Some(held) = held.filter(|held| marks.begin_key(store, held, budget)) else { continue };
+                    if let total @ Some(_) = total_of(keys, held.key, (era, &marks.kept), buf) {
+                        return total;
+                    }
+                }
+                Stage::Lineage(selection) => {
+                    let lineage = match keys.installed.get() {
+                        Some(parent) => selection.step(&parent, store, limits, eras, budget)?,
+                        None => Lineage::default(),
+                    };
+                    self.stage = Stage::Manifest(Manifest::new(keys, limits, lineage));
+                }
+                Stage::Manifest(manifest) => {
+                    if let lines @ Some(_) = manifest.next_entry(keys, (era, &marks.kept), budget, buf)? {
+                        return lines;
+                    }
+                    buf[..Seal::LEN].copy_from_slice(&manifest.seal.to_bytes());
+                    self.stage = Stage::Done;
+                    return Some(Next::entry(SEAL_KEY, Seal::LEN, Nature { class: Class::Urgent, ..PLAIN }));
+                }
+                Stage::Done => return Some(Next::Done),
+            }
+        }
+    }
+}
+
+fn is_folded(store: &Store, held: &Held<'_>, era: u32, kept: &Marks<LogSlot>) -> bool {
+    is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
+}
+
+/// Merges the replaced writes to a key. Returns `None` if none of them counts.
+fn total_of(keys: Reader<'_>, key: &[u8], (era, kept): (u32, &Marks<LogSlot>), buf: &mut [u8]) -> Option<Next> {
+    let mut totals = keys.counting(key).filter(|held| is_folded(keys.store, held, era, kept));
+    let first = totals.next()?;
+    let rule = first.head.rule;
+    let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
+    let writer = if rule == MergeRule::Counter {
+        let sum = core::iter::once(first).chain(totals).map(|held| keys.counted_amount(&held)).sum();
+        ContributionWriter::with(&head, buf, &clamped(sum).to_le_bytes())
+    } else {
+        ContributionWriter::with(&head, buf, totals.fold(first.content, |best, held| extreme(rule, best, held.content)))
+    };
+    Some(writer.map_or(Next::TooLong, |writer| Next::entry(key, writer.len(), Nature { shared: true, ..PLAIN })))
+}
+
+/// The progress of merging the lines about the logs in the store with those that the parent passes on.
+#[derive(Debug)]
+struct Manifest {
+    seal: Seal,
+    lineage: Lineage,
+    /// The id of the last log in the store that was looked at, and the result.
+    last_log: LogId,
+    own: OwnLine,
+    next_inherited: u32,
+    /// The lines of the next entry.
+    lines: ArrayVec<u8, { LINES_IN_ENTRY_MAX * Line::LEN }>,
+}
+
+/// The line about a log in the store.
+#[derive(Clone, Copy, Debug)]
+enum OwnLine {
+    /// The log has no line, or its line is written.
+    Passed,
+    /// The line depends on the entries. It is this one unless those after the cursor change it.
+    Open(LogCursor, Option<Line>),
+    Ready(Line),
+    /// There is no further log.
+    End,
+}
+
+impl Manifest {
+    fn new(keys: Reader<'_>, limits: &Limits, lineage: Lineage) -> Self {
+        let lines_in_entry = ((Store::entry_len_max(limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX) as u32;
+        Self {
+            seal: Seal { parent: keys.installed.id(), lines: 0, named_lines: 0, lines_in_entry },
+            lineage,
+            last_log: LogId { owner: NodeId::from_u64(0), generation: 0 },
+            own: OwnLine::Passed,
+            next_inherited: 0,
+            lines: ArrayVec::new(),
+        }
+    }
+
+    /// Writes the next lines into `buf`. Returns `None` if the budget is spent, and `Some(None)` after the last line.
+    fn next_entry(
+        &mut self,
+        keys: Reader<'_>,
+        (era, kept): (u32, &Marks<LogSlot>),
+        budget: &mut Budget,
+        buf: &mut [u8],
+    ) -> Option<Option<Next>> {
+        while self.lines.len() < self.seal.lines_in_entry as usize * Line::LEN {
+            let own = self.next_own(keys, era, kept, budget)?;
+            budget.take(Budget::SEARCH).then_some(())?;
+            let inherited = keys.installed.get().and_then(|parent| parent.line(keys.store, self.next_inherited));
+            if inherited.is_some_and(|line| !self.lineage.inherits(&line)) {
+                self.next_inherited += 1;
+                continue;
+            }
+            // Of two lines about one log, the later version wins.
+            let lowest =
+                [own, inherited].into_iter().flatten().min_by_key(|line| (line.upto.log(), !line.upto.version));
+            let Some(line) = lowest else { break };
+            let is_same_log = |other: Option<Line>| other.is_some_and(|other| other.upto.log() == line.upto.log());
+            if is_same_log(own) {
+                self.own = OwnLine::Passed;
+            }
+            self.next_inherited += u32::from(is_same_log(inherited));
+            self.seal.named_lines += u32::from(line.upto.log().kind() == LogKind::Named);
+            self.seal.lines += 1;
+            self.lines.extend(line.to_bytes());
+        }
+        let lines = self.lines.take();
+        buf[..lines.len()].copy_from_slice(&lines);
+        let index = || (self.seal.lines - 1) / self.seal.lines_in_entry;
+        Some((!lines.is_empty()).then(|| Next::entry(&manifest_key(index()), lines.len(), PLAIN)))
+    }
+
+    /// Returns the next line about a log in the store, if there is one. Returns `None` if the budget is spent.
+    fn next_own(
+        &mut self,
+        keys: Reader<'_>,
+        era: u32,
+        kept: &Marks<LogSlot>,
+        budget: &mut Budget,
+    ) -> Option<Option<Line>> {
+        loop {
+            self.own = match self.own {
+                OwnLine::Ready(line) => return Some(Some(line)),
+                OwnLine::End => return Some(None),
+                _ if !budget.take(1) => return None,
+                OwnLine::Passed => keys.store.logs_after(self.last_log).next().map_or(OwnLine::End, |log| {
+                    budget.spend(Budget::SEARCH);
+                    self.last_log = keys.store.log(log).id();
+                    line_about(keys, log, era, kept.contains(log))
+                }),
+                OwnLine::Open(mut cursor, line) => match (cursor.next(keys.store).map(|slot| keys.held_at(slot)), line)
+                {
+                    (None, line) => line.map_or(OwnLine::Passed, OwnLine::Ready),
+                    // A log of values stays if it has any.
+                    (Some(Some(_)), Some(line)) if line.upto.log().kind() == LogKind::Values => {
+                        OwnLine::Ready(Line { fate: Fate::Kept, ..line })
+                    }
+                    // Of a log under a member's name, all up to the last total is folded.
+                    (Some(Some(held)), _) if is_total(&held) => {
+                        OwnLine::Open(cursor, Some(Line { upto: held.stamp, fate: Fate::Folded }))
+                    }
+                    (Some(_), line) => OwnLine::Open(cursor, line),
+                },
             };
         }
     }
+}
 
-    fn is_folded(&self, store: &Store, held: &Held<'_>) -> bool {
-        is_total(held) && is_covered(&held.stamp, self.era) && !self.kept.contains(store.get(held.slot).log())
-    }
-
-    /// Marks one entry of each counter, maximum or minimum in the replaced logs. Returns the slot after the last one.
-    fn mark_keys(&mut self, keys: Reader<'_>) -> EntrySlot {
-        self.firsts.clear();
-        let mut from = EntrySlot::FIRST;
-        while let Some(first) = keys.next_key_with(from, |held| self.is_folded(keys.store, held)) {
-            self.firsts.insert(first.slot);
-            from = first.slot.next();
+/// Begins the line about a log in the store.
+fn line_about(keys: Reader<'_>, log: LogSlot, era: u32, is_kept: bool) -> OwnLine {
+    let (id, complete) = (keys.store.log(log).id(), keys.store.log(log).complete);
+    let line = |version, is_kept| Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } };
+    match id.kind() {
+        LogKind::Named if !is_kept => OwnLine::Open(LogCursor::new(keys.store, log, 0), None),
+        LogKind::Values if id.era() <= era => {
+            OwnLine::Open(LogCursor::new(keys.store, log, 0), Some(line(complete, false)))
         }
-        from
-    }
-
-    /// Merges the replaced writes to the key in a marked slot. Returns `None` if none of them counts.
-    fn total_at(&self, keys: Reader<'_>, slot: EntrySlot, buf: &mut [u8]) -> Option<Next> {
-        if !self.firsts.contains(slot) {
-            return None;
-        }
-        let key = keys.store.key(slot);
-        let mut totals = keys.counting(key).filter(|held| self.is_folded(keys.store, held));
-        let first = totals.next()?;
-        let rule = first.head.rule;
-        let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
-        let writer = if rule == MergeRule::Counter {
-            let sum = core::iter::once(first).chain(totals).map(|held| keys.counted_amount(&held)).sum();
-            ContributionWriter::with(&head, buf, &clamped(sum).to_le_bytes())
-        } else {
-            ContributionWriter::with(
-                &head,
-                buf,
-                totals.fold(first.content, |best, held| extreme(rule, best, held.content)),
-            )
-        };
-        Some(writer.map_or(Next::TooLong, |writer| Next::entry(key, writer.len(), Nature { shared: true, ..PLAIN })))
-    }
-
-    fn begin_manifest(&mut self, keys: Reader<'_>, limits: &Limits) -> Manifest {
-        let (store, parent) = (keys.store, keys.installed.get());
-        let lineage = parent.map(|parent| Lineage::of(&parent, store, limits, &mut self.logs)).unwrap_or_default();
-        self.logs.clear();
-        self.logs.extend(store.logs().map(LogSlot::number));
-        self.logs.sort_unstable_by_key(|log| store.log(LogSlot::new(*log)).id());
-        let lines_in_entry = ((Store::entry_len_max(limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX) as u32;
-        let seal = Seal { parent: keys.installed.id(), lines: 0, named_lines: 0, lines_in_entry };
-        Manifest { seal, lineage, next_log: 0, next_inherited: 0 }
-    }
-
-    /// Writes the next lines of the manifest, or the seal after the last one.
-    fn continue_manifest(&mut self, keys: Reader<'_>, mut manifest: Manifest, buf: &mut [u8]) -> Next {
-        let (before, per_entry) = (manifest.seal.lines, manifest.seal.lines_in_entry);
-        let lines = core::iter::from_fn(|| self.next_line(keys, &mut manifest)).take(per_entry as usize);
-        lines.zip(buf.chunks_exact_mut(Line::LEN)).for_each(|(line, raw)| raw.copy_from_slice(&line.to_bytes()));
-        if manifest.seal.lines > before {
-            self.stage = Stage::Manifest(manifest);
-            debug_assert_eq!(before % per_entry, 0, "only the last entry has fewer lines");
-            return Next::entry(
-                &manifest_key(before / per_entry),
-                (manifest.seal.lines - before) as usize * Line::LEN,
-                PLAIN,
-            );
-        }
-        self.stage = Stage::Done;
-        buf[..Seal::LEN].copy_from_slice(&manifest.seal.to_bytes());
-        Next::entry(SEAL_KEY, Seal::LEN, Nature { class: Class::Urgent, ..PLAIN })
-    }
-
-    /// Returns the line with the lowest id that is not written yet. Of two lines about one log, the later version wins.
-    fn next_line(&self, keys: Reader<'_>, manifest: &mut Manifest) -> Option<Line> {
-        let inherited = loop {
-            let line = keys.installed.get().and_then(|parent| parent.line(keys.store, manifest.next_inherited));
-            if line.is_none_or(|line| manifest.lineage.inherits(&line)) {
-                break line;
-            }
-            manifest.next_inherited += 1;
-        };
-        let own = loop {
-            let Some(log) = self.logs.get(manifest.next_log) else { break None };
-            if let Some(line) = self.line_about(keys, LogSlot::new(*log)) {
-                break Some(line);
-            }
-            manifest.next_log += 1;
-        };
-        let line = [own, inherited].into_iter().flatten().min_by_key(|line| (line.upto.log(), !line.upto.version))?;
-        let is_same_log = |other: Option<Line>| other.is_some_and(|other| other.upto.log() == line.upto.log());
-        manifest.next_log += usize::from(is_same_log(own));
-        manifest.next_inherited += u32::from(is_same_log(inherited));
-        manifest.seal.named_lines += u32::from(line.upto.log().kind() == LogKind::Named);
-        manifest.seal.lines += 1;
-        Some(line)
-    }
-
-    /// Returns the line about a log in the store, or `None` if the manifest does not list it.
-    fn line_about(&self, keys: Reader<'_>, log: LogSlot) -> Option<Line> {
-        let (record, is_kept) = (keys.store.log(log), self.kept.contains(log));
-        let (id, mut held) = (record.id(), keys.held_in(log));
-        let (version, is_kept) = match id.kind() {
-            LogKind::Named if !is_kept => (held.filter(is_total).last()?.stamp.version, false),
-            LogKind::Values if id.era() <= self.era => (record.complete, held.next().is_some()),
-            LogKind::Totals => (record.complete, id.era() > self.era || is_kept),
-            LogKind::Checkpoint if keys.installed.is(id) => (0, false),
-            LogKind::Named | LogKind::Values | LogKind::Checkpoint => return None,
-        };
-        Some(Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } })
+        LogKind::Totals => OwnLine::Ready(line(complete, id.era() > era || is_kept)),
+        LogKind::Checkpoint if keys.installed.is(id) => OwnLine::Ready(line(0, false)),
+        LogKind::Named | LogKind::Values | LogKind::Checkpoint => OwnLine::Passed,
     }
 }
 
@@ -221,9 +273,9 @@ mod tests {
         let new = keys.make(2);
         let fates = logs.map(|log| new.line_of(&keys.store, keys.store.log(log).id()).map(|line| line.fate));
         assert_eq!(fates, [Fate::Folded, Fate::Folded, Fate::Kept].map(Some));
-        assert_eq!(keys.reader().held_in(new.log).count(), 0, "it counts only once it is installed");
+        assert_eq!(keys.held_in(new.log).count(), 0, "it counts only once it is installed");
         keys.installed.set(new);
-        assert!(keys.reader().held_in(new.log).map(|held| keys.reader().counted_amount(&held)).eq([21]));
+        assert!(keys.held_in(new.log).map(|held| keys.reader().counted_amount(&held)).eq([21]));
     }
 
     #[test]

@@ -20,8 +20,10 @@
 //! | Who leads it, and when do all agree? | `votes`, with the `digests` that members compare |
 //! | What does the checkpoint contain? | `make`, with `kept` and `lineage` |
 //! | Which writes are lost by it? | `dropped` |
+//! | Which entries of sets can go afterwards? | `spent_sets` |
 //!
-//! These read the store and return a decision. `voting`, `connect` and `install` carry it out.
+//! These read the store and return a decision. `voting`, `connect` and `install` carry it out. All that passes over the
+//! store is a [job](super::jobs), and one of these runs at a time.
 
 mod connect;
 mod digests;
@@ -34,6 +36,7 @@ mod lineage;
 mod make;
 mod need;
 mod removed;
+mod spent_sets;
 #[cfg(test)]
 mod tests;
 mod votes;
@@ -43,12 +46,17 @@ pub(crate) use removed::EVERY_MISSING_MEMBER;
 
 use super::disk::Ticket;
 use super::installed::Installed;
+use super::messages::fold_request::RawFoldRequest;
 use super::store::{LogId, Store};
+use crate::bounded::{LogSlot, boxed_slice};
 use crate::config::Limits;
-use crate::context::Context;
+use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::types::{Instant, NodeId};
+use digests::{Digests, Watch};
 use dropped::Dropped;
+use kept::FoldMarks;
+use lineage::Eras;
 use votes::Votes;
 
 /// The progress of folding, which compacts the logs of shared keys: see [`Node::folding`](crate::Node::folding).
@@ -63,6 +71,22 @@ pub struct Folding {
     pub waits_for: Option<NodeId>,
 }
 
+/// The pass over the store on which the next step of a fold waits.
+#[derive(Debug, Default)]
+#[expect(clippy::large_enum_variant, reason = "there is only one, and nothing is allocated after the start")]
+enum Job {
+    #[default]
+    None,
+    /// Finds out whether this node should propose a fold.
+    Check(need::Check),
+    /// Computes the digests for this node's next round as the leader.
+    Lead(Digests),
+    /// Computes the digests for the answer to a leader's request.
+    Vote(Digests, Sender, RawFoldRequest),
+    /// Writes the checkpoint into a log.
+    Make(make::Maker, LogSlot),
+}
+
 /// This node's part in the next fold, and its reports about earlier ones.
 #[derive(Debug)]
 pub(crate) struct Folds {
@@ -72,8 +96,20 @@ pub(crate) struct Folds {
     /// The snapshot that will store this node's latest pledge on disk.
     pledge_ticket: Option<Ticket>,
     pub dropped: Dropped,
-    /// Scratch space with a number for each log.
-    per_log: Vec<u32>,
+    /// Whether the timer has fired, and its step waits for the budget or for the present job.
+    is_due: bool,
+    job: Job,
+    /// The number of passes for the digests of a leader.
+    passes: u64,
+    install: Option<install::Install>,
+    /// A checkpoint that has become complete during the installation of a lower one.
+    next_install: Option<LogId>,
+    /// The slot at which the search for a log to evict continues.
+    next_evicted: LogSlot,
+    /// The scratch space of the jobs.
+    marks: FoldMarks,
+    gains: Box<[u32]>,
+    eras: Eras,
 }
 
 impl Folds {
@@ -84,14 +120,64 @@ impl Folds {
             votes: Votes::new(limits.members as usize, now),
             pledge_ticket: None,
             dropped: Dropped::new(limits),
-            per_log: Vec::with_capacity(Store::log_slots(limits)),
+            is_due: false,
+            job: Job::None,
+            passes: 0,
+            install: None,
+            next_install: None,
+            next_evicted: LogSlot::FIRST,
+            marks: FoldMarks::new(limits),
+            gains: boxed_slice(Store::log_slots(limits), 0),
+            eras: Eras::new(limits),
         }
     }
 
     pub(super) const fn memory_bytes(limits: &Limits) -> usize {
         Votes::memory_bytes(limits.members as usize)
             + Store::log_slots(limits) * size_of::<u32>()
+            + FoldMarks::memory_bytes(limits)
+            + Eras::memory_bytes(limits)
             + Dropped::memory_bytes(limits)
+    }
+
+    /// Whether a checkpoint is being installed.
+    pub const fn is_installing(&self) -> bool {
+        self.install.is_some()
+    }
+
+    /// Returns the name of the job in progress.
+    #[cfg(feature = "sim")]
+    pub const fn job_name(&self) -> Option<&'static str> {
+        match self.job {
+            _ if self.is_installing() => Some("installing"),
+            Job::None => None,
+            Job::Check(_) => Some("checking"),
+            Job::Lead(_) | Job::Vote(..) => Some("comparing"),
+            Job::Make(..) => Some("making"),
+        }
+    }
+
+    /// Returns the watch of the job that reads the input of a fold, if one runs.
+    const fn watch(&mut self) -> Option<&mut Watch> {
+        match &mut self.job {
+            Job::None | Job::Check(_) => None,
+            Job::Lead(digests) | Job::Vote(digests, ..) => Some(&mut digests.watch),
+            Job::Make(maker, _) => Some(&mut maker.watch),
+        }
+    }
+
+    /// Notes that a log has got an entry, has a higher watermark, or has gone.
+    pub(super) const fn note_log(&mut self, log: LogId) {
+        if let Some(watch) = self.watch() {
+            watch.note_log(log);
+        }
+    }
+
+    /// Notes that a memory error has destroyed an entry.
+    pub(super) const fn note_damage(&mut self) {
+        if let Some(watch) = self.watch() {
+            watch.note_damage();
+        }
     }
 
     pub const fn status(&self) -> Folding {

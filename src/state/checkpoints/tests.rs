@@ -2,8 +2,8 @@
 
 use super::votes::{Disk, Input, Output, Pledge, Process, Request, Tally, View, Vote, Votes};
 use crate::bounded::{LogSlot, MemberSlot};
-use crate::state::encoding::{Checkpoint, Seal};
 use crate::state::installed::Installed;
+use crate::state::manifest::{Checkpoint, Seal};
 use crate::state::store::LogId;
 use crate::types::{Instant, NodeId, Span};
 

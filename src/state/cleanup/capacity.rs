@@ -9,7 +9,9 @@
 //! tombstone becomes the *floor* of its log, which is sent with each page of the log. If a member that was away
 //! receives a higher floor than its own, it fetches all entries of the log after its own floor, and drops the entries
 //! that it holds but does not receive again. An entry has the same age at all members, so members that hold the same
-//! entries forget the same tombstones.
+//! entries forget the same tombstones. A write that needs room does not wait for that: it applies the rule to a sample.
+
+use arrayvec::ArrayVec;
 
 use crate::bounded::EntrySlot;
 use crate::context::{Context, Setting};
@@ -20,12 +22,89 @@ use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log
 use crate::state::reader::Reader;
 use crate::state::shared::values::Held;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Full, LogId, Store};
+use crate::state::store::{Budget, Full, LogId, Store, Used};
 use crate::types::{NodeId, Refusal, Span};
 use crate::wire::{Draft, Nature};
 
 /// A value of up to this many bytes may overwrite a shorter one in a full store.
 const LEEWAY: usize = 16;
+/// The number of tombstones that a write looks at when it needs room.
+const SAMPLE: usize = 32;
+
+/// A [job](crate::state::jobs) that forgets the older tombstones.
+#[derive(Debug, Default)]
+pub(in crate::state) struct Forgetting {
+    /// The slot at which the next sample begins.
+    next_sample: EntrySlot,
+    pass: Option<Pass>,
+}
+
+/// One of two passes over the tombstones. The first finds the oldest, and the second forgets.
+#[derive(Clone, Copy, Debug)]
+struct Pass {
+    next: EntrySlot,
+    oldest: Span,
+    forgets: bool,
+}
+
+impl Forgetting {
+    /// Returns the next tombstone to forget. Returns `None` if there is none, or if the budget is spent.
+    pub fn next(
+        &mut self,
+        keys: Reader<'_>,
+        cx: &Context,
+        members: &Members,
+        budget: &mut Budget,
+    ) -> Option<EntrySlot> {
+        loop {
+            let pass = self.pass.as_mut().filter(|_| budget.take(Budget::SEARCH))?;
+            let Some(slot) = keys.store.removals.first_from(pass.next) else {
+                self.pass = (!pass.forgets).then_some(Pass { next: EntrySlot::FIRST, forgets: true, ..*pass });
+                continue;
+            };
+            pass.next = slot.next();
+            let age = keys.store.get(slot).born.age(cx.now());
+            let is_old = if pass.forgets { age >= pass.oldest / 2 } else { age > pass.oldest };
+            if is_old && keys.is_removal(cx.now(), members, slot) {
+                if pass.forgets {
+                    budget.spend_on(keys.store, slot);
+                    return Some(slot);
+                }
+                pass.oldest = age;
+            }
+        }
+    }
+
+    /// Returns the tombstones to forget at once: those of a sample that are at least half as old as its oldest one,
+    /// except for those in `kept`. Begins the job if the store has more.
+    fn sample(
+        &mut self,
+        keys: Reader<'_>,
+        cx: &Context,
+        members: &Members,
+        kept: &Replaced,
+    ) -> ArrayVec<EntrySlot, SAMPLE> {
+        let (now, mut slots) = (cx.now(), ArrayVec::<_, SAMPLE>::new());
+        while let Some(slot) =
+            keys.store.removals.first_around(self.next_sample).filter(|slot| slots.first() != Some(slot))
+        {
+            if slots.try_push(slot).is_err() {
+                break;
+            }
+            self.next_sample = slot.next();
+        }
+        keys.store.touch(slots.len() as u64);
+        let has_more = slots.is_full();
+        slots.retain(|slot| !kept.contains(slot) && keys.is_removal(now, members, *slot));
+        let age = |slot: &EntrySlot| keys.store.get(*slot).born.age(now);
+        let Some(oldest) = slots.iter().map(age).max() else { return slots };
+        slots.retain(|slot| age(slot) >= oldest / 2);
+        if has_more {
+            self.pass.get_or_insert(Pass { next: EntrySlot::FIRST, oldest, forgets: false });
+        }
+        slots
+    }
+}
 
 impl Reader<'_> {
     /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
@@ -41,18 +120,21 @@ impl Reader<'_> {
             })
     }
 
-    /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces
-    /// is always permitted.
-    fn room_to_write(self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> Result<(), Full> {
-        let (store, limits) = (self.store, &cx.params.limits);
+    /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces,
+    /// or that were removed for it since the store used `before`, is always permitted.
+    fn room_to_write(self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced, before: Used) -> Result<(), Full> {
+        let (store, limits, used) = (self.store, &cx.params.limits, self.store.used_by_writes());
         let (freed, bytes) = (stored_len_of(self.store, replaced), draft.text_len());
         let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
         let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
         let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
         let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
-        let full = if replaced.is_empty() && (has_all_keys || store.len() as usize >= with_writers(limits.state_keys)) {
+        let full = if replaced.is_empty()
+            && used.entries >= before.entries
+            && (has_all_keys || used.entries >= with_writers(limits.state_keys))
+        {
             Full::Entries
-        } else if bytes > freed && store.bytes_used() + bytes - freed > bytes_max {
+        } else if used.bytes + bytes > freed + bytes_max.max(before.bytes) {
             Full::Bytes
         } else {
             return Ok(());
@@ -87,13 +169,14 @@ impl States {
         replaced: &Replaced,
         room: Room,
     ) -> Result<(), Refusal> {
+        let before = self.store.used_by_writes();
         loop {
             let within_limits =
-                if room == Room::ToWrite { self.reader().room_to_write(cx, draft, replaced) } else { Ok(()) };
+                if room == Room::ToWrite { self.reader().room_to_write(cx, draft, replaced, before) } else { Ok(()) };
             let Err(full) = within_limits.and_then(|()| room_to_hold(&self.store, draft, replaced)) else {
                 return Ok(());
             };
-            if !self.forget_older_tombstones(cx, members, replaced) {
+            if !self.free_room(cx, members, replaced) {
                 self.note_refusal(cx, members);
                 return Err(full_refusal(cx, full));
             }
@@ -133,8 +216,7 @@ impl States {
         let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
         let may_evict = !replaced.iter().any(is_of_writer);
         while room_to_hold(&self.store, draft, replaced).is_err() {
-            let has_freed = self.forget_older_tombstones(cx, members, replaced)
-                || may_evict && self.make_room_for_checkpoint(cx, log);
+            let has_freed = self.free_room(cx, members, replaced) || may_evict && self.evict_for_checkpoint(cx, log);
             if !has_freed {
                 self.note_refusal(cx, members);
                 return false;
@@ -143,42 +225,20 @@ impl States {
         true
     }
 
-    /// Forgets the tombstones that are at least half as old as the oldest one, except for those in `kept`. Returns
-    /// whether there were any. A contribution that only unsets a shared key counts as a tombstone, once nothing depends
-    /// on it any more.
-    pub(in crate::state) fn forget_older_tombstones(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        kept: &Replaced,
-    ) -> bool {
-        let now = cx.now();
-        let next_old_tombstone = |states: &Self, from: EntrySlot, age: Span| {
-            let store = &states.store;
-            let mut at = from;
-            while let Some(slot) = store.first_held_from(at) {
-                let its_age = store.get(slot).born.age(now);
-                if its_age >= age && !kept.contains(&slot) && states.reader().is_removal(now, members, slot) {
-                    return Some((slot, its_age));
-                }
-                at = slot.next();
-            }
-            None
-        };
-        let (mut oldest, mut at) = (Span::ZERO, EntrySlot::FIRST);
-        while let Some((slot, age)) = next_old_tombstone(self, at, oldest) {
-            (oldest, at) = (age, slot.next());
+    /// Frees a little room at once. Removes entries of hidden logs, or else forgets older tombstones, except for those
+    /// in `kept`. Returns whether there were any. A contribution that only unsets a shared key counts as a tombstone,
+    /// once nothing depends on it any more.
+    pub(in crate::state) fn free_room(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
+        if self.sweep_logs(cx, &mut Budget::new(Budget::CHANGE)) {
+            return true;
         }
-        let (mut any, mut at) = (false, EntrySlot::FIRST);
-        while let Some((slot, _)) = next_old_tombstone(self, at, oldest / 2) {
-            self.forget_removal(cx, slot);
-            (any, at) = (true, slot.next());
+        let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
+        let sample = self.forgetting.sample(keys, cx, members, kept);
+        sample.iter().for_each(|slot| self.forget_removal(cx, *slot));
+        if self.forgetting.pass.is_some() {
+            self.jobs.wake(cx);
         }
-        debug_assert!(
-            kept.iter().all(|slot| self.store.get(*slot).is_held()),
-            "an entry stays until the new one replaces it"
-        );
-        any
+        !sample.is_empty()
     }
 
     /// Forgets a tombstone early, and raises the [floor](crate::state) of its log, so that the removed entry is not

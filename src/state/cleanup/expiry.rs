@@ -1,12 +1,13 @@
 //! Marks entries as [settled](crate::state), removes expired ones, and scrubs the store, since memory can fail.
 
 use crate::bounded::EntrySlot;
-use crate::context::{Context, Timer};
+use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
+use crate::state::chores::Chore;
 use crate::state::reader::Reader;
 use crate::state::repair::missing_versions::Gaps;
-use crate::state::store::{Entry, EntryStage, LogKind, Store};
+use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store, SumCheck};
 use crate::types::{Instant, Span};
 use crate::wire::STATE_BUCKETS;
 
@@ -15,27 +16,37 @@ use crate::wire::STATE_BUCKETS;
 pub(in crate::state) struct Scrub {
     /// The [bucket](crate::state) whose sums the next check for memory errors recomputes.
     bucket: usize,
+    sums: Option<SumCheck>,
     /// The entry slot at which the next check for memory errors continues.
     slot: EntrySlot,
 }
 
 impl Scrub {
     pub const fn new() -> Self {
-        Self { bucket: 0, slot: EntrySlot::FIRST }
+        Self { bucket: 0, sums: None, slot: EntrySlot::FIRST }
     }
 
-    /// Repairs the sums of the next bucket. Returns whether a memory error had changed them.
-    fn repair_next_sums(&mut self, store: &mut Store) -> bool {
-        let bucket = self.bucket;
-        self.bucket = (bucket + 1) % STATE_BUCKETS;
-        store.repair_sums(bucket)
+    /// Begins to check the sums of the next bucket, unless the last check is still running.
+    fn begin_next_sums(&mut self) {
+        if self.sums.is_none() {
+            self.sums = Some(SumCheck::new(self.bucket));
+            self.bucket = (self.bucket + 1) % STATE_BUCKETS;
+        }
+    }
+
+    /// Continues the check of the sums, and counts it if a memory error had changed them.
+    fn continue_sums(&mut self, store: &mut Store, cx: &mut Context, budget: &mut Budget) {
+        if let Some(was_wrong) = self.sums.as_mut().and_then(|sums| sums.step(store, budget)) {
+            self.sums = None;
+            cx.counters.state_sums_mended += u64::from(was_wrong);
+        }
     }
 
     /// Returns the next entry to check.
     fn next_entry(&mut self, store: &Store) -> Option<EntrySlot> {
         let slot = store.first_held_from(self.slot).or_else(|| store.first_held_from(EntrySlot::FIRST))?;
         self.slot = slot.next();
-        Some(slot)
+        (!store.is_in_hidden_log(slot)).then_some(slot)
     }
 }
 
@@ -86,7 +97,7 @@ impl States {
         if settles && entry.is_shared() && !entry.is_tombstone() {
             self.schedule_obsolete_checks(cx, slot);
         }
-        self.arm_deadlines(cx);
+        self.jobs.arm(cx, self.deadlines.first());
     }
 
     /// Hides an entry whose estimated age has reached its end.
@@ -99,23 +110,20 @@ impl States {
         self.settle_or_schedule(cx, members, slot);
     }
 
-    /// Sets the timer to the earliest deadline of any entry, such as its expiry.
-    pub(in crate::state) fn arm_deadlines(&mut self, cx: &mut Context) {
-        match self.deadlines.first() {
-            Some(due) => cx.arm(Timer::StateAges, due),
-            None => cx.disarm(Timer::StateAges),
-        }
-    }
-
     /// Handles the entries whose deadline has come: settles, removes or checks them, and releases
     /// [ghosts](EntryStage::Superseded).
-    pub(crate) fn on_state_ages_timer(&mut self, cx: &mut Context, members: &Members) {
+    pub(crate) fn handle_deadlines(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         let now = cx.now();
-        let root = self.root();
-        while let Some(slot) = self.deadlines.pop_due(now) {
+        while let Some(slot) = (budget.left() > 0).then(|| self.deadlines.pop_due(now)).flatten() {
             let entry = *self.store.get(slot);
+            if entry.is_held() && (entry.is_shared() || entry.has_ttl() || entry.is_tombstone()) {
+                budget.spend_on(&self.store, slot);
+            } else {
+                budget.spend(Budget::SEARCH);
+            }
             match entry.stage() {
                 EntryStage::Superseded => self.store.release_ghost(slot),
+                EntryStage::Settling | EntryStage::Settled if self.store.is_garbage(slot) => {}
                 EntryStage::Settling | EntryStage::Settled
                     if self.reader().ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
                 {
@@ -145,8 +153,21 @@ impl States {
                 EntryStage::Free => {}
             }
         }
-        self.note_root_change(now, root);
-        self.arm_deadlines(cx);
+    }
+
+    /// Continues the jobs that only tidy up.
+    pub(in crate::state) fn continue_cleanup(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
+        loop {
+            let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
+            let Some(slot) = self.forgetting.next(keys, cx, members, budget) else { break };
+            self.forget_removal(cx, slot);
+        }
+        while let Some(slot) = self.estimates.next_accepted(budget) {
+            if self.store.get(slot).is_held() {
+                self.deadlines.set(cx.now(), slot, cx.now());
+            }
+        }
+        self.scrub.continue_sums(&mut self.store, cx, budget);
     }
 
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
@@ -167,9 +188,11 @@ impl States {
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         let root = self.root();
-        if self.scrub.repair_next_sums(&mut self.store) {
-            cx.counters.state_sums_mended += 1;
-            self.note_root_change(now, root);
+        self.scrub.begin_next_sums();
+        self.scrub.continue_sums(&mut self.store, cx, &mut self.jobs.budget);
+        self.note_root_change(now, root);
+        if self.scrub.sums.is_some() {
+            self.jobs.wake(cx);
         }
         let store = &self.store;
         let Some(slot) = self.scrub.next_entry(store) else { return };
@@ -180,7 +203,10 @@ impl States {
             self.drop_corrupt(cx, members, slot);
         } else if is_unknown && !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention {
             // The owner has been down for longer than dead members are remembered, so drop its ephemeral entries.
-            self.drop_ephemeral_entries(log);
+            if record.id().kind() == LogKind::Named {
+                self.chores.add(log, Chore::Purge, 0);
+                self.jobs.wake(cx);
+            }
         } else {
             self.clean_up_contribution(cx, members, slot);
         }
@@ -197,6 +223,7 @@ impl States {
         let root = self.root();
         self.deadlines.cancel(slot);
         self.store.remove_corrupt(slot);
+        self.folds.note_damage();
         self.note_root_change(now, root);
         self.gaps.forget_log(self.store.log(log).id());
         // The lost entry may have been this node's running total for a key. The next write to the same log would

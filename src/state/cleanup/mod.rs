@@ -1,6 +1,7 @@
 //! Removes entries: expired ones, those of owners that are gone, tombstones in a full store, and all in a reset.
 
-mod capacity;
+pub(super) mod capacity;
 pub(super) mod expiry;
+pub(super) mod garbage;
 mod owners;
-mod reset;
+pub(super) mod reset;

@@ -4,20 +4,23 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::store::{Log, LogId, Store};
-use crate::types::{Instant, NodeId};
+use crate::state::chores::Chore;
+use crate::state::store::{Budget, Log, LogId, Store, sample_logs};
+use crate::types::NodeId;
 
 /// An empty log is kept for at least this many settle times after its owner has gone, unless a new log needs its slot.
 /// Other members may still send the owner's last entries, and only the log shows that they were dropped here.
 const EMPTY_LOG_SETTLE_TIMES: u32 = 2;
-/// The upper bound on the amortized number of logs that the search for empty logs visits for each new log.
-const SEARCHED_LOGS: u32 = 2_048;
+/// The number of logs that one search for an empty log visits.
+const SEARCHED_LOGS: usize = 64;
+/// The maximum number of empty logs that are released for one new log.
+const RELEASED_AT_ONCE: usize = 2;
 
 impl States {
     /// Returns the log of one generation of an owner, and adds it if there is none. Once there are
     /// `limits.state_owners` logs, a new log replaces an empty one whose owner has been gone for a while. If there is
     /// no such empty log, the new log is added beyond this limit. If no slot is left at all, the new log replaces any
-    /// other empty one. Returns `None` if all slots have logs with entries.
+    /// other empty one. Returns `None` if the search finds none.
     pub(in crate::state) fn log_of(
         &mut self,
         cx: &mut Context,
@@ -29,11 +32,7 @@ impl States {
         if let Some(log) = self.store.find_log(owner, generation) {
             return Some(log);
         }
-        // The search scans all logs, so in a large store it runs only for some of the new logs.
-        let count = self.store.log_count();
-        if count % (count / SEARCHED_LOGS + 1).next_power_of_two() == 0 {
-            self.release_old_logs(cx, members);
-        }
+        self.release_old_logs(cx, members);
         let added = self.store.add_log(owner, generation, now);
         let (me, id) = (cx.me.id, LogId { owner, generation });
         // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
@@ -41,8 +40,10 @@ impl States {
         let log = match added {
             None if self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= now)
                 || self.release_oldest_log(|log| log.owner != me && log.owner_down_since < now)
-                || self.make_room_for_checkpoint(cx, id) =>
+                || self.store.first_garbage().is_some()
+                || self.evict_for_checkpoint(cx, id) =>
             {
+                self.sweep_logs(cx, &mut Budget::new(SEARCHED_LOGS as u32));
                 self.store.add_log(owner, generation, now)?
             }
             Some(_) | None => added?,
@@ -52,36 +53,36 @@ impl States {
         Some(log)
     }
 
-    /// Releases empty logs whose owners have been gone for a while, until there are fewer than `limits.state_owners`.
+    /// Releases a few empty logs whose owners have been gone for a while, unless there are fewer than `limits.state_owners`.
     pub(super) fn release_old_logs(&mut self, cx: &Context, members: &Members) {
         let recent = cx.now() - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
-        // All restored logs are recent, and a search for each of them would take quadratic time.
+        // All restored logs are recent.
         let owners_max = if self.first_copy.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
         // A log that has forgotten tombstones stays longer, because only its record shows a stale replica that a key
         // was removed.
         let ample = Store::own_logs_max(&cx.params.limits) / 2;
-        while self.store.log_count() >= owners_max {
+        for _ in 0..RELEASED_AT_ONCE {
             let is_short = self.store.log_count() as usize >= ample;
-            if !self.release_oldest_log(|log| {
-                !log.owner_is_up && log.owner_down_since <= recent && (log.floor == 0 || is_short)
-            }) {
+            if self.store.log_count() < owners_max
+                || !self.release_oldest_log(|log| {
+                    !log.owner_is_up && log.owner_down_since <= recent && (log.floor == 0 || is_short)
+                })
+            {
                 break;
             }
         }
     }
 
-    /// Releases the empty log for which `may_go` returns `true`. If there are several, takes the one whose owner has
+    /// Releases an empty log for which `may_go` returns `true`. Among those that it finds, takes the one whose owner has
     /// been gone for longest, or that was added first if the owner is up. Returns whether there was one.
     fn release_oldest_log(&mut self, may_go: impl Fn(&Log) -> bool) -> bool {
-        let (mut at, mut longest) = (LogSlot::FIRST, None);
-        while let Some(log) = self.store.first_log_from(at) {
-            at = log.next();
+        let mut longest = None;
+        sample_logs(&self.store, &mut self.next_released, SEARCHED_LOGS, |log| {
             let record = self.store.log(log);
-            let empty = record.is_empty() && record.ghosts == 0 && may_go(record) && !self.installed.is(record.id());
-            if empty && longest.is_none_or(|(since, _)| record.owner_down_since < since) {
-                longest = Some((record.owner_down_since, log));
+            if record.is_empty() && record.ghosts == 0 && may_go(record) && !self.installed.is(record.id()) {
+                longest = longest.into_iter().chain([(record.owner_down_since, log)]).min();
             }
-        }
+        });
         let Some((_, log)) = longest else { return false };
         self.release_log(log);
         true
@@ -90,6 +91,10 @@ impl States {
     /// Releases a log that has no entries.
     pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
         self.writers.finish(self.store.log(log).id());
+        if !self.store.is_hidden(log) {
+            self.folds.note_log(self.store.log(log).id());
+        }
+        self.chores.forget_log(log);
         self.gossip.remove(log);
         self.gaps.forget_log(self.store.log(log).id());
         self.store.release_log(log);
@@ -97,7 +102,7 @@ impl States {
 
     /// Handles a member that is up, perhaps in another generation than before. The ephemeral entries of earlier
     /// generations are dropped.
-    pub(crate) fn on_owner_up(&mut self, members: &Members, slot: MemberSlot) {
+    pub(crate) fn on_owner_up(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
         self.survey.forget_answer(slot);
         if self.store.log_count() == 0 {
             return;
@@ -117,7 +122,8 @@ impl States {
                 self.gaps.forget_log(self.store.log(log).id());
             } else if log_generation < generation {
                 record.end_refetch();
-                self.drop_ephemeral_entries(log);
+                self.chores.add(log, Chore::Purge, 0);
+                self.jobs.wake(cx);
             }
         }
     }
@@ -137,14 +143,15 @@ impl States {
             let record = self.store.log_mut(log);
             record.owner_down_since = now;
             record.end_refetch();
-            self.schedule_contribution_checks(cx, log);
+            self.chores.add(log, Chore::CheckContributions, 0);
+            self.jobs.wake(cx);
         }
         self.note_root_change(now, root);
     }
 
     /// Drops the ephemeral entries of a member that was removed from the member table, or of this node itself if it has
     /// to join again.
-    pub(crate) fn on_owner_forgotten(&mut self, now: Instant, id: NodeId) {
+    pub(crate) fn on_owner_forgotten(&mut self, cx: &mut Context, id: NodeId) {
         if self.store.log_count() == 0 {
             return;
         }
@@ -152,24 +159,10 @@ impl States {
         while let Some(log) = self.store.next_log_of(id, previous) {
             previous = Some(log);
             self.store.set_owner_up(log, false);
-            self.store.log_mut(log).owner_down_since = now;
-            self.drop_ephemeral_entries(log);
-        }
-    }
-
-    /// Drops the ephemeral entries of a log, and records that the log lacks them now.
-    pub(super) fn drop_ephemeral_entries(&mut self, log: LogSlot) {
-        debug_assert!(!self.store.log(log).owner_is_up, "only the owner removes its ephemeral entries while it is up");
-        let mut next = self.store.first_after(log, 0);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_ephemeral() {
-                // The fingerprint does not include the ephemeral entries of an owner that is not up, so it stays the
-                // same.
-                self.deadlines.cancel(slot);
-                self.store.remove(slot);
-                self.store.log_mut(log).partial = true;
-            }
+            self.store.log_mut(log).owner_down_since = cx.now();
+            self.chores.cancel(log, Chore::Renew);
+            self.chores.add(log, Chore::Purge, 0);
+            self.jobs.wake(cx);
         }
     }
 }

@@ -9,12 +9,15 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::state::States;
-use crate::state::store::LogKind;
+use crate::state::chores::{Chore, Chores};
+use crate::state::repair::missing_versions::Gaps;
+use crate::state::spread::pending::Gossip;
+use crate::state::store::{Budget, LogKind, Stop, Store, Tour};
 use crate::types::{Class, Refusal, Span};
 use crate::wire::{KEY_MAX, Nature};
 
 /// The key of the command to reset. Keys that begin with a zero byte are reserved.
-const RESET_KEY: &[u8] = b"\0reset";
+pub(in crate::state) const RESET_KEY: &[u8] = b"\0reset";
 const _: () = assert!(RESET_KEY[0] == 0 && RESET_KEY.len() <= KEY_MAX);
 /// The time for which the command to reset is valid. A member that receives it later was away, and gets its state by
 /// comparisons with other members.
@@ -46,66 +49,74 @@ impl States {
         }
     }
 
-    /// Forgets the entries of other owners, and schedules that this node sends its own entries again. The log
+    /// Begins to forget the entries of other owners, and schedules that this node sends its own entries again. The log
     /// `command_log` stays for now: it has the command to reset, which this node has to forward.
     fn forget_other_owners(&mut self, cx: &mut Context, members: &Members, command_log: Option<LogSlot>) {
         let now = cx.now();
         cx.counters.state_resets += 1;
-        let root = self.root();
-        let mut at = LogSlot::FIRST;
-        while let Some(log) = self.store.first_log_from(at) {
-            at = log.next();
-            let is_named = self.store.log(log).id().kind() == LogKind::Named;
-            if is_named && !self.store.is_own_log(cx.me.id, log) && Some(log) != command_log {
-                self.forget_log(cx, log);
-            }
-        }
-        self.note_root_change(now, root);
+        self.resets.forgetting = Some((Tour::default(), command_log));
+        self.jobs.wake(cx);
         // Send this node's entries again only when the command should have reached all members. A member that received
         // the command later would forget the entries that it had just received.
         cx.arm(Timer::StateResend, now + members.settle_time() / 2);
     }
+}
 
-    /// Forgets the log with the command to reset, and sends this node's own entries again.
-    pub(crate) fn on_state_resend_timer(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        let root = self.root();
-        let mut at = EntrySlot::FIRST;
-        while let Some(slot) = self.store.first_held_from(at) {
-            at = slot.next();
-            let log = self.store.get(slot).log();
-            if self.store.key(slot) == RESET_KEY && !self.store.is_own_log(cx.me.id, log) {
-                self.forget_log(cx, log);
-            }
-        }
-        self.note_root_change(now, root);
-        let mut at = LogSlot::FIRST;
-        while let Some(log) = self.store.first_log_from(at) {
-            at = log.next();
-            if self.store.is_own_log(cx.me.id, log) {
-                self.gossip.add_again(&mut self.store, log);
-                cx.arm_gossip_round();
-            }
-        }
+/// The two [jobs](crate::state::jobs) of a reset, which select the logs to forget and to send again.
+#[derive(Debug, Default)]
+pub(crate) struct Resets {
+    /// With the log of the command, which stays for now.
+    forgetting: Option<(Tour, Option<LogSlot>)>,
+    resending: Option<Tour>,
+}
+
+impl Resets {
+    /// Begins to forget the log with the command to reset, and to send this node's own entries again.
+    pub fn on_timer(&mut self) {
+        self.resending = Some(Tour::default());
     }
 
-    /// Drops all entries of a log, except for the command to reset.
-    fn forget_log(&mut self, cx: &mut Context, log: LogSlot) {
-        debug_assert!(!self.store.is_own_log(cx.me.id, log), "no other member could restore these entries");
-        let mut next = self.store.first_after(log, 0);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            if self.store.key(slot) != RESET_KEY {
-                // The key has no value until its owner sends it again.
-                if !self.store.get(slot).is_tombstone() {
-                    self.emit_changed(cx, slot, true);
+    /// Takes a step.
+    pub(in crate::state) fn step(
+        &mut self,
+        store: &mut Store,
+        (chores, gossip): (&mut Chores, &mut Gossip),
+        cx: &mut Context,
+        budget: &mut Budget,
+    ) {
+        let me = cx.me.id;
+        // No other member could restore the entries of this node.
+        let is_own = |store: &Store, chores: &Chores, log| store.is_own_log(me, log) || chores.has(log, Chore::Renew);
+        if let Some((tour, command_log)) = &mut self.forgetting {
+            let has_ended = tour.for_each_log(store, budget, |log| {
+                if store.log(log).id().kind() == LogKind::Named
+                    && !is_own(store, chores, log)
+                    && Some(log) != *command_log
+                {
+                    chores.add(log, Chore::Forget, 0);
                 }
-                self.deadlines.cancel(slot);
-                self.store.remove(slot);
+            });
+            self.forgetting.take_if(|_| has_ended);
+        }
+        while let Some(stop) = self.resending.as_mut().and_then(|tour| tour.next(store, budget)) {
+            let Stop::Log(log) = stop else { return self.resending = None };
+            budget.spend(Budget::SEARCH);
+            if store.is_own_log(me, log) {
+                gossip.add_again(store, log);
+                cx.arm_gossip_round();
+            } else if store.find(store.log(log).owner, RESET_KEY).is_some_and(|slot| store.get(slot).log() == log)
+                && !is_own(store, chores, log)
+            {
+                chores.add(log, Chore::Forget, 0);
             }
         }
-        self.gaps.forget_log(self.store.log(log).id());
-        let record = self.store.log_mut(log);
-        (record.complete, record.complete_before_refetch, record.floor, record.partial) = (0, 0, 0, false);
     }
+}
+
+/// Records that this node has no version of a log. That follows each entry that a reset drops, since a page may raise
+/// the watermark in between.
+pub(in crate::state) fn forget_versions(store: &mut Store, gaps: &mut Gaps, log: LogSlot) {
+    gaps.forget_log(store.log(log).id());
+    let record = store.log_mut(log);
+    (record.complete, record.complete_before_refetch, record.floor, record.partial) = (0, 0, 0, false);
 }

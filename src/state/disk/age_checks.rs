@@ -13,13 +13,16 @@ use crate::wire::WholePage;
 
 /// A round looks this many times in a gossip interval whether the requested logs have arrived.
 const POLLS: u32 = 4;
+/// The pause between two steps of the search for the entries to request.
+const STEP_PAUSE: Span = Span::millis(1);
 
 impl States {
     /// Begins to ask for ages, because this node has become a member. That is not needed if all its entries come from a
     /// seed that knows their true ages.
     pub(crate) fn begin_checking_ages(&mut self, cx: &mut Context, has_seed: bool) {
         if has_seed && !self.estimates.has_source() {
-            self.accept_estimates(cx);
+            self.estimates.end_doubt();
+            self.jobs.wake(cx);
         } else if self.estimates.is_in_doubt() {
             cx.arm(Timer::AgeCheck, cx.now() + cx.params.gossip_interval / POLLS);
         }
@@ -54,17 +57,19 @@ impl States {
                 return cx.arm(Timer::AgeCheck, now + poll);
             }
             let request = |log: LogId, versions| gaps.add_missing((log.owner, log.generation), versions, peer);
-            if self.estimates.request_next(&self.store, request) {
+            let mut budget = self.jobs.step();
+            if self.estimates.request_next(&self.store, &mut budget, request) {
                 self.continue_fetching(cx, members);
-                return cx.arm(Timer::AgeCheck, now + poll);
+                return cx.arm(Timer::AgeCheck, now + if budget.left() == 0 { poll.min(STEP_PAUSE) } else { poll });
             }
             self.estimates.end_round(now + pause);
         }
-        let next_round_at = if self.estimates.recount(&self.store) && members.roster.up_count() > 1 {
-            self.estimates.next_round_at()
-        } else {
-            None
-        };
+        let next_round_at =
+            if self.estimates.recount(&self.store, &mut self.jobs.step()) && members.roster.up_count() > 1 {
+                self.estimates.next_round_at()
+            } else {
+                None
+            };
         match next_round_at {
             Some(at) if at > now => cx.arm(Timer::AgeCheck, at),
             Some(_) => {
@@ -74,7 +79,10 @@ impl States {
             None if is_stranded || !cx.life.has_caught_up() || members.absent_before(cx, self.joined_at).is_some() => {
                 cx.arm(Timer::AgeCheck, now + pause);
             }
-            None => self.accept_estimates(cx),
+            None => {
+                self.estimates.end_doubt();
+                self.jobs.wake(cx);
+            }
         }
     }
 
@@ -103,7 +111,7 @@ impl States {
 
     /// Changes the age of an entry. A lapsed entry is shown again if it has time left.
     fn set_age(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, age: Span) {
-        self.store.get_mut(slot).born = Born::ago(cx.now(), age);
+        self.store.set_born(slot, Born::ago(cx.now(), age));
         self.store.mark_changed(slot);
         if self.estimates.has_lapsed(slot) && !is_expired(cx, &self.store.draft(slot), age) {
             self.estimates.set_lapsed(slot, false);
@@ -113,20 +121,6 @@ impl States {
             }
         }
         self.settle_or_schedule(cx, members, slot);
-    }
-
-    /// Takes the estimates for true, and schedules the removal of the entries that have lapsed.
-    fn accept_estimates(&mut self, cx: &mut Context) {
-        if !self.estimates.is_in_doubt() {
-            return;
-        }
-        self.estimates.end_doubt();
-        for slot in self.store.used_slots() {
-            if self.estimates.has_lapsed(slot) && self.store.get(slot).is_held() {
-                self.deadlines.set(cx.now(), slot, cx.now());
-            }
-        }
-        self.arm_deadlines(cx);
     }
 }
 

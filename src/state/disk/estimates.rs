@@ -13,8 +13,8 @@
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::{EntrySlot, LogSlot, Marks, MemberSlot};
-use crate::state::store::{LogId, Store};
+use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
+use crate::state::store::{Budget, LogId, Stop, Store, Tour};
 use crate::types::{BootId, Instant, NodeId, Span};
 
 /// The number of rounds after the last news. One is not enough: the member may have its ages from this node.
@@ -27,8 +27,10 @@ const WITNESSES_MAX: usize = 16;
 /// The entries whose age is an estimate, and the progress of asking members for theirs.
 #[derive(Debug)]
 pub(crate) struct Estimates {
-    estimated: Marks<EntrySlot>,
-    lapsed: Marks<EntrySlot>,
+    estimated: SlotSet<EntrySlot>,
+    lapsed: SlotSet<EntrySlot>,
+    /// The slot from which on lapsed entries wait for their removal, because the doubt has ended.
+    accepted_from: Option<EntrySlot>,
     doubt: Option<Doubt>,
 }
 
@@ -52,8 +54,12 @@ struct Round {
     /// The slot and the instance of the member.
     slot: MemberSlot,
     boot: BootId,
-    /// The next log to request, or `None` after the last one.
-    next_log: Option<LogSlot>,
+    /// The search for the versions to request, or `None` after the last log.
+    tour: Option<Tour>,
+    /// The log that the tour has reached, the version before its first entry with an estimate, and that of its last one.
+    found: Option<(LogId, (u64, u64))>,
+    /// Whether these wait for their request.
+    is_found_whole: bool,
     is_witness: bool,
     is_answered: bool,
 }
@@ -69,11 +75,11 @@ impl Estimates {
             next_round_at: now,
             round: None,
         };
-        Self { estimated: Marks::new(slots), lapsed: Marks::new(slots), doubt: Some(doubt) }
+        Self { estimated: SlotSet::new(slots), lapsed: SlotSet::new(slots), accepted_from: None, doubt: Some(doubt) }
     }
 
     pub const fn memory_bytes(slots: usize) -> usize {
-        2 * Marks::memory_bytes(slots)
+        2 * SlotSet::memory_bytes(slots)
     }
 
     /// Whether entries that are older than this process may still have estimated ages.
@@ -86,22 +92,23 @@ impl Estimates {
         self.doubt.as_ref().is_some_and(|doubt| doubt.has_any)
     }
 
-    /// Looks whether any entry of the store still has an estimate, and returns the result.
-    pub(super) fn recount(&mut self, store: &Store) -> bool {
-        let has_any = self.has_any() && store.logs().any(|log| self.estimated_versions(store, log).is_some());
-        if let Some(doubt) = &mut self.doubt {
-            doubt.has_any = has_any;
+    /// Looks whether any entry of the store still has an estimate, and returns the result. That is `true` if the budget
+    /// does not suffice to find out.
+    pub(super) fn recount(&mut self, store: &Store, budget: &mut Budget) -> bool {
+        let mut next = self.estimated.first_from(EntrySlot::FIRST).filter(|_| self.has_any());
+        while let Some(slot) = next.filter(|_| budget.take(1)) {
+            let entry = store.get(slot);
+            if !entry.is_held() {
+                self.estimated.remove(slot);
+            } else if entry.version() <= store.log(entry.log()).complete {
+                break;
+            }
+            next = self.estimated.first_from(slot.next());
         }
-        has_any
-    }
-
-    /// Returns the version before the first entry of a log that has an estimate, and the version of the last one.
-    fn estimated_versions(&self, store: &Store, log: LogSlot) -> Option<(u64, u64)> {
-        let complete = store.log(log).complete;
-        let estimated = store.entries_after(log, 0).filter(|slot| self.is_estimated(*slot));
-        let mut versions = estimated.map(|slot| store.get(slot).version()).take_while(|version| *version <= complete);
-        let first = versions.next()?;
-        Some((first - 1, versions.last().unwrap_or(first)))
+        if let Some(doubt) = &mut self.doubt {
+            doubt.has_any = next.is_some();
+        }
+        next.is_some()
     }
 
     /// Notes that the entries come from a snapshot, or from a member that has estimates.
@@ -192,7 +199,15 @@ impl Estimates {
     pub(super) fn begin_round(&mut self, (slot, boot): (MemberSlot, BootId), is_witness: bool) {
         if let Some(doubt) = &mut self.doubt {
             debug_assert!(doubt.round.is_none(), "one member is asked at a time");
-            doubt.round = Some(Round { slot, boot, next_log: Some(LogSlot::FIRST), is_witness, is_answered: false });
+            doubt.round = Some(Round {
+                slot,
+                boot,
+                tour: Some(Tour::default()),
+                found: None,
+                is_found_whole: false,
+                is_witness,
+                is_answered: false,
+            });
         }
     }
 
@@ -201,28 +216,40 @@ impl Estimates {
         self.round().map(|round| round.slot)
     }
 
-    /// Calls `request` with the estimated versions of the next logs of the round, until it returns `false`. Returns
-    /// `false` if the round had passed the last log before.
-    pub(super) fn request_next(&mut self, store: &Store, mut request: impl FnMut(LogId, (u64, u64)) -> bool) -> bool {
-        let Some(first) = self.round().and_then(|round| round.next_log) else { return false };
-        let (mut from, mut requested) = (Some(first), 0);
-        while requested < LOGS_AT_ONCE {
-            let Some(log) = from.and_then(|from| store.first_log_from(from)) else {
-                from = None;
-                break;
-            };
-            if let Some(versions) = self.estimated_versions(store, log) {
-                if !request(store.log(log).id(), versions) {
-                    break;
+    /// Calls `request` with the estimated versions of the next logs of the round, until it returns `false` or the budget
+    /// is spent. Returns `false` if the round had passed the last log before.
+    pub(super) fn request_next(
+        &mut self,
+        store: &Store,
+        budget: &mut Budget,
+        mut request: impl FnMut(LogId, (u64, u64)) -> bool,
+    ) -> bool {
+        let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) else { return false };
+        let (Some(tour), mut requested) = (&mut round.tour, 0) else { return false };
+        loop {
+            if let Some((log, versions)) = round.found.filter(|_| round.is_found_whole) {
+                if requested == LOGS_AT_ONCE || !request(log, versions) {
+                    return true;
                 }
-                requested += 1;
+                (round.found, requested) = (None, requested + 1);
             }
-            from = Some(log.next());
+            let Some(stop) = tour.next(store, budget) else { return true };
+            round.is_found_whole = matches!(stop, Stop::EndOfLog(_));
+            match stop {
+                Stop::Log(log) => tour.enter(store, log, 0),
+                Stop::Entry(slot) => {
+                    let (log, version) = store.get(slot).write_id();
+                    if self.estimated.contains(slot) && version <= store.log(log).complete {
+                        round.found.get_or_insert((store.log(log).id(), (version - 1, version))).1.1 = version;
+                    }
+                }
+                Stop::EndOfLog(_) => {}
+                Stop::End => {
+                    round.tour = None;
+                    return true;
+                }
+            }
         }
-        if let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) {
-            round.next_log = from;
-        }
-        true
     }
 
     /// Notes that a member has sent a page.
@@ -243,6 +270,14 @@ impl Estimates {
     pub(super) fn end_doubt(&mut self) {
         self.doubt = None;
         self.estimated.clear();
+        self.accepted_from = Some(EntrySlot::FIRST);
+    }
+
+    /// Returns the next lapsed entry to remove after the end of the doubt. Returns `None` if the budget is spent.
+    pub fn next_accepted(&mut self, budget: &mut Budget) -> Option<EntrySlot> {
+        let slot = self.lapsed.first_from(self.accepted_from.filter(|_| budget.take(Budget::SEARCH))?);
+        self.accepted_from = slot.map(EntrySlot::next);
+        slot
     }
 }
 

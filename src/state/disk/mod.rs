@@ -10,7 +10,7 @@ mod stored_surveys;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::store::Stamp;
+use crate::state::store::{Budget, Stamp};
 use crate::state::{States, answer};
 use crate::types::Phase;
 use snapshot_pages::Copier;
@@ -69,9 +69,15 @@ impl States {
 
     /// Takes one step of copying the store, which appends at most one record to `out`. Returns `false` if the snapshot
     /// is up to date.
-    pub(crate) fn copy_next(&mut self, cx: &mut Context, members: &Members, out: &mut Vec<u8>) -> bool {
+    pub(crate) fn copy_next(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        out: &mut Vec<u8>,
+        budget: &mut Budget,
+    ) -> bool {
         let Some(kept) = &mut self.kept else { return false };
-        let step = Copier { store: &mut self.store, kept, estimates: &self.estimates, now: cx.now() }.step(out);
+        let step = Copier { store: &mut self.store, kept, estimates: &self.estimates, now: cx.now(), budget }.step(out);
         step.unwrap_or_else(|corrupt| {
             self.drop_corrupt(cx, members, corrupt);
             true

@@ -16,7 +16,7 @@ use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
 use crate::state::join::bootstrap::FirstCopy;
 use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::spread::receive_pages::{PageResult, is_expired};
-use crate::state::store::{Born, CopiedLog, Log, Stamp, Store};
+use crate::state::store::{Born, Budget, CopiedLog, Log, LogCursor, Stamp, Store};
 use crate::state::{MemberRequests, States};
 use crate::types::{Instant, NodeId, Span};
 use crate::wire::{RawSequence, RawStatePage, StateHead, StatePage, TTL_LEN};
@@ -45,12 +45,14 @@ pub(super) struct Copier<'a> {
     pub kept: &'a mut Kept,
     pub estimates: &'a Estimates,
     pub now: Instant,
+    pub budget: &'a mut Budget,
 }
 
 impl Copier<'_> {
     /// Appends at most one record to `out`. Returns `Ok(false)` if the snapshot is up to date, and `Err` with the slot
     /// of a damaged entry. Removals come first, so that restoring never needs more room than the store has.
     pub fn step(&mut self, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
+        self.budget.spend(1);
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         if let Some(removal) = tracker.removals.pop() {
             let Stamp { owner, life: generation, version } = removal.write;
@@ -60,14 +62,15 @@ impl Copier<'_> {
             put(out, Kind::Removal, &[raw.as_bytes()]);
             return Ok(true);
         }
-        let Some(log) = tracker.touched.nth(0) else { return Ok(false) };
+        let Some(log) = self.store.log_to_copy() else { return Ok(false) };
+        let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         let mut copied = *tracker.log(log);
         let step = if self.store.has_log(log) { self.copy_log(log, &mut copied, out) } else { Ok(false) };
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         *tracker.log(log) = copied;
         tracker.is_spoiled |= step.is_err();
         if !step? {
-            tracker.touched.pop();
+            tracker.current = None;
         }
         Ok(true)
     }
@@ -79,14 +82,15 @@ impl Copier<'_> {
             *self.store.log(log);
         // A log that is being fetched again lacks only ephemeral entries.
         let watermark = complete.max(complete_before_refetch);
-        let next = self.next_to_copy(log, copied.complete);
         if watermark > copied.complete {
+            let next = self.next_to_copy(log, copied.complete);
             copied.complete = self.copy_page((log, next), (copied.complete, watermark), copied, out)?;
             return Ok(true);
         }
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
         tracker.is_spoiled |= watermark < copied.complete;
-        if let Some(slot) = self.next_after_gap(log, next) {
+        let Some(after_gap) = self.next_after_gap(log, copied.complete) else { return Ok(true) };
+        if let Some(slot) = after_gap {
             let version = self.store.get(slot).version();
             self.copy_page((log, Some(slot)), (version - 1, version), copied, out)?;
             self.kept.note_gap(Stamp { owner, life: generation, version: complete });
@@ -115,12 +119,22 @@ impl Copier<'_> {
         }
     }
 
-    /// Returns the first durable entry from `next` on that the copy lacks.
-    fn next_after_gap(&self, log: LogSlot, next: Option<EntrySlot>) -> Option<EntrySlot> {
-        let (store, tracker) = (&self.store, self.store.tracker.as_ref()?);
-        let mut slots = core::iter::successors(next, |slot| store.next_in_log(*slot));
-        debug_assert!(next.is_none_or(|slot| store.get(slot).log() == log));
-        slots.find(|slot| !store.get(*slot).is_ephemeral() && !tracker.is_copied(*slot))
+    /// Returns the next durable entry after the version `complete` that the copy lacks, if there is one. Returns `None`
+    /// if the budget is spent.
+    fn next_after_gap(&mut self, log: LogSlot, complete: u64) -> Option<Option<EntrySlot>> {
+        let (store, tracker) = (&*self.store, self.store.tracker.as_ref()?);
+        let mut cursor = tracker.after_gap.unwrap_or_else(|| LogCursor::new(store, log, complete));
+        let found = loop {
+            match cursor.next(store) {
+                Some(slot) if store.get(slot).is_ephemeral() || tracker.is_copied(slot) => {}
+                found => break Some(found),
+            }
+            if !self.budget.take(1) {
+                break None;
+            }
+        };
+        self.store.tracker.as_mut()?.after_gap = Some(cursor);
+        found
     }
 
     /// Appends a page with the durable entries of a log after the version `base`, of which `next` is the first one.
@@ -169,6 +183,7 @@ impl Copier<'_> {
             }
             (visited, cursor, next) = (visited + 1, Some(slot), self.store.next_in_log(slot));
         }
+        self.budget.spend(u32::from(visited) * Budget::SEARCH);
         out[begin + RECORD_HEAD] = count;
         out[begin + RECORD_HEAD + 1..][..HEAD].copy_from_slice(head.with_checks(checks).as_bytes());
         close(out, begin);
@@ -207,7 +222,9 @@ impl States {
         }
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
         let StateHead { owner, life, .. } = page.head();
-        match self.on_state_page(cx, members, sender, page) {
+        let result = self.on_state_page(cx, members, sender, page);
+        self.continue_visible_jobs(cx, members, &mut Budget::new(u32::MAX));
+        match result {
             PageResult::Done => Ok(()),
             PageResult::Damaged => Err(PageFault::Damaged),
             PageResult::NoRoom if self.store.is_full() || self.store.find_log(owner, life).is_none() => {
@@ -244,7 +261,7 @@ impl States {
             let write = Stamp { owner, life: generation, version: entry.draft.version };
             let Some(slot) = self.store.find_write(entry.draft.key_hash(owner), write) else { continue };
             let age = Span::millis(u64::from(age_ms).saturating_add(down.as_millis()));
-            self.store.get_mut(slot).born = Born::ago(cx.now(), age);
+            self.store.set_born(slot, Born::ago(cx.now(), age));
             // An entry after a gap keeps its deadline, until which a member may supply the missing versions.
             if !self.store.is_after_gap(cx.me.id, slot) || is_expired(cx, &entry.draft, age) {
                 self.deadlines.set(cx.now(), slot, cx.now());
@@ -255,6 +272,7 @@ impl States {
     /// Ends the restoring of a snapshot.
     pub(crate) fn end_restore(&mut self, cx: &mut Context) {
         cx.disarm(Timer::Gossip);
+        self.jobs.arm(cx, self.deadlines.first());
         self.requests = MemberRequests::default();
         self.gaps.pause_until(cx.now());
         self.first_copy = if self.store.len() > 0 { FirstCopy::Restored } else { FirstCopy::Idle };

@@ -28,7 +28,7 @@
 //! If another member took over the copies while the writer was paused, the ages show that the writer's copies are out
 //! of date.
 
-use crate::state::store::Stamp;
+use super::stamp::Stamp;
 use crate::types::MergeRule;
 use crate::wire::RawSequence;
 

@@ -18,7 +18,7 @@
 //! member that has taken the element over. Later versions refer to the member that added it, and append the byte 1 to
 //! show this.
 
-use crate::state::store::LogId;
+use super::log_id::LogId;
 use crate::types::NodeId;
 
 /// A format marker after the removals of an encoded set. It says that each removal identifies its element by the member
@@ -78,6 +78,12 @@ impl<'a> Elements<'a> {
             [elements, _, rest @ ..] => Self { left: *elements, rest },
             _ => Self { left: 0, rest: &[] },
         }
+    }
+
+    /// Returns the number of elements that the content says it has.
+    #[must_use]
+    pub fn count_in(content: &[u8]) -> u8 {
+        content.first().copied().unwrap_or(0)
     }
 }
 

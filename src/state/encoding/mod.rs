@@ -1,12 +1,13 @@
-//! The formats of the values in the logs of shared keys: contributions, the elements of sets, and the entries that
-//! describe a checkpoint.
+//! The ids of logs and writes, and the formats of the values of shared keys: contributions, and the elements of sets.
 
-mod checkpoint;
 mod contribution;
 mod elements;
 mod greater;
+mod log_id;
+mod stamp;
 
-pub(crate) use checkpoint::{Checkpoint, Fate, Line, SEAL_KEY, Seal, manifest_key};
 pub(crate) use contribution::{AccountCopy, Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, Target};
-pub(crate) use elements::{Dot, ElementsWriter, Removals, element_len_max, elements_of};
+pub(crate) use elements::{Dot, Elements, ElementsWriter, Removals, element_len_max, elements_of};
 pub(crate) use greater::greater;
+pub(crate) use log_id::{LogId, LogKind};
+pub use stamp::Stamp;

@@ -14,6 +14,9 @@ use crate::state::store::{EntryStage, Stamp, Store};
 use crate::types::{BootId, Instant, NodeId, Rng, Span};
 use crate::wire::{RawSurvey, RawSurveyed, StateWant};
 
+/// The maximum number of logs that the search for the next question passes.
+const LOGS_PER_STEP: usize = 256;
+
 /// The entries that a check covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
@@ -189,16 +192,18 @@ impl PeerCheck {
 }
 
 /// Returns the step for the next log, from the slot `first` on, that has unsettled entries and belongs to this node
-/// or to an owner that is not up. Returns [`Step::Root`] if there is none.
+/// or to an owner that is not up. Returns [`Step::Root`] if there is none. After [`LOGS_PER_STEP`] other logs, it asks
+/// about the next one anyway, so that the search continues with the answer.
 fn step_from(store: &Store, me: NodeId, first: LogSlot) -> Step {
-    let mut logs = core::iter::successors(store.first_log_from(first), |log| store.first_log_from(log.next()));
-    let young = logs.find(|log| {
+    let logs = core::iter::successors(store.first_log_from(first), |log| store.first_log_from(log.next()));
+    let young = logs.enumerate().find(|(nth, log)| {
         let record = store.log(*log);
         let last = || store.last_up_to(*log, record.complete);
-        (record.owner == me || !record.owner_is_up)
-            && last().is_some_and(|slot| store.get(slot).stage() == EntryStage::Settling)
+        *nth == LOGS_PER_STEP
+            || (record.owner == me || !record.owner_is_up)
+                && last().is_some_and(|slot| store.get(slot).stage() == EntryStage::Settling)
     });
-    young.map_or(Step::Root, |log| Step::Log { log, last: store.log(log).id().at(store.log(log).complete) })
+    young.map_or(Step::Root, |(_, log)| Step::Log { log, last: store.log(log).id().at(store.log(log).complete) })
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use super::bootstrap::WINDOW;
 use crate::bounded::LogSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
-use crate::state::store::{STATE_PAGE_HEAD, Store};
+use crate::state::store::{LogId, STATE_PAGE_HEAD, Store};
 use crate::state::{States, push_answer};
-use crate::types::{DropReason, Instant, NodeId, Phase};
+use crate::types::{DropReason, Instant, Phase};
 use crate::wire::{Kind, RawStateSpan, RawStateWalk, SECTION_HEADER, StatePoint, Writer};
 
 impl States {
@@ -119,28 +119,12 @@ fn next_log_after(store: &Store, at: StatePoint) -> Option<(LogSlot, u64)> {
     let has_more = |log: &LogSlot| {
         let record = store.log(*log);
         let same = (record.owner, record.generation) == (at.owner, at.life);
-        let later = (record.owner, record.generation) > (at.owner, at.life);
         let after = if same { at.after } else { 0 };
         // Include an empty log that has forgotten tombstones: it keeps the joiner from accepting removed entries
         // from a returning member.
-        (!record.is_empty() || record.floor > 0) && (later || same) && record.complete > after
+        (!record.is_empty() || record.floor > 0) && record.complete > after
     };
-    // Search one range of owner ids after the other, so that not all logs are read. The first range has one log on
-    // average, and each further one is twice as wide.
-    let mut width = (u64::MAX / u64::from(store.log_count().max(1))).max(1);
-    let mut first = at.owner.as_u64();
-    loop {
-        let last = first.saturating_add(width);
-        let next = store.logs_in(NodeId::from_u64(first), NodeId::from_u64(last)).filter(has_more);
-        let next = next.min_by_key(|log| (store.log(*log).owner, store.log(*log).generation));
-        if let Some(log) = next {
-            let record = store.log(log);
-            let same = (record.owner, record.generation) == (at.owner, at.life);
-            return Some((log, if same { at.after } else { 0 }));
-        }
-        if last == u64::MAX {
-            return None;
-        }
-        (first, width) = (last, width.saturating_mul(2));
-    }
+    let log = store.logs_after(LogId { owner: at.owner, generation: at.life.saturating_sub(1) }).find(has_more)?;
+    let is_same = (store.log(log).owner, store.log(log).generation) == (at.owner, at.life);
+    Some((log, if is_same { at.after } else { 0 }))
 }

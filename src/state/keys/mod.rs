@@ -2,6 +2,7 @@
 
 #[cfg(feature = "net")]
 pub(super) mod changed;
+pub(super) mod generations;
 pub(super) mod groups;
 pub(crate) mod read;
 #[cfg(feature = "net")]

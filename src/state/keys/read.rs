@@ -3,8 +3,9 @@
 use super::watch::Watches;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
-use crate::events::{Event, StateRef};
+use crate::events::Event;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::chores::{Chore, Chores};
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, Stamp};
 use crate::state::{States, named_log};
@@ -39,11 +40,12 @@ pub struct StateView<'a> {
 debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, durable, shared, age, ttl; key, value } }
 
 impl<'a> Reader<'a> {
-    /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are
+    /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are hidden,
     /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(self, slot: EntrySlot) -> bool {
         !self.store.key(slot).starts_with(&[0])
             && !self.installed.is_pending(self.store.stamp_of(slot).log())
+            && !self.store.is_entry_hidden(slot)
             && !self.store.is_held_back(slot)
             && !self.estimates.has_lapsed(slot)
     }
@@ -52,6 +54,7 @@ impl<'a> Reader<'a> {
     /// [ephemeral](crate::state) entry whose owner is not up.
     pub(crate) fn view_of(
         self,
+        chores: &Chores,
         cx: &Context,
         members: &Members,
         now: Instant,
@@ -64,7 +67,8 @@ impl<'a> Reader<'a> {
         let is_own = log.owner == cx.me.id && log.generation == members.table.get(LOCAL_SLOT).incarnation.generation();
         let is_unreachable = members.zones.unreachable_len() > 0
             && members.table.find(log.owner).is_some_and(|owner| members.zones.is_unreachable(owner));
-        let counts = log.owner_is_up && !is_unreachable || is_own || !entry.is_ephemeral();
+        let is_renewed = || chores.has(entry.log(), Chore::Renew);
+        let counts = log.owner_is_up && !is_unreachable || is_own || !entry.is_ephemeral() || is_renewed();
         if !is_held || entry.is_tombstone() || !counts {
             return None;
         }
@@ -84,27 +88,42 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn is_watched(self, watches: &Watches, slot: EntrySlot) -> bool {
+    pub(in crate::state) fn is_watched(self, watches: &Watches, slot: EntrySlot) -> bool {
         watches.len() > 0 && watches.matches(self.store.key(slot)) && self.is_shown(slot)
     }
 }
 
 impl States {
-    /// Emits [`Event::Changed`] if the key is watched. `removed` says that the key has no value any more.
+    /// Emits [`Event::Changed`] if the program sees the entry and watches its key. `removed` says that the key has no
+    /// value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
-        if self.reader().is_watched(&self.watches, slot) {
+        self.emit_changed_if(cx, slot, removed, |states| states.reader().is_shown(slot));
+    }
+
+    /// Emits [`Event::Changed`] if the key is watched, and `is_wanted` agrees.
+    pub(in crate::state) fn emit_changed_if(
+        &mut self,
+        cx: &mut Context,
+        slot: EntrySlot,
+        removed: bool,
+        is_wanted: impl Fn(&Self) -> bool,
+    ) {
+        let is_watched = |states: &Self, watches: &Watches| {
+            watches.len() > 0 && watches.matches(states.store.key(slot)) && is_wanted(states)
+        };
+        if is_watched(self, &self.watches) {
             cx.emit(Event::Changed(self.store.state_ref(slot, removed)));
         }
         #[cfg(feature = "net")]
         if let Some(mut tapped) = self.tapped.take() {
-            if self.reader().is_watched(&tapped.watches, slot) {
+            if is_watched(self, &tapped.watches) {
                 tapped.note(self.store.state_ref(slot, removed));
             }
             self.tapped = Some(tapped);
         }
     }
 
-    /// Emits [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a
+    /// Begins to emit [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a
     /// generation, or with `None` as down. These keys appear or disappear without a write.
     pub(crate) fn emit_owner_changed(&mut self, cx: &mut Context, id: NodeId, generation: Option<u32>) {
         if self.watches.len() == 0 {
@@ -114,18 +133,9 @@ impl States {
             Some(generation) => self.store.find_log(id, generation).filter(|log| !self.store.log(*log).owner_is_up),
             None => self.store.logs_in(id, id).find(|log| self.store.log(*log).owner_is_up),
         };
-        let mut next = log.and_then(|log| self.store.first_after(log, 0));
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            if self.store.get(slot).is_ephemeral()
-                && !self.store.get(slot).is_tombstone()
-                && self.reader().is_watched(&self.watches, slot)
-            {
-                cx.emit(Event::Changed(StateRef {
-                    follows_owner: true,
-                    ..self.store.state_ref(slot, generation.is_none())
-                }));
-            }
+        if let Some(log) = log {
+            self.chores.add(log, Chore::Announce, 0);
+            self.jobs.wake(cx);
         }
     }
 

@@ -4,14 +4,13 @@ use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::encoding::{Dot, Removals, elements_of};
-use crate::state::reader::Reader;
+use crate::state::chores::Chore;
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::replaced_by;
 use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
 use crate::state::{States, named_log};
-use crate::types::{Class, Incarnation, MergeRule, Phase, Refusal, Span};
+use crate::types::{Class, Phase, Refusal, Span};
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, StateWant};
 
 /// Each writer of a shared key adds an entry, so members may write such entries up to this many eighths of the limits.
@@ -67,30 +66,6 @@ pub(in crate::state) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
         Phase::Joined => Ok(()),
         Phase::Idle | Phase::Joining => Err(Refusal::NotJoined),
         Phase::Leaving | Phase::Left => Err(Refusal::NotRunning),
-    }
-}
-
-impl Reader<'_> {
-    /// Returns the highest generation of this node's name that occurs in the stored logs, contributions or checkpoint,
-    /// as an incarnation without refutations.
-    ///
-    /// `known` is the highest incarnation of the name in the member tables. A generation in a contribution or a
-    /// checkpoint is ignored if it is implausibly far above it.
-    pub(crate) fn last_written_generation(self, cx: &Context, known: Incarnation) -> Incarnation {
-        let (store, me) = (self.store, cx.me.id);
-        let in_logs = Incarnation::new(self.store.last_generation_of(me).unwrap_or(0), 0);
-        let held = store.used_slots().filter(|slot| store.get(*slot).is_held()).filter_map(|slot| self.held_at(slot));
-        let named = held.flat_map(|held| {
-            let set = if held.head.rule == MergeRule::Set { held.content } else { &[] };
-            let dots = elements_of(held.stamp.owner, set).map(|(dot, _)| dot).chain(Removals::of(set));
-            held.named_stamps().map(|stamp| stamp.log()).chain(dots.map(Dot::log))
-        });
-        let generations = named
-            .filter(|log| log.owner == me)
-            .map(|log| log.generation)
-            .chain([self.installed.last_generation(store, me)]);
-        let generations = generations.map(|generation| Incarnation::new(generation, 0));
-        generations.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
     }
 }
 
@@ -172,16 +147,31 @@ impl States {
             self.own_writes.count += 1;
             cx.counters.state_written += 1;
         }
-        self.on_entry_stored(cx, members, slot, None);
+        if self.store.is_hidden(log) {
+            self.settle_or_schedule(cx, members, slot);
+        } else {
+            self.spread_own_entries(cx, members, slot, version - 1);
+        }
+        Ok(())
+    }
+
+    /// Sends the entries of a log that this node has just written: those after a version, up to the one in `last`.
+    pub(in crate::state) fn spread_own_entries(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        last: EntrySlot,
+        after: u64,
+    ) {
+        let id = self.store.stamp_of(last).log();
+        self.on_entry_stored(cx, members, last, None);
         schedule_round_within(cx, Span::ZERO);
         self.writers.note_write(id);
-        let (unsent, want) =
-            (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.generation, after: version - 1 });
+        let (unsent, want) = (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.generation, after });
         if !unsent.iter().any(|other| (other.owner, other.life) == (id.owner, id.generation)) {
             // If the list is full, gossip and comparisons bring the writes to the other zones.
             let _is_listed = unsent.try_push(want);
         }
-        Ok(())
     }
 
     /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
@@ -197,50 +187,24 @@ impl States {
         // No version may be used twice. So the next version must also be higher than those of the entries that this
         // node has lost and received back from other members.
         let last = self.store.last_version(log);
+        if last == 0 {
+            // The first group may come when the log is long, and must not have to add it up.
+            self.store.plain_sum(log);
+        }
         let record = self.store.log_mut(log);
         record.complete = record.complete.max(last);
         Ok(log)
     }
 
-    /// Writes this node's entries from the generation `former` again in the present one. This is necessary when the
-    /// node takes a new generation without a restart.
+    /// Begins to write this node's entries from the generation `former` again in the present one. This is necessary when
+    /// the node takes a new generation without a restart.
     pub(crate) fn renew_own_state(&mut self, cx: &mut Context, members: &Members, former: u32) {
-        let now = cx.now();
         debug_assert!(former < members.table.get(LOCAL_SLOT).incarnation.generation());
         let Some(old) = self.store.find_log(cx.me.id, former) else { return };
-        self.for_each_own_entry(old, (0, u64::MAX), |states, slot| {
-            let entry = states.store.get(slot);
-            let is_tombstone = entry.is_tombstone();
-            // Contributions to shared keys stay valid in the new generation.
-            if !entry.is_shared() && !states.write_again(cx, members, slot) {
-                // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
-                // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
-                // values.
-                cx.counters.state_refused += u64::from(!is_tombstone);
-                states.drop_entry(now, slot);
-            }
-        });
+        self.chores.add(old, Chore::Renew, 0);
+        self.jobs.wake(cx);
+        // The program may write a group before the marker of the former generation is copied.
         self.commit(cx, members, Class::Normal);
-    }
-
-    /// Calls `visit` with the slot of each entry of a log after the version `base` and up to `upto`. The iteration
-    /// stays valid if `visit` writes, and thereby evicts other entries.
-    pub(in crate::state) fn for_each_own_entry(
-        &mut self,
-        log: LogSlot,
-        (base, upto): (u64, u64),
-        mut visit: impl FnMut(&mut Self, EntrySlot),
-    ) {
-        let mut next = self.store.first_after(log, base);
-        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
-            let version = self.store.get(slot).version();
-            next = self.store.next_in_log(slot);
-            let next_write = next.map(|next| self.store.get(next).write_id());
-            visit(self, slot);
-            if next.map(|next| self.store.get(next)).filter(|next| next.is_held()).map(Entry::write_id) != next_write {
-                next = self.store.first_after(log, version);
-            }
-        }
     }
 
     /// Writes the entry in `slot` again as this node's next write, with the rest of its time to live. Returns `false`

@@ -8,7 +8,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Full, Store};
+use crate::state::store::{Full, Store, Used};
 use crate::types::{Class, Refusal};
 use crate::wire::Nature;
 
@@ -37,8 +37,9 @@ impl States {
         let log = self.own_log(cx, members)?;
         let reserved: [AttributeChange<'a>; 2] = [(MARKER_KEY, Some(&[])), (COMMIT_KEY, Some(&[0; 8]))];
         let reserved = &reserved[..if is_group || self.writes_groups { 2 } else { 0 }];
-        while let Err(full) = room_for_all(&self.store, cx, changes.clone().chain(reserved.iter().copied())) {
-            if !self.forget_older_tombstones(cx, members, &Replaced::new()) {
+        let before = self.store.used_by_writes();
+        while let Err(full) = room_for_all(&self.store, cx, before, changes.clone().chain(reserved.iter().copied())) {
+            if !self.free_room(cx, members, &Replaced::new()) {
                 self.note_refusal(cx, members);
                 return Err(full_refusal(cx, full));
             }
@@ -61,15 +62,17 @@ impl States {
 }
 
 /// Whether the limits permit this node to write this many new attributes.
-const fn permits_new_keys(store: &Store, limits: &Limits, new: usize) -> bool {
+fn permits_new_keys(store: &Store, limits: &Limits, new: usize) -> bool {
     let max = limits.state_keys as usize;
-    store.key_count() as usize + new <= max && store.len() as usize + new <= max * WITH_WRITERS_EIGHTHS / 8
+    store.key_count() as usize + new <= max && store.used_by_writes().entries + new <= max * WITH_WRITERS_EIGHTHS / 8
 }
 
-/// Checks that the limits permit the changes together, and that the store has room for them in any order.
+/// Checks that the limits permit the changes together, and that the store has room for them in any order. They
+/// may always take the room that was freed for them, since the store used `at_first`.
 fn room_for_all<'a>(
     store: &Store,
     cx: &Context,
+    at_first: Used,
     changes: impl Iterator<Item = AttributeChange<'a>>,
 ) -> Result<(), Full> {
     let limits = &cx.params.limits;
@@ -84,9 +87,10 @@ fn room_for_all<'a>(
         grown += after.saturating_sub(before);
         shrunk += before.saturating_sub(after);
     }
-    if new_keys > 0 && !permits_new_keys(store, limits, new_keys) {
+    let used = store.used_by_writes();
+    if used.entries + new_keys > at_first.entries && !permits_new_keys(store, limits, new_keys) {
         Err(Full::Entries)
-    } else if grown > shrunk && store.bytes_used() + grown - shrunk > limits.state_bytes as usize
+    } else if used.bytes + grown > shrunk + at_first.bytes.max(limits.state_bytes as usize)
         || grown > store.bytes_left(limits)
     {
         Err(Full::Bytes)

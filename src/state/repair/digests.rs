@@ -178,6 +178,9 @@ impl OwnLogs<'_> {
             return;
         }
         for log in head.buckets().from(0).flat_map(|bucket| logs_covered(store, head, bucket)) {
+            if response.pages.is_full() || response.needs_listing_back && !response.directions.sends {
+                return;
+            }
             let record = store.log(log);
             if !response.is_listed(log) && !record.is_empty() && record.complete > 0 {
                 response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
@@ -338,7 +341,7 @@ fn add_buckets(
         let all = |most| store.logs_in(begin, NodeId::from_u64(most));
         let room = RawStateListing::logs_within(room, buckets).min(LISTED_MAX);
         let (least, mut most) = (begin.as_u64(), end.as_u64());
-        while all(most).count() > room && most - least > UNLISTED {
+        while all(most).nth(room).is_some() && most - least > UNLISTED {
             most = (least + (most - least) / 2) | UNLISTED;
         }
         head.add(bucket);

@@ -92,9 +92,9 @@ impl Gaps {
         self.logs.is_empty()
     }
 
-    /// Returns the first log that has gaps.
+    /// Returns the first log that has gaps. A log stays in the table without any until its watermark has caught up.
     pub fn first(&self) -> Option<&IncompleteLog> {
-        self.logs.first()
+        self.gaps.iter().map(|gap| gap.log).min().map(|index| &self.logs[index])
     }
 
     pub fn get(&self, index: usize) -> &IncompleteLog {
@@ -331,7 +331,7 @@ impl Gaps {
 
     /// Whether anything is to be requested from a member.
     pub fn has_any_from(&self, supplier: MemberSlot) -> bool {
-        self.logs.iter().any(|log| log.supplier == supplier)
+        self.gaps.iter().any(|gap| self.logs[gap.log].supplier == supplier)
     }
 
     /// Returns the versions to request from a member: log by log, the lowest versions first.

@@ -5,7 +5,7 @@
 //! the superseding contribution reaches a fixed age.
 
 use super::values::Held;
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
@@ -31,7 +31,7 @@ fn stays_until_folded(held: &Held<'_>) -> bool {
     held.stamp.log().kind() == LogKind::Totals && held.head.absent
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
     /// Whether all members should have an entry: it has settled, and its log has no gap before it.
     pub(super) fn is_at_all_members(self, cx: &Context, slot: EntrySlot) -> bool {
         self.store.get(slot).stage() == EntryStage::Settled && !self.store.is_after_gap(cx.me.id, slot)
@@ -45,22 +45,30 @@ impl Reader<'_> {
         successor: Option<&Contribution<'_>>,
         going: &[EntrySlot],
     ) -> Option<EntrySlot> {
-        let namer = namers
-            .iter()
-            .filter_map(|slot| self.held_at(*slot))
-            .find(|held| held.has_stamps() && !self.awaits_fold(held))?;
+        let all = || namers.iter().filter_map(|slot| self.held_at(*slot));
+        all().find(|held| held.has_stamps() && !self.awaits_fold(held))?;
+        let stays = |by: &Held<'_>| !namers.contains(&by.slot) && !self.store.is_doomed(by.slot);
         let loses_last_mention = |held: &Held<'_>| {
-            let names_it = |by: Held<'_>| by.slot != held.slot && by.supersedes(&held.stamp);
-            namers.iter().filter_map(|slot| self.held_at(*slot)).any(names_it)
-                && !successor.is_some_and(|new| new.supersedes(&held.stamp))
-                && !self.others(held).filter(|by| !namers.contains(&by.slot)).any(names_it)
+            !successor.is_some_and(|new| new.supersedes(&held.stamp))
+                && !self.namers_of(held).filter(stays).any(|by| by.supersedes(&held.stamp))
         };
         let may_go = |held: &Held<'_>| {
             !self.store.log(self.store.get(held.slot).log()).owner_is_up
                 && !going.contains(&held.slot)
                 && !stays_until_folded(held)
         };
-        self.contributions_to(namer.key).find(|held| loses_last_mention(held) && may_go(held)).map(|held| held.slot)
+        all()
+            .flat_map(|by| self.targets_of(by))
+            .find(|held| may_go(held) && loses_last_mention(held))
+            .map(|held| held.slot)
+    }
+
+    /// Returns the other entries that `by` supersedes.
+    fn targets_of(self, by: Held<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
+        by.named_stamps().flat_map(move |named| {
+            let of_owner = self.store.contributions_by(named.owner, by.key).filter_map(move |slot| self.held_at(slot));
+            of_owner.filter(move |held| held.slot != by.slot && named.covers(&held.stamp))
+        })
     }
 
     /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
@@ -85,10 +93,11 @@ impl Reader<'_> {
             return self.store.get(slot).is_tombstone();
         };
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
-        let needs_unset = |held: Held<'_>| {
-            unset.supersedes(&held.stamp) || held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy))
-        };
-        !unset.named_stamps().any(may_return) && !self.others(&unset).any(needs_unset)
+        let has_outdated_copy =
+            |held: Held<'_>| held.slot != slot && held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
+        !unset.named_stamps().any(may_return)
+            && self.targets_of(unset).next().is_none()
+            && !self.with_stamps(unset.key).any(has_outdated_copy)
     }
 
     /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member
@@ -113,21 +122,15 @@ impl States {
         if self.reader().held_at(settled).is_some_and(|held| self.reader().is_superseded(&held)) {
             self.deadlines.set(now, settled, now);
         }
-        for slot in store.contributions(key).filter(|slot| *slot != settled) {
-            let has_copies = || Contribution::read(store.value(slot)).is_some_and(|held| held.has_only_copies());
-            if new.supersedes(&self.store.stamp_of(slot)) || has_copies() {
-                self.deadlines.set(now, slot, now);
-            }
-        }
-    }
-
-    /// Schedules an immediate check of all contributions in a log, because its owner has gone.
-    pub(in crate::state) fn schedule_contribution_checks(&mut self, cx: &mut Context, log: LogSlot) {
-        let now = cx.now();
-        for slot in self.store.entries_after(log, 0).filter(|slot| self.store.get(*slot).is_shared()) {
+        let named = new.named_stamps().flat_map(|named| {
+            store.contributions_by(named.owner, key).filter(move |slot| named.covers(&store.stamp_of(*slot)))
+        });
+        let has_copies =
+            |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
+        let copiers = store.contributions_with(key, |shape| shape.has_stamps && !shape.is_indexed).filter(has_copies);
+        for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }
-        self.arm_deadlines(cx);
     }
 
     /// Removes an old entry of a shared key if it is obsolete, or schedules its removal. Returns `false` if it does
@@ -151,7 +154,7 @@ impl States {
                 !self.reader().is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target)
             })
         };
-        let namers = self.reader().others(&held).filter(|other| {
+        let namers = self.reader().namers_of(&held).filter(|other| {
             other.supersedes(&held.stamp)
                 && self.reader().is_at_all_members(cx, other.slot)
                 && !self.reader().awaits_fold(other)
@@ -190,7 +193,7 @@ impl States {
     fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {
         let end = self.reader().ends_at(cx, slot, self.store.get(slot));
         self.deadlines.set(cx.now(), slot, end.map_or(at, |end| end.min(at)));
-        self.arm_deadlines(cx);
+        self.jobs.arm(cx, self.deadlines.first());
     }
 
     /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once

@@ -6,13 +6,14 @@
 
 use super::SharedWrite;
 use super::values::{Held, has_part_upto};
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::value_len_max;
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Stamp};
+use crate::state::store::{LogId, LogKind, Mention, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
 
@@ -80,6 +81,9 @@ impl Reader<'_> {
             let is_named = may_name(&held) && name(&held, writer);
             result.has_all &= is_named || !may_name(&held);
             result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
+            if !result.has_all && !result.is_whole {
+                break;
+            }
         }
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
@@ -147,50 +151,64 @@ impl Reader<'_> {
 
     /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
     pub(super) fn holds_write(self, key: &[u8], stamp: &Stamp) -> bool {
-        self.contributions_to(key)
-            .any(|held| stamp.covers(&held.stamp) || held.copied_stamps().any(|copy| stamp.covers(&copy)))
+        let mut copiers = self.mentioning(key, Mention::Target(stamp.log()));
+        self.contribution_in(stamp.log(), key).is_some_and(|held| stamp.covers(&held.stamp))
+            || copiers.any(|held| held.copied_stamps().any(|copy| stamp.covers(&copy)))
     }
 
     /// Whether another member may still have a superseded write: its writer is not up, it has not arrived here, or its
     /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
     fn may_be_held_elsewhere(self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
         let log = self.store.find_log(stamp.owner, stamp.life);
-        let has_entry =
-            || self.store.contributions(key).any(|slot| self.store.stamp_of(slot).has_same_generation(stamp));
+        let has_entry = || {
+            self.store
+                .contributions_by(stamp.owner, key)
+                .any(|slot| self.store.stamp_of(slot).has_same_generation(stamp))
+        };
         let is_gone = log.is_none_or(|log| self.writer_slot(&members.table, log).is_none());
         !self.installed.voids(self.store, stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
     }
 }
 
 impl States {
-    /// Overwrites the entries of a shared key that this node's last write had no room to list. It does so with a
-    /// *retraction*: an entry without a value of its own. Returns `true` if no further retraction is needed.
+    /// Overwrites the entries of a shared key that this node's last write had no room to list. It does so with
+    /// *retractions*: entries without a value of their own.
     pub(super) fn retract_the_rest(
         &mut self,
         cx: &mut Context,
         members: &Members,
         write: &SharedWrite<'_>,
         rule: MergeRule,
-    ) -> Result<bool, Refusal> {
-        let written = self.writers.last_contribution;
-        let mut is_whole = true;
-        self.retract(cx, members, (write.key, write.class), |states, writer| {
-            let (before, mut has_named) = (writer.stamp_count(), false);
-            let is_left = |held: &Held<'_>| {
-                Some(held.stamp.log()) != written
-                    && !is_decided_by_clock(rule, held)
-                    && (rule.replaces() || !held.head.absent)
-            };
-            for held in states.reader().counting(write.key).filter(is_left) {
-                is_whole &= name(&held, writer);
-                has_named = writer.stamp_count() > before;
-                if has_named && !is_whole {
-                    break;
+    ) -> Result<(), Refusal> {
+        let is_left = |held: &Held<'_>| {
+            Some(held.stamp.log()) != self.writers.last_contribution
+                && !is_decided_by_clock(rule, held)
+                && (rule.replaces() || !held.head.absent)
+        };
+        let (mut rest, mut written) = (core::mem::take(&mut self.slot_marks), Ok(()));
+        self.reader().counting(write.key).filter(is_left).for_each(|held| rest.insert(held.slot));
+        while written.is_ok() && !rest.is_empty() {
+            written = self.retract(cx, members, (write.key, write.class), |states, writer| {
+                let before = writer.stamp_count();
+                while let Some(slot) = rest.first_from(EntrySlot::FIRST) {
+                    // Making room for the last retraction may have dropped the entry.
+                    let held = states.store.get(slot).is_held().then(|| states.reader().held_at(slot)).flatten();
+                    let is_first = writer.stamp_count() == before;
+                    let fits = held
+                        .filter(|held| held.key == write.key && !held.head.retracts)
+                        .is_none_or(|held| name(&held, writer));
+                    // If not even one entry fits with all its copies, its own stamp has to do.
+                    if !fits && !(is_first && writer.stamp_count() > before) {
+                        return !is_first;
+                    }
+                    rest.remove(slot);
                 }
-            }
-            has_named || is_whole
-        })?;
-        Ok(is_whole)
+                true
+            });
+        }
+        rest.clear();
+        self.slot_marks = rest;
+        written
     }
 
     /// Writes a *retraction* to a new log: an entry that only overwrites other writes. `name` lists these writes, and

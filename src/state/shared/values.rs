@@ -7,30 +7,34 @@ use core::ops::Deref;
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
 use crate::state::States;
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Stamp};
+use crate::state::store::{LogId, LogKind, Mention, Rules, Stamp};
 use crate::types::MergeRule;
 
-/// A read of a shared key compares this many writers' entries, or additions to a set, with all others in one pass.
-pub(super) const BATCH: usize = 1_024;
+/// A read of a shared key compares this many writers' entries with all others in one pass.
+const BATCH: usize = 1_024;
 
-/// One bit for each item of a batch.
-#[derive(Clone, Copy, Debug, Default)]
-pub(in crate::state) struct BatchBits([u64; BATCH / 64]);
+/// One bit for each item of a batch of 64 times `WORDS`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Bits<const WORDS: usize>([u64; WORDS]);
 
-impl BatchBits {
+type BatchBits = Bits<{ BATCH / 64 }>;
+
+impl<const WORDS: usize> Bits<WORDS> {
+    pub const NONE: Self = Self([0; WORDS]);
+
     /// Sets the bit of an item. `nth` is its index in the whole sequence, not in the batch.
-    pub(in crate::state) const fn set(&mut self, nth: usize) {
-        self.0[nth % BATCH / 64] |= 1 << (nth % 64);
+    pub const fn set(&mut self, nth: usize) {
+        self.0[nth / 64 % WORDS] |= 1 << (nth % 64);
     }
 
-    pub(in crate::state) const fn get(&self, nth: usize) -> bool {
-        self.0[nth % BATCH / 64] & 1 << (nth % 64) != 0
+    pub const fn get(&self, nth: usize) -> bool {
+        self.0[nth / 64 % WORDS] & 1 << (nth % 64) != 0
     }
 }
 
@@ -80,7 +84,7 @@ pub(in crate::state) struct Held<'a> {
     pub stamp: Stamp,
     pub key: &'a [u8],
     /// The last addition in this entry that a concurrent unset has removed, if any. Later additions still count.
-    /// Only [`Reader::judged`] sets this field.
+    /// Only [`Reader::counting`] and [`Reader::counted`] set this field.
     pub unset_upto: Option<Target>,
     contribution: Contribution<'a>,
 }
@@ -106,23 +110,45 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 impl<'a> Reader<'a> {
     /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
     /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for
-    /// those of a checkpoint that is not installed.
+    /// those that are hidden or in a checkpoint that is not installed.
     pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
-        let (entry, stamp) = (self.store.get(slot), self.store.stamp_of(slot));
-        if !entry.is_shared()
-            || entry.is_tombstone()
-            || self.installed.is_pending(stamp.log())
-            || self.store.is_held_back(slot)
-        {
+        self.decoded(slot)
+            .filter(|held| !self.installed.is_pending(held.stamp.log()) && !self.store.is_entry_hidden(slot))
+    }
+
+    /// Like [`Self::held_at`], but also for hidden entries and all checkpoints.
+    #[inline]
+    pub(in crate::state) fn decoded(self, slot: EntrySlot) -> Option<Held<'a>> {
+        let entry = self.store.get(slot);
+        if !entry.is_shared() || entry.is_tombstone() || self.store.is_held_back(slot) {
             return None;
         }
-        let (key, value) = self.store.key_value(slot);
+        let (stamp, (key, value)) = (self.store.stamp_of(slot), self.store.key_value(slot));
         Some(Held { slot, stamp, key, unset_upto: None, contribution: Contribution::read(value)? })
     }
 
-    /// Returns the entries of shared keys in a log.
-    pub(in crate::state) fn held_in(self, log: LogSlot) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.store.entries_after(log, 0).filter_map(move |slot| self.held_at(slot))
+    /// Returns a log's entry for a shared key.
+    pub(in crate::state) fn contribution_in(self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
+        self.store
+            .contributions_by(log.owner, key)
+            .filter_map(|slot| self.held_at(slot))
+            .find(|held| held.stamp.log() == log)
+    }
+
+    /// Returns the entries of a shared key that may have a mention, some of them repeatedly.
+    pub(super) fn mentioning(self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.mentioning(key, mention).filter_map(move |slot| self.held_at(slot))
+    }
+
+    /// Returns the other entries that may list a write of the log of `held`, some of them repeatedly.
+    pub(super) fn namers_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+        let slot = held.slot;
+        self.mentioning(held.key, Mention::Target(held.stamp.log())).filter(move |other| other.slot != slot)
+    }
+
+    /// Returns the entries of a shared key that list any stamps.
+    pub(super) fn with_stamps(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.contributions_with(key, |shape| shape.has_stamps).filter_map(move |slot| self.held_at(slot))
     }
 
     /// Returns the entries of all writers of a shared key.
@@ -136,31 +162,31 @@ impl<'a> Reader<'a> {
         self.contributions_to(held.key).filter(move |other| other.slot != slot)
     }
 
-    /// Returns the next contribution from the slot `from` on that `is_wanted` accepts. Only the first accepted
-    /// contribution of each key is returned, so a scan of the store visits each key once.
-    pub(in crate::state) fn next_key_with(
-        self,
-        from: EntrySlot,
-        is_wanted: impl Fn(&Held<'_>) -> bool,
-    ) -> Option<Held<'a>> {
-        let slots =
-            core::iter::successors(self.store.first_held_from(from), |slot| self.store.first_held_from(slot.next()));
-        let mut wanted = slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted);
-        wanted
-            .find(|held| self.contributions_to(held.key).find(&is_wanted).is_some_and(|first| first.slot == held.slot))
-    }
-
     /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
     /// but outdated copies of other writers' entries.
     pub(in crate::state) fn is_superseded(self, held: &Held<'_>) -> bool {
-        self.others(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
+        self.namers_of(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
+    }
+
+    /// Returns one entry as [`Self::counting`] would, or `None` if it has no part in the value.
+    pub(super) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
+        let counts = !held.head.retracts && !self.estimates.has_lapsed(held.slot) && !self.is_superseded(&held);
+        counts.then(|| Held { unset_upto: self.unset_upto(&held), ..held })
+    }
+
+    /// Returns the last addition in a writer's entry that a concurrent unset has removed.
+    fn unset_upto(self, held: &Held<'a>) -> Option<Target> {
+        let unsets = self.namers_of(held).filter(|other| other.stamp.log().kind() == LogKind::Totals);
+        let targets = unsets.flat_map(|unset| unset.targets()).filter(|target| held.stamp.covers(&target.stamp));
+        let last = targets.max_by_key(|target| target.stamp)?;
+        (held.stamp.log().kind().is_of_writer() && has_part_upto(held, &last.stamp)).then_some(last)
     }
 
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
     /// [is superseded](Self::is_superseded).
     fn judged(self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
-        let has_stamps = self.contributions_to(key).any(|held| held.has_stamps());
-        let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
+        let has_stamps = self.with_stamps(key).next().is_some();
+        let (mut named, mut partly_unset) = (BatchBits::NONE, BatchBits::NONE);
         let all = self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
             if !has_stamps {
                 return (held, false);
@@ -169,10 +195,7 @@ impl<'a> Reader<'a> {
                 (named, partly_unset) = self.named_in_batch(key, nth);
             }
             if partly_unset.get(nth) {
-                let unsets = self.others(&held).filter(|other| other.stamp.log().kind() == LogKind::Totals);
-                let targets =
-                    unsets.flat_map(|unset| unset.targets()).filter(|target| held.stamp.covers(&target.stamp));
-                held.unset_upto = targets.max_by_key(|target| target.stamp);
+                held.unset_upto = self.unset_upto(&held);
             }
             (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
         });
@@ -180,7 +203,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns two bits for each entry of a shared key, in the batch that begins at `first`: whether the entry is
-    /// overwritten, and whether an unset has removed its earlier additions.
+    /// overwritten, and whether an unset may have removed its earlier additions.
     fn named_in_batch(self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
         let mut batch = ArrayVec::<(LogId, EntrySlot, u16), BATCH>::new();
         batch.extend(
@@ -191,17 +214,14 @@ impl<'a> Reader<'a> {
                 .map(|(held, nth)| (held.stamp.log(), held.slot, nth)),
         );
         batch.sort_unstable();
-        let (mut named, mut partly_unset) = (BatchBits::default(), BatchBits::default());
-        for namer in self.contributions_to(key) {
+        let (mut named, mut partly_unset) = (BatchBits::NONE, BatchBits::NONE);
+        for namer in self.with_stamps(key) {
             for target in namer.named_stamps() {
                 let Ok(at) = batch.binary_search_by_key(&target.log(), |(log, ..)| *log) else { continue };
-                let (log, slot, nth) = batch[at];
+                let (_, slot, nth) = batch[at];
                 if target.version >= self.store.get(slot).version() && slot != namer.slot {
                     named.set(nth.into());
-                } else if namer.stamp.log().kind() == LogKind::Totals
-                    && log.kind().is_of_writer()
-                    && self.held_at(slot).is_some_and(|held| has_part_upto(&held, &target))
-                {
+                } else if namer.stamp.log().kind() == LogKind::Totals {
                     partly_unset.set(nth.into());
                 }
             }
@@ -274,9 +294,7 @@ impl States {
     /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
     pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: EntrySlot) {
         let key = self.store.key(slot);
-        let rule = self.reader().held_at(slot).map(|held| held.head.rule);
-        let merges = rule != Some(MergeRule::Conflict)
-            && self.reader().contributions_to(key).all(|held| Some(held.head.rule) == rule);
+        let merges = !matches!(self.store.rules_of(key), Rules::Several | Rules::Only(MergeRule::Conflict));
         let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
         if !merges && !is_sum && matches!(self.reader().shared(key), Some((_, SharedValue::Conflict))) {
             cx.counters.state_conflicts += 1;

@@ -6,10 +6,10 @@ use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::encoding::{ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
+use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
 use crate::state::keys::write::{check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Stamp};
+use crate::state::store::{LogId, LogKind, Rules, Stamp};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
@@ -27,15 +27,23 @@ struct Encoded {
 impl<'a> Reader<'a> {
     /// Returns the merge rule for a write, or refuses the write if the key has a different rule.
     fn rule_for(self, write: &SharedWrite<'_>) -> Result<MergeRule, Refusal> {
-        let mut rules = self.counting(write.key).filter(|held| !held.head.absent).map(|held| held.head.rule);
-        // If concurrent writes have declared different rules, the next writer may choose.
-        let held = rules.next().filter(|first| rules.all(|other| other == *first));
         let default = match write.op {
             SharedOp::Set(_) | SharedOp::Unset => MergeRule::Conflict,
             SharedOp::Add(_) => MergeRule::Counter,
             SharedOp::Insert(_) | SharedOp::Remove(_) => MergeRule::Set,
         };
-        let rule = held.or(write.rule).unwrap_or(default);
+        let wanted = write.rule.unwrap_or(default);
+        let mut rules = core::iter::once_with(|| self.counting(write.key))
+            .flatten()
+            .filter(|held| !held.head.absent)
+            .map(|held| held.head.rule);
+        let rule = match self.store.rules_of(write.key) {
+            Rules::None => wanted,
+            Rules::Only(only) if only == wanted => wanted,
+            Rules::Only(_) => rules.next().unwrap_or(wanted),
+            // If concurrent writes have declared different rules, the next writer may choose.
+            Rules::Several => rules.next().filter(|first| rules.all(|other| other == *first)).unwrap_or(wanted),
+        };
         let fits = match write.op {
             SharedOp::Set(_) => !matches!(rule, MergeRule::Counter | MergeRule::Set),
             SharedOp::Unset => true,
@@ -135,20 +143,19 @@ impl<'a> Reader<'a> {
         wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
     }
 
-    /// Returns a log's entry for a shared key.
-    pub(in crate::state) fn contribution_in(self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
-        self.contributions_to(key).find(|held| held.stamp.log() == log)
-    }
-
     /// Returns the valid entries that contain what a log has added to a shared key: the log's own entry, or that of a
     /// member that has copied it.
     fn account(self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
-        let has_account = move |held: &Held<'_>| {
-            held.stamp.log() == log
-                || held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
+        let has_copy = move |held: &Held<'_>| {
+            held.stamp.log() != log
+                && held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
         };
-        let with_value = self.contributions_to(key).filter(move |held| held.head.rule == rule && !held.head.absent);
-        with_value.filter(move |held| has_account(held) && !self.is_superseded(held))
+        let copiers = self.store.contributions_with(key, |shape| shape.has_stamps && !shape.is_indexed);
+        let all = self
+            .contribution_in(log, key)
+            .into_iter()
+            .chain(copiers.filter_map(move |slot| self.held_at(slot)).filter(has_copy));
+        all.filter(move |held| held.head.rule == rule && !held.head.absent && !self.is_superseded(held))
     }
 
     /// Returns the amount that a log has added to a counter.
@@ -201,20 +208,13 @@ impl States {
             }
             written => written?,
         };
+        if !is_whole && !matches!(write.op, SharedOp::Remove(_)) {
+            return self.retract_the_rest(cx, members, write, rule);
+        }
         // The loop ends, because each iteration removes something or fails.
         while !is_whole {
-            is_whole = match write.op {
-                SharedOp::Remove(_) => self.write_contribution(
-                    cx,
-                    members,
-                    self.writers.new_log(cx, &self.store, kind),
-                    (write, rule),
-                    ttl,
-                )?,
-                SharedOp::Set(_) | SharedOp::Unset | SharedOp::Add(_) | SharedOp::Insert(_) => {
-                    self.retract_the_rest(cx, members, write, rule)?
-                }
-            };
+            let log = self.writers.new_log(cx, &self.store, kind);
+            is_whole = self.write_contribution(cx, members, log, (write, rule), ttl)?;
         }
         Ok(())
     }
@@ -282,7 +282,8 @@ impl States {
         let result = encoded.and_then(|Encoded { len, is_whole }| {
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
-            self.writers.keep_log_open(members, log, write.op == SharedOp::Unset);
+            let unset = if write.op == SharedOp::Unset { Contribution::read(&scratch[..len]) } else { None };
+            self.writers.keep_log_open(members, log, unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

@@ -20,7 +20,10 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::table::Table;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::encoding::Contribution;
+use crate::state::installed::Installed;
 use crate::state::keys::write::{Room, no_log_refusal};
+use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Store};
 use crate::state::{States, named_log};
@@ -67,6 +70,8 @@ impl Role {
 pub(in crate::state) struct WriterLogs {
     /// The log that takes the next writes of each [`Role`].
     open: [Option<LogId>; 3],
+    /// The proposals that all unsets in the open log of unsets list, or `None` if none of these lists anything.
+    listed_by_unsets: Option<ArrayVec<LogId, PLEDGES_MAX>>,
     /// The logs that were written last, the latest one at the end.
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
     /// The log of the last write, or `None` if that was this node's named log.
@@ -98,6 +103,18 @@ impl WriterLogs {
         self.open = self.open.map(|open| open.filter(|log| log.era() > era));
     }
 
+    /// Stops writing the logs that a checkpoint covers.
+    ///
+    /// Also stops writing the log of unsets, unless the checkpoint is still pending and all of these unsets list it as
+    /// overwritten. The next unset in that log would inherit their lists, and would be reported as late.
+    pub(in crate::state) fn end_era_of(&mut self, checkpoint: LogId, installed: &Installed) {
+        self.end_era(checkpoint.era());
+        let is_covered = |listed: &[LogId]| installed.is_pending(checkpoint) && listed.contains(&checkpoint);
+        if !self.listed_by_unsets.as_deref().is_none_or(is_covered) {
+            self.open[Role::Unsets as usize] = None;
+        }
+    }
+
     /// Finishes a log, so that later writes go to a new one.
     pub(in crate::state) fn finish(&mut self, log: LogId) {
         self.open = self.open.map(|open| open.filter(|open| *open != log));
@@ -107,7 +124,7 @@ impl WriterLogs {
         self.open.contains(&Some(log))
     }
 
-    pub(in crate::state) const fn open_log(&self, role: Role) -> Option<LogId> {
+    const fn open_log(&self, role: Role) -> Option<LogId> {
         self.open[role as usize]
     }
 
@@ -161,15 +178,24 @@ impl WriterLogs {
         ids.find(|id| store.is_unused(*id)).unwrap_or(with_number(opened))
     }
 
-    /// Makes a log that was just written the open log for its [`Role`].
-    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, has_unset: bool) {
+    /// Makes a log that was just written the open log for its [`Role`]. `unset` is the entry, if it is an unset.
+    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, unset: Option<Contribution<'_>>) {
         self.last_contribution = Some(log);
         let role = match log.kind() {
             LogKind::Values => Role::Values,
-            LogKind::Totals if has_unset => Role::Unsets,
+            LogKind::Totals if unset.is_some() => Role::Unsets,
             LogKind::Totals => Role::Totals,
             LogKind::Named | LogKind::Checkpoint => return,
         };
+        if let (Role::Unsets, Some(unset)) = (role, unset) {
+            self.listed_by_unsets.take_if(|_| self.open[role as usize] != Some(log));
+            if unset.has_stamps() {
+                let listed =
+                    || unset.named_stamps().map(|named| named.log()).filter(|log| log.kind() == LogKind::Checkpoint);
+                let common = self.listed_by_unsets.get_or_insert_with(|| listed().take(PLEDGES_MAX).collect());
+                common.retain(|proposal| listed().any(|other| other == *proposal));
+            }
+        }
         if self.older_member(members).is_none() {
             self.open[role as usize] = Some(log);
         }

@@ -4,21 +4,42 @@ use crate::bounded::LogSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::store::{EntryStage, LogKind, MAYBE_REMOVED};
+use crate::state::chores::Chore;
+use crate::state::store::LogKind;
+use crate::wire::RawSequence;
 
 impl States {
     /// Advances the [watermark](crate::state) of a log to its first remaining gap, after a page of the log was applied.
-    pub(super) fn advance_over_gaps(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
+    /// It passes at most `entries_max` entries, and leaves the others to a [chore](Chore::Advance). Returns how many it has
+    /// passed.
+    pub(in crate::state) fn advance_over_gaps(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogSlot,
+        entries_max: usize,
+    ) -> usize {
         let record = *self.store.log(log);
         let gaps = &mut self.gaps;
-        let Some(index) = gaps.find(record.owner, record.generation) else { return };
-        let (log_gaps, reached) = (*gaps.get(index), gaps.complete_upto(index));
+        let Some(index) = gaps.find(record.owner, record.generation) else { return 0 };
+        let (log_gaps, mut reached) = (*gaps.get(index), gaps.complete_upto(index));
         debug_assert!(log_gaps.held_upto <= reached && reached <= log_gaps.known_upto);
         if log_gaps.held_upto > record.complete {
             // Since the gaps were recorded, this node has dropped the log, or a part of it. So forget the gaps. The
             // next comparison finds everything that is missing.
             gaps.forget(index);
-            return;
+            return 0;
+        }
+        let versions = self.store.entries_after(log, record.complete).map(|slot| self.store.get(slot).version());
+        let (passed, last) = (1..)
+            .zip(versions.take_while(|version| *version <= reached))
+            .take(entries_max + 1)
+            .last()
+            .unwrap_or_default();
+        if passed > entries_max {
+            reached = last - 1;
+            self.chores.add(log, Chore::Advance, RawSequence::MAX);
+            self.jobs.wake(cx);
         }
         let is_filled = reached == log_gaps.known_upto;
         if is_filled {
@@ -31,38 +52,14 @@ impl States {
             let record = self.store.log_mut(log);
             record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
         }
-        if is_filled && log_gaps.has_maybe_removed {
-            self.drop_maybe_removed(cx, log);
-        }
         if is_filled {
+            if log_gaps.has_maybe_removed {
+                self.chores.add(log, Chore::DropOmitted, 0);
+            }
             self.gossip.resume(&self.store, log);
-            self.recheck_superseded(cx, log, log_gaps.held_upto);
+            self.chores.add(log, Chore::CheckTargets, log_gaps.held_upto);
+            self.jobs.wake(cx);
         }
-    }
-
-    /// Drops the entries of a log that have the mark [`MAYBE_REMOVED`]. All missing versions have arrived, and have not
-    /// replaced these entries. So the keys were removed, or have expired.
-    fn drop_maybe_removed(&mut self, cx: &mut Context, log: LogSlot) {
-        let mut next = self.store.first_after(log, 0);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            if self.store.get(slot).sends == MAYBE_REMOVED {
-                self.drop_omitted(cx, slot);
-            }
-        }
-    }
-
-    /// Schedules the removal of the entries of shared keys that a log's writes after the version `after` have
-    /// overwritten. They had to stay while the log had gaps.
-    fn recheck_superseded(&mut self, cx: &mut Context, log: LogSlot, after: u64) {
-        let mut next = self.store.first_after(log, after);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            let entry = self.store.get(slot);
-            if entry.is_shared() && !entry.is_tombstone() && entry.stage() == EntryStage::Settled {
-                self.schedule_obsolete_checks(cx, slot);
-            }
-        }
-        self.arm_deadlines(cx);
+        passed
     }
 }

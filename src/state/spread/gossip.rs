@@ -9,6 +9,9 @@ use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Span};
 use crate::wire::{Kind, StateHead, Writer};
 
+/// The filling of one datagram ends after this many entries and logs that the receiver does not need.
+const SKIPPED_MAX: u64 = 512;
+
 /// The point at which a written page ends.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct WrittenPage {
@@ -62,9 +65,10 @@ impl States {
     ) -> bool {
         let now = cx.now();
         let (sends, receiver_id) = (sends_per_entry(cx, members), members.table.get(receiver).id);
-        while writer.remaining() > room_left {
+        let mut skipped = 0;
+        while writer.remaining() > room_left && skipped < SKIPPED_MAX {
             let Some((log, times)) = self.gossip.queue.least_sent(class as usize) else { return true };
-            self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
+            skipped += 1 + self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
             let record = *self.store.log(log);
             let Some((base, upto)) = self.versions_to_gossip(cx, log, occasion) else {
                 self.gossip.remove(log);
@@ -73,7 +77,7 @@ impl States {
             if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver.number() + 1 {
                 // The receiver has written these entries, or has sent the latest of them to this node. So it should
                 // have them already, and they count as sent.
-                self.store.count_sends(log, base, upto);
+                skipped += self.store.count_sends(log, base, upto);
                 self.gossip.queue.add_to_burst(log);
                 self.gossip.queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
                 continue;
@@ -127,6 +131,9 @@ impl States {
     /// entries after the last missing version, since a receiver can apply them without the earlier ones.
     fn versions_to_gossip(&mut self, cx: &Context, log: LogSlot, occasion: Occasion) -> Option<(u64, u64)> {
         let &Log { owner, generation, complete, owner_is_up, .. } = self.store.log(log);
+        if self.store.is_hidden(log) {
+            return None;
+        }
         let (mut after, mut upto) = (0, complete);
         // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
         // writes must spread nevertheless. So ignore the gaps in this case.
@@ -139,7 +146,7 @@ impl States {
                 Occasion::Gossip => return None,
                 Occasion::EagerPush => (gaps.last_gap(index), gaps.get(index).known_upto),
             };
-            self.store.end_gossip_while(log, |entry| entry.version() <= after);
+            self.store.end_gossip_upto(log, after);
         }
         let first = self.store.entries_to_gossip(log).next()?;
         let before = self.store.previous_version(first).max(after);
@@ -246,6 +253,6 @@ fn skip_older_changes(store: &mut Store, cx: &mut Context, members: &Members, lo
     };
     let version = store.get(first).version();
     let skipped_any = store.entries_to_gossip(log).next() != Some(first);
-    store.end_gossip_while(log, |entry| entry.version() < version);
+    store.end_gossip_upto(log, version - 1);
     skipped_any
 }

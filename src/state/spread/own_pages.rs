@@ -7,15 +7,15 @@ use super::receive_pages::source_of;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::store::Log;
+use crate::state::store::{Log, LogCursor};
 use crate::state::{States, named_log};
 use crate::wire::{StateEntry, WholePage};
 
 impl States {
-    /// Handles a page under this node's own name, from its present generation or a later one. If the page has writes
-    /// that this node never made, another process with the same name has made them, and no member remembered that when
-    /// this node joined. This node then takes a higher generation and writes its entries again (rules R1 and R9 in
-    /// `docs/rules.md`). Otherwise the page can only restore entries lost to a memory error (rule R20).
+    /// Handles a page of this node's present generation. If it has other writes than this node has made, another process
+    /// with the same name has made them, and no member remembered that when this node joined. This node then takes a
+    /// higher generation and writes its entries again (rules R1 and R9 in `docs/rules.md`). Otherwise the page can only
+    /// restore entries lost to a memory error (rule R20).
     pub(super) fn on_own_generation(
         &mut self,
         cx: &mut Context,
@@ -24,9 +24,6 @@ impl States {
         page: &WholePage<'_>,
     ) {
         let head = page.head();
-        if self.note_unwritten(cx, members, sender, head.life, head.upto) {
-            return;
-        }
         let own_log = self.store.find_log(head.owner, head.life);
         let is_of_other_process = |entry: StateEntry<'_>| {
             let held = own_log.and_then(|log| self.store.find_version(log, entry.draft.version));
@@ -118,12 +115,15 @@ impl States {
             return;
         }
         let Some(log) = self.store.find_log(head.owner, head.life) else { return };
-        self.for_each_own_entry(log, (head.base, head.upto), |states, slot| {
-            let version = states.store.get(slot).version();
-            if !page.entries().any(|held| held.draft.version == version) {
-                states.handle_omitted_entry(cx, members, slot, version <= head.floor);
+        let (mut cursor, mut listed) =
+            (LogCursor::new(&self.store, log, head.base), page.entries().map(|entry| entry.draft.version).peekable());
+        while let Some(slot) = cursor.next(&self.store).filter(|slot| self.store.get(*slot).version() <= head.upto) {
+            let version = self.store.get(slot).version();
+            while listed.next_if(|listed| *listed < version).is_some() {}
+            if listed.peek() != Some(&version) {
+                self.handle_omitted_entry(cx, members, slot, version <= head.floor);
             }
-        });
+        }
     }
 
     /// Handles one entry that a page omits. `was_dropped` says whether its version is not above the floor of the page.

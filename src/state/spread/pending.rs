@@ -12,7 +12,7 @@ use crate::bounded::{LogSlot, MemberSlot, TransmitQueue};
 use crate::config::Sends;
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
-use crate::state::store::{STATE_PAGE_HEAD, Store};
+use crate::state::store::{ENTRIES_MAX, STATE_PAGE_HEAD, Store};
 use crate::types::{Class, Instant, Phase};
 use crate::wire::{MAX_MAX_DATAGRAM, Mode, RawStatePage, STATE_ENTRY_MAX};
 
@@ -180,9 +180,9 @@ impl Gossip {
         }
     }
 
-    /// Makes gossip rounds send all entries of a log, as if none of them had been sent before.
+    /// Makes gossip rounds send the last page of a log, as if it had not been sent before. Its receivers request the rest.
     pub fn add_again(&mut self, store: &mut Store, log: LogSlot) {
-        let mut next = store.first_after(log, 0);
+        let mut next = store.entries_back_from(store.last_up_to(log, u64::MAX)).take(ENTRIES_MAX).last();
         while let Some(slot) = next {
             next = store.next_in_log(slot);
             store.get_mut(slot).sends = 0;

@@ -15,18 +15,21 @@ use arrayvec::ArrayVec;
 
 use super::gossip::schedule_round_within;
 use super::store_entries::replaced_by;
-use crate::bounded::LogSlot;
+use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::store::{Born, Log, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::types::{Class, NodeId, Span};
-use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
+use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
 
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
+
+/// The maximum number of entries that one page removes, besides one for each entry that it has.
+const OMITTED_MAX: usize = 64;
 
 /// The versions for which a page's entry replaces the stored one, because two processes with one name have used them.
 type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
@@ -86,7 +89,7 @@ impl States {
         sender: Sender,
         page: &StatePage<'_>,
     ) -> PageResult {
-        debug_assert!(self.deadlines.first().is_none() || cx.is_armed(Timer::StateAges), "no deadline is missed");
+        debug_assert!(self.deadlines.first().is_none() || cx.is_armed(Timer::StateWork), "no deadline is missed");
         let head = page.head();
         if !cx.is_member() && !self.first_copy.accepts(sender.boot) {
             return PageResult::Done;
@@ -98,8 +101,12 @@ impl States {
             return PageResult::Damaged;
         };
         if is_own_present_log(cx, members, head.owner, head.life) {
-            self.on_own_generation(cx, members, sender, page);
-            self.handle_omitted_entries(cx, members, page);
+            let held = self.store.find_log(head.owner, head.life);
+            let part = &held.map_or(*page, |log| part_to_apply(&self.store, log, page));
+            if !self.note_unwritten(cx, members, sender, head.life, head.upto) {
+                self.on_own_generation(cx, members, sender, part);
+            }
+            self.handle_omitted_entries(cx, members, part);
             self.commit(cx, members, Class::Normal);
             return PageResult::Done;
         }
@@ -110,7 +117,7 @@ impl States {
             cx.counters.state_void += 1;
             return PageResult::Done;
         }
-        let held = self.store.find_log(head.owner, head.life);
+        let held = self.store.find_log(head.owner, head.life).filter(|_| !self.installed.will_void(&self.store, id));
         // A snapshot needs no plausibility check, because this node has accepted its entries before.
         if !self.first_copy.is_restoring()
             && !is_plausible_page(&self.store, cx, members, held, (head.owner, head.life), head.upto)
@@ -143,7 +150,9 @@ impl States {
         members: &Members,
         LogId { owner, generation }: LogId,
     ) -> Result<LogSlot, PageResult> {
-        if self.installed.voids(&self.store, LogId { owner, generation }) {
+        if self.installed.voids(&self.store, LogId { owner, generation })
+            || self.installed.will_void(&self.store, LogId { owner, generation })
+        {
             cx.counters.state_void += 1;
             self.gaps.forget_log(LogId { owner, generation });
             return Err(PageResult::Done);
@@ -165,8 +174,12 @@ impl States {
         log: LogSlot,
         page: &WholePage<'_>,
     ) -> PageResult {
-        let (now, head) = (cx.now(), page.head());
-        let record = self.store.log(log);
+        let (whole, page) = (page.head(), &part_to_apply(&self.store, log, page));
+        let (now, head, record) = (cx.now(), page.head(), self.store.log(log));
+        if head.upto < whole.upto && !(head.partial && record.owner_is_up) {
+            let supplier = sender.slot.unwrap_or(MemberSlot::NONE);
+            let _or_next_comparison = self.gaps.add_missing((head.owner, head.life), (head.upto, whole.upto), supplier);
+        }
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
         // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
         let floor = if head.partial || self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
@@ -242,7 +255,7 @@ impl States {
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);
             }
-            self.advance_over_gaps(cx, members, log);
+            self.advance_over_gaps(cx, members, log, page.len());
         }
         self.note_root_change(now, root);
         stop.unwrap_or(PageResult::Done)
@@ -380,7 +393,9 @@ impl States {
             (draft.nature.shared && id.kind() != LogKind::Values).then(|| Contribution::read(draft.value)).flatten()
         {
             let is_total = !new.head.absent && LogKind::for_rule(new.head.rule) == LogKind::Totals;
-            if id.kind() == LogKind::Named && is_total && self.installed.has_folded(&self.store, &id.at(draft.version))
+            if id.kind() == LogKind::Named
+                && is_total
+                && self.installed.will_have_folded(&self.store, &id.at(draft.version))
             {
                 return EntryResult::Old;
             }
@@ -440,6 +455,15 @@ impl States {
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
     }
+}
+
+/// Returns the beginning of a page that omits at most [`OMITTED_MAX`] of the entries that are held here. Any beginning
+/// of a page is a page, and the rest is requested again.
+fn part_to_apply<'a>(store: &Store, log: LogSlot, page: &WholePage<'a>) -> WholePage<'a> {
+    let StateHead { base, upto, .. } = page.head();
+    let held = store.entries_after(log, base).map(|slot| store.get(slot).version());
+    let too_many = held.take_while(|version| *version <= upto).nth(page.len() + OMITTED_MAX);
+    too_many.filter(|version| *version > base + 1).map_or(*page, |version| page.up_to(version - 1))
 }
 
 /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.

@@ -38,7 +38,11 @@ impl States {
         let now = cx.now();
         let settle = members.settle_time();
         let entry = *self.store.get(slot);
-        let class = entry.nature().class;
+        let (class, id) = (entry.nature().class, self.store.log(entry.log()).id());
+        self.folds.note_log(id);
+        if let Some(new) = entry.is_shared().then(|| Contribution::read(self.store.value(slot))).flatten() {
+            self.generations.note(cx.me.id, id, &new);
+        }
         let sends = sends_per_entry(cx, members);
         let old = entry.born.age(now) >= settle;
         let sends_before = match from {
@@ -72,7 +76,7 @@ impl States {
     /// Handles an entry of a shared key that has taken effect: it was stored, or the versions before it have arrived.
     fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, is_received: bool) {
         self.emit_conflict(cx, slot);
-        self.note_contribution(cx, members);
+        self.note_contribution(cx, members, slot);
         if is_received && cx.is_member() {
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report_if_late(&mut cx.counters, keys, slot);
@@ -85,21 +89,21 @@ impl States {
         if to <= self.store.log(log).complete {
             return;
         }
-        self.store.mark_changed_upto(log, to);
-        let record = self.store.log(log);
-        let mut next =
-            record.id().kind().is_of_writer().then(|| self.store.first_after(log, record.complete)).flatten();
+        let id = self.store.log(log).id();
+        self.folds.note_log(id);
+        let mut next = self.store.first_after(log, self.store.log(log).complete);
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {
             next = self.store.next_in_log(slot);
             let entry = *self.store.get(slot);
             self.store.log_mut(log).complete = entry.version();
-            if !entry.is_shared() {
+            self.store.mark_changed(slot);
+            if !entry.is_shared() || !id.kind().is_of_writer() {
                 continue;
             }
             let is_former = |other: &EntrySlot| {
                 self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version()
             };
-            let former = self.store.contributions(self.store.key(slot)).find(is_former);
+            let former = self.store.contributions_by(id.owner, self.store.key(slot)).find(is_former);
             if let Some(former) = former {
                 self.drop_targets(cx, &[former], None);
                 let old = self.store.get(former).write_id();
@@ -114,7 +118,7 @@ impl States {
             self.on_contribution_counts(cx, members, slot, true);
             if entry.stage() == EntryStage::Settled {
                 self.schedule_obsolete_checks(cx, slot);
-                self.arm_deadlines(cx);
+                self.jobs.arm(cx, self.deadlines.first());
             }
         }
         self.store.log_mut(log).complete = to;
@@ -174,7 +178,7 @@ impl States {
                 self.note_root_change(now, root);
             } else {
                 self.deadlines.set(now, slot, until);
-                self.arm_deadlines(cx);
+                self.jobs.arm(cx, self.deadlines.first());
             }
         }
         // If the new entry is in another log, nothing in the old log shows that the old entry is gone. So raise the
@@ -237,11 +241,8 @@ pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'
     let new = Contribution::read(draft.value);
     let stamp = Stamp { owner, life: generation, version: draft.version };
     let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
-    for slot in store.contributions(draft.key) {
+    for slot in store.contributions_by(owner, draft.key) {
         let other = store.stamp_of(slot);
-        if other.owner != owner {
-            continue;
-        }
         // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
         if is_held_back != store.is_held_back(slot) && other.has_same_generation(&stamp) {
             continue;

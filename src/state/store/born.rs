@@ -13,7 +13,7 @@ use crate::types::{Instant, Span};
 const OLDEST: Span = Span::millis(u32::MAX as u64);
 
 /// The time at which an entry was written, by this node's clock. It may lie up to 49 days before the clock began.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Born(u64);
 
 impl Born {

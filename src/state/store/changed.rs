@@ -15,7 +15,7 @@ impl Store {
     }
 
     /// Returns the sum of the hashes of a log's [plain](Store::is_plain) entries. Takes constant time if the last call
-    /// was for the same log.
+    /// was for the same log, so call it first while the log is short.
     pub fn plain_sum(&mut self, log: LogSlot) -> u64 {
         if let Some((_, sum)) = self.summed.filter(|(summed, _)| *summed == log) {
             return sum;
@@ -35,20 +35,8 @@ impl Store {
 
     /// Marks all slots as changed.
     pub fn mark_all_changed(&mut self) {
-        if self.changed.is_some() {
-            self.used_slots().for_each(|slot| self.mark_changed(slot));
-        }
-    }
-
-    /// Marks the entries of a log that follow its watermark, up to the version `upto`.
-    pub fn mark_changed_upto(&mut self, log: LogSlot, upto: u64) {
-        if self.changed.is_none() {
-            return;
-        }
-        let mut next = self.first_after(log, self.log(log).complete);
-        while let Some(slot) = next.filter(|slot| self.get(*slot).version() <= upto) {
-            self.mark_changed(slot);
-            next = self.next_in_log(slot);
+        if let Some(changed) = &mut self.changed {
+            changed.insert_below(self.records.entries.len());
         }
     }
 
@@ -61,7 +49,8 @@ impl Store {
     /// Notes an entry that is about to be removed or replaced.
     pub(super) fn note_removed(&mut self, slot: EntrySlot) {
         self.update_plain_sum(slot, u64::wrapping_sub);
-        if self.changed.is_none() {
+        // The slots of a log were marked when it was hidden.
+        if self.changed.is_none() || self.is_in_hidden_log(slot) {
             return;
         }
         self.mark_changed(slot);

@@ -1,7 +1,7 @@
 //! Records which writes of one generation of an owner this node holds.
 
 use super::entry::Entry;
-use super::log_id::LogId;
+use crate::state::encoding::LogId;
 use crate::types::{Instant, NodeId};
 
 /// A log: all entries that one generation of an owner has written, linked in the order of their versions. An owner

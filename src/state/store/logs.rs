@@ -1,8 +1,7 @@
 //! Finds, adds and removes logs.
 
-use super::Store;
 use super::log::Log;
-use super::log_id::LogId;
+use super::{LogId, LogKind, Store, Used};
 use crate::bounded::LogSlot;
 use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED, state_bucket_of};
@@ -13,23 +12,32 @@ impl Store {
     pub fn find_log(&self, owner: NodeId, generation: u32) -> Option<LogSlot> {
         self.owner_index.find(owner, |at| {
             let log = &self.records.logs[at.index()];
-            (log.owner, log.generation) == (owner, generation)
+            (log.owner, log.generation) == (owner, generation) && !self.is_hidden(at)
         })
     }
 
-    /// Returns the slots of all logs whose owners have ids from `first` to `last`, in no particular order.
+    /// Returns the slots of all logs whose owners have ids from `first` to `last`, in the order of their ids.
     pub fn logs_in(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        let inside = move |at: &LogSlot| (first..=last).contains(&self.records.logs[at.index()].owner);
-        // Skip the search if there are no logs at all.
-        let near = (self.log_count > 0).then(|| self.owner_index.near(first, last));
-        near.into_iter().flatten().filter(inside)
+        self.all_logs_in(LogId { owner: first, generation: 0 }, last).filter(|at| !self.is_hidden(*at))
+    }
+
+    /// Returns the slots of the logs with a higher id than `after`, in the order of their ids.
+    pub fn logs_after(&self, after: LogId) -> impl Iterator<Item = LogSlot> + '_ {
+        self.all_logs_in(after, NodeId::from_u64(u64::MAX)).filter(|at| !self.is_hidden(*at))
+    }
+
+    /// Returns the slots of the logs after the id `after` and up to the owner `last`, including hidden ones. No log has
+    /// the generation 0.
+    pub(super) fn all_logs_in(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
+        let from_first = self.logs_by_id.iter_from(move |at| self.log(at).id() <= after);
+        from_first.take_while(move |at| self.log(*at).owner <= last).inspect(|_| self.touch(1))
     }
 
     /// Returns the slots of the logs whose owner ids have the same prefix as `owner`. A [listing](crate::state) has
     /// only this prefix.
     pub fn logs_listed_as(&self, owner: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
         let (first, last) = LogDigest::alike(owner);
-        let alike = move |at: &LogSlot| (first..=last).contains(&self.records.logs[at.index()].owner);
+        let alike = move |at: &LogSlot| (first..=last).contains(&self.log(*at).owner) && !self.is_hidden(*at);
         self.owner_index.alike(owner, UNLISTED.count_ones()).filter(alike)
     }
 
@@ -67,6 +75,12 @@ impl Store {
         debug_assert!(!self.records.logs[at.index()].in_use);
         self.records.logs[at.index()] = Log { owner, generation, owner_down_since: now, in_use: true, ..Log::NONE };
         self.owner_index.insert(owner, at);
+        self.used_logs.insert(at);
+        if self.log(at).id().kind() == LogKind::Checkpoint {
+            self.arriving = Some((at, Used::default()));
+        }
+        let logs = &self.records.logs;
+        self.logs_by_id.insert(at, |other| logs[other.index()].id() < LogId { owner, generation });
         self.log_count += 1;
         self.bucket_logs[state_bucket_of(owner)] += 1;
         Some(at)
@@ -79,6 +93,12 @@ impl Store {
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_loss(at);
         self.owner_index.remove_slot(log.owner, at, |at| self.records.owner(at));
+        self.used_logs.remove(at);
+        self.arriving.take_if(|(log, _)| *log == at);
+        self.logs_by_id.remove(at);
+        self.logs_by_writer.remove(at);
+        self.hidden.forget_log(at);
+        self.checked.take_if(|log| *log == at);
         self.records.logs[at.index()] = Log { first: self.free_log, ..Log::NONE };
         self.free_log = at.number() + 1;
         self.log_count -= 1;
@@ -88,12 +108,9 @@ impl Store {
     /// Returns the first slot at or after `at` that has a log.
     #[must_use]
     pub fn first_log_from(&self, at: LogSlot) -> Option<LogSlot> {
-        (at.number()..self.records.logs.len() as u32).map(LogSlot::new).find(|at| self.records.logs[at.index()].in_use)
-    }
-
-    /// Returns the slots of all logs, in ascending order.
-    pub fn logs(&self) -> impl Iterator<Item = LogSlot> + Clone + '_ {
-        (0..self.records.logs.len() as u32).map(LogSlot::new).filter(|at| self.records.logs[at.index()].in_use)
+        let used = core::iter::successors(self.used_logs.first_from(at), |at| self.used_logs.first_from(at.next()));
+        self.touch(1);
+        used.into_iter().find(|at| !self.is_hidden(*at))
     }
 
     /// Returns the number of logs in a [bucket](crate::state).
@@ -120,7 +137,7 @@ impl Store {
     /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under
     /// reserved keys.
     pub fn is_unused(&self, id: LogId) -> bool {
-        self.logs_in(id.owner, id.owner).next().is_none()
+        self.all_logs_in(LogId { generation: 0, ..id }, id.owner).next().is_none()
     }
 
     /// Returns the version of the last entry of a log, which may follow a gap, or 0 if it has none.

@@ -1,6 +1,7 @@
-//! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `sums`
-//! maintains the [fingerprint](crate::state), `tracking` records changes for snapshots, and `changed` for
-//! views. `queries`, `pages` and `writers` only interpret the entries.
+//! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`
+//! and `mentions` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking` records
+//! changes for snapshots, and `changed` for views. `cursors` and `hidden` serve the [jobs](crate::state::jobs).
+//! `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. A shared key has one entry for each contribution.
@@ -12,57 +13,60 @@
 
 mod born;
 mod changed;
+mod cursors;
 mod entry;
+mod hidden;
 mod log;
-mod log_id;
 mod logs;
+#[cfg(feature = "sim")]
+mod memory_errors;
+mod mentions;
 mod order;
 mod pages;
 mod queries;
-mod stamp;
+mod room;
+mod siblings;
+mod sizes;
 mod sums;
 #[cfg(test)]
 mod tests;
 mod tracking;
 mod writers;
 
+pub use super::encoding::Stamp;
+pub(crate) use super::encoding::{LogId, LogKind};
 pub(crate) use born::Born;
+pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
 pub(crate) use entry::{Entry, EntryStage, SENDS_DONE};
 pub(crate) use log::Log;
-pub(crate) use log_id::{LogId, LogKind};
-pub(crate) use pages::{MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
-pub use stamp::Stamp;
+#[cfg(feature = "sim")]
+pub use memory_errors::PROTECTED_BITS;
+pub(crate) use mentions::Mention;
+pub(crate) use pages::{ENTRIES_MAX, MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
+pub(crate) use room::{Full, Used};
+pub(crate) use siblings::Rules;
+pub(crate) use sums::SumCheck;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;
 
-use crate::bounded::{Arena, EntrySlot, Index, LogSlot, SlotSet, boxed_slice};
+use crate::bounded::{Arena, EntrySlot, Index, LogSlot, MultiIndex, SlotSet, Tree, boxed_slice};
 use crate::config::Limits;
 use crate::types::{NodeId, Span};
-use crate::wire::{Draft, KEY_MAX, MAX_MAX_DATAGRAM, STATE_BUCKETS, TTL_LEN, key_hash, shared_hash};
+use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, key_hash};
+use hidden::Hidden;
+use siblings::{Sibling, writer_hash};
+use sizes::{arena_capacity, entries_max, entry_slots};
 
-/// For each group of this many entries, there is one more slot for a replaced entry whose hash is still needed.
-const ENTRIES_PER_GHOST: usize = 32;
 /// For each byte written, the compaction of the [`Arena`] scans at most about this many stored bytes.
 const PACE: usize = 64;
 
-/// The number of bits of an entry that its hash protects, not counting the bits of its key and value.
-#[cfg(feature = "sim")]
-pub const PROTECTED_BITS: usize = 64 + 8 + Entry::PROTECTED_BITS;
-
-/// The reason why the store has no room for an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Full {
-    /// The maximum number of entries is held.
-    Entries,
-    /// There are not enough free bytes for the key and the value.
-    Bytes,
-}
-
-/// All entries and logs by slot, and the bytes of the keys and values. Both lists get their full capacity at the start,
+/// All entries and logs by slot, and the bytes of the keys and values. The lists get their full capacity at the start,
 /// but their memory is not touched before it is needed.
 #[derive(Debug)]
 struct Records {
     entries: Vec<Entry>,
+    /// The place of each entry among those of its shared key.
+    siblings: Vec<Sibling>,
     logs: Vec<Log>,
     arena: Arena<PACE>,
 }
@@ -86,15 +90,14 @@ impl Records {
         self.logs[log.index()].owner
     }
 
-    /// Returns the hash by which [`Store::key_index`] will find an entry that is about to be stored.
-    fn draft_hash(&self, log: LogSlot, draft: &Draft<'_>) -> NodeId {
-        draft.key_hash(self.owner(log))
-    }
-
     /// Returns the hash by which [`Store::key_index`] finds an entry.
     fn entry_hash(&self, slot: EntrySlot) -> NodeId {
-        let (entry, (_, key, _)) = (&self.entries[slot.index()], self.content(slot));
-        if entry.is_shared() { shared_hash(key) } else { key_hash(self.owner(entry.log()), key) }
+        let (owner, sibling) = (self.owner(self.entries[slot.index()].log()), &self.siblings[slot.index()]);
+        if sibling.shape.is_some() {
+            writer_hash(sibling.key_hash(), owner)
+        } else {
+            key_hash(owner, self.content(slot).1)
+        }
     }
 }
 
@@ -113,18 +116,36 @@ pub struct Store {
     extra_count: u32,
     /// The number of entries that belong to shared keys.
     shared_count: u32,
+    /// The number of entries that outlive their owners.
+    durable_count: u32,
+    /// The log of the latest checkpoint until it is installed, and the room that it takes.
+    arriving: Option<(LogSlot, Used)>,
+    /// The time of the earliest write that the store has ever held.
+    oldest: Option<Born>,
     records: Records,
-    /// Finds the slots of entries by the hash of owner and key. For contributions to shared keys this is the hash of
-    /// the key alone.
+    /// The slots of the entries that are held, of the ghosts, and of the entries that may be forgotten when room is
+    /// short: tombstones, and unsets of values.
+    held: SlotSet<EntrySlot>,
+    ghosts: SlotSet<EntrySlot>,
+    pub removals: SlotSet<EntrySlot>,
+    /// Finds the slots of entries by the hash of owner and key.
     key_index: Index<EntrySlot>,
+    /// Finds the first entry of each list of [`siblings`] by the hash of the key.
+    first_siblings: Index<EntrySlot>,
+    mentions: MultiIndex<EntrySlot>,
+    /// A sample of all entries in the order of log and version: see [`order`].
+    signposts: Tree,
+    /// The slots of all logs: as a set, in the order of their ids, and for writer logs in the order of their writers.
+    used_logs: SlotSet<LogSlot>,
+    logs_by_id: Tree<LogSlot>,
+    logs_by_writer: Tree<LogSlot>,
+    hidden: Hidden,
     /// Finds the slots of logs by the id of their owner.
     owner_index: Index<LogSlot>,
     /// The head of the free list of entry slots: a slot plus one, or 0 if the list is empty.
     free_entry: u32,
     /// The head of the free list of log slots, in the same form.
     free_log: u32,
-    /// The slot at which the search for a replaced entry begins, if its slot is needed early for a new entry.
-    next_ghost: u32,
     /// The number of entries that have not [settled](crate::state) yet.
     settling_count: u32,
     /// The maximum number of entries, without superseded ones.
@@ -137,37 +158,11 @@ pub struct Store {
     pub changed: Option<Box<SlotSet<EntrySlot>>>,
     /// The log for which [`Store::plain_sum`] was called last, and its present sum.
     summed: Option<(LogSlot, u64)>,
-}
-
-/// The capacity of the store, as a multiple of the configured limits. A shared key has an entry for each writer, so its
-/// writes may exceed the limits by three eighths. Writers do not coordinate, so each side of a partition may use that
-/// much. The store has room for the writes of both sides, and for a checkpoint.
-const CAPACITY_FACTOR: usize = 3;
-
-/// Returns the maximum number of entries, without superseded ones.
-const fn entries_max(limits: &Limits) -> usize {
-    CAPACITY_FACTOR * limits.state_keys as usize
-}
-
-/// Returns the number of slots for entries, including superseded ones.
-const fn entry_slots(limits: &Limits) -> usize {
-    entries_max(limits) + entries_max(limits) / ENTRIES_PER_GHOST + 1
-}
-
-/// Returns the maximum number of bytes that all keys and values may have together.
-const fn bytes_max(limits: &Limits) -> usize {
-    CAPACITY_FACTOR * limits.state_bytes as usize
-}
-
-/// Other members may be configured to write longer entries than this node. The store accepts such an entry only if its
-/// length is at most the size of the store divided by this number.
-const LONG_ENTRY_PART: usize = 96;
-
-/// Returns the capacity of the [`Arena`] for keys and values, in bytes. The arena adds spare room for five entries of
-/// maximum length. If that length is above this node's own limit, the capacity is reduced by the extra spare room, so
-/// that the allocation does not grow.
-const fn arena_capacity(limits: &Limits) -> usize {
-    bytes_max(limits) - 5 * (Store::entry_len_max(limits) - KEY_MAX - limits.state_value as usize)
+    /// The log whose sums a [`SumCheck`] is computing, until they change.
+    checked: Option<LogSlot>,
+    /// The number of entries and logs that were visited or changed. Simulations check by it that no call does too much.
+    #[cfg(feature = "sim")]
+    touched: core::sync::atomic::AtomicU64,
 }
 
 impl Store {
@@ -176,20 +171,33 @@ impl Store {
     pub fn new(limits: &Limits) -> Self {
         let (slots, logs) = (entry_slots(limits), Self::log_slots(limits));
         assert!(logs < 1 << 24, "an entry has 24 bits for the slot of its log");
-        Self {
+        let mut store = Self {
             records: Records {
                 entries: Vec::with_capacity(slots),
+                siblings: Vec::with_capacity(slots),
                 logs: Vec::with_capacity(logs),
                 arena: Arena::new(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits)),
             },
+            held: SlotSet::new(slots),
+            ghosts: SlotSet::new(slots),
+            removals: SlotSet::new(slots),
             key_index: Index::dense(slots),
+            first_siblings: Index::dense(slots),
+            mentions: MultiIndex::new(mentions::capacity(limits)),
+            signposts: Tree::new(order::signposts_for(slots)),
+            used_logs: SlotSet::new(logs),
+            logs_by_id: Tree::new(logs),
+            logs_by_writer: Tree::new(logs),
+            hidden: Hidden::new(slots, logs),
             owner_index: Index::dense(logs),
             free_entry: 0,
             free_log: 0,
-            next_ghost: 0,
             held_count: 0,
             extra_count: 0,
             shared_count: 0,
+            durable_count: 0,
+            arriving: None,
+            oldest: None,
             settling_count: 0,
             entries_max: entries_max(limits) as u32,
             log_count: 0,
@@ -199,116 +207,68 @@ impl Store {
             tracker: None,
             changed: None,
             summed: None,
+            checked: None,
+            #[cfg(feature = "sim")]
+            touched: 0.into(),
+        };
+        // In a large hash table, each of the first entries would take a page fault, and one datagram has dozens.
+        let default = Limits::default();
+        if limits.state_keys > default.state_keys || limits.state_bytes > default.state_bytes {
+            store.key_index.fault_in();
+            store.first_siblings.fault_in();
+            store.owner_index.fault_in();
+            store.mentions.fault_in();
         }
+        store
     }
 
     /// Returns the number of bytes that [`Store::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(limits: &Limits) -> usize {
         let (slots, logs) = (entry_slots(limits), Self::log_slots(limits));
-        slots * size_of::<Entry>()
+        slots * (size_of::<Entry>() + size_of::<Sibling>())
             + logs * size_of::<Log>()
             + Arena::<PACE>::memory_bytes(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits))
-            + Index::dense_memory_bytes(slots)
+            + 3 * SlotSet::memory_bytes(slots)
+            + 2 * Index::dense_memory_bytes(slots)
+            + MultiIndex::memory_bytes(mentions::capacity(limits))
+            + Tree::memory_bytes(order::signposts_for(slots))
+            + SlotSet::memory_bytes(logs)
+            + 2 * Tree::memory_bytes(logs)
+            + Hidden::memory_bytes(slots, logs)
             + Index::dense_memory_bytes(logs)
             + STATE_BUCKETS * (size_of::<u64>() + size_of::<u32>())
     }
 
-    /// Returns the number of slots for entries, including superseded ones. Other tables that are indexed by these slots
-    /// have the same size.
-    #[must_use]
-    pub const fn entry_slots(limits: &Limits) -> usize {
-        entry_slots(limits)
+    /// Counts entries or logs that were visited or changed.
+    #[inline]
+    #[cfg_attr(not(feature = "sim"), allow(clippy::unused_self, clippy::missing_const_for_fn, unused_variables))]
+    pub fn touch(&self, count: u64) {
+        #[cfg(feature = "sim")]
+        self.touched.store(self.touched() + count, core::sync::atomic::Ordering::Relaxed);
     }
 
-    /// Returns the number of slots for logs. They suffice for both sides of a partition.
-    #[must_use]
-    pub const fn log_slots(limits: &Limits) -> usize {
-        2 * Self::own_logs_max(limits)
+    /// Returns the sum of all that [`Store::touch`] has counted.
+    #[cfg(feature = "sim")]
+    pub fn touched(&self) -> u64 {
+        self.touched.load(core::sync::atomic::Ordering::Relaxed)
     }
 
-    /// Returns the number of logs from which on this node opens no more of its own. Each key can have another owner.
-    #[must_use]
-    pub const fn own_logs_max(limits: &Limits) -> usize {
-        let (owners, keys) = (limits.state_owners as usize, limits.state_keys as usize);
-        let of_keys = keys + keys / ENTRIES_PER_GHOST;
-        1 + if owners > of_keys { owners } else { of_keys }
+    /// Returns the time of the earliest write that the store has ever held.
+    pub const fn oldest(&self) -> Option<Born> {
+        self.oldest
     }
 
-    /// Returns the maximum length of key and value of one entry together, in bytes. Other members may be configured to
-    /// write longer entries than this node. The store accepts these unless they take a large part of its room.
-    #[must_use]
-    pub const fn entry_len_max(limits: &Limits) -> usize {
-        let part = bytes_max(limits) / LONG_ENTRY_PART;
-        let others = if part < MAX_MAX_DATAGRAM { part } else { MAX_MAX_DATAGRAM };
-        let own = limits.state_value as usize;
-        KEY_MAX + if own > others { own } else { others }
+    /// Corrects the time of a write.
+    pub fn set_born(&mut self, slot: EntrySlot, born: Born) {
+        self.get_mut(slot).born = born;
+        self.oldest = Some(self.oldest.map_or(born, |oldest| oldest.min(born)));
     }
 
-    /// Returns the maximum number of bytes that all keys and values have together.
-    #[cfg(feature = "net")]
-    #[must_use]
-    pub const fn bytes_max(limits: &Limits) -> usize {
-        bytes_max(limits)
-    }
-
-    /// Returns the number of entries held.
-    #[must_use]
-    pub const fn len(&self) -> u32 {
-        self.held_count
-    }
-
-    /// Returns the number of keys and tombstones. A shared key counts once, however many writers it has.
-    #[must_use]
-    pub const fn key_count(&self) -> u32 {
-        self.held_count.saturating_sub(self.extra_count)
-    }
-
-    /// Whether any entry belongs to a shared key.
-    #[must_use]
-    pub const fn has_shared_keys(&self) -> bool {
-        self.shared_count > 0
-    }
-
-    /// Returns the slots that have ever had an entry. The store may change during the walk.
-    pub fn used_slots(&self) -> impl Iterator<Item = EntrySlot> + use<> {
-        (0..self.records.entries.len() as u32).map(EntrySlot::new)
-    }
-
-    /// Returns by how much an entry raises `shared_count` and `extra_count`. An entry of a shared key is extra if
-    /// `is_other` accepts any entry of the same key.
-    fn counts_of(&self, slot: EntrySlot, is_other: impl Fn(EntrySlot) -> bool) -> (u32, u32) {
-        let entry = self.get(slot);
-        if entry.is_shared() {
-            return (1, self.contributions(self.key(slot)).any(is_other).into());
-        }
-        let describes_log = self.log(entry.log()).id().kind() != LogKind::Named;
-        (describes_log.into(), describes_log.into())
-    }
-
-    /// Whether the maximum number of entries is held.
-    #[must_use]
-    pub const fn is_full(&self) -> bool {
-        self.held_count >= self.entries_max
-    }
-
-    /// Returns the number of entries that have not [settled](crate::state) yet.
-    #[must_use]
-    pub const fn settling_count(&self) -> u32 {
-        self.settling_count
-    }
-
-    /// Returns the number of bytes that all keys and values have together.
-    #[must_use]
-    pub const fn bytes_used(&self) -> usize {
-        self.records.arena.used()
-    }
-
-    /// Returns the number of bytes that further keys and values may have together.
-    #[cfg(feature = "net")]
-    #[must_use]
-    pub const fn bytes_left(&self, limits: &Limits) -> usize {
-        arena_capacity(limits).saturating_sub(self.bytes_used())
+    /// Returns the slots of all entries that are held. Only a restore and the repair of a memory error may do so much
+    /// in one call.
+    pub fn held_slots(&self) -> impl Iterator<Item = EntrySlot> + '_ {
+        core::iter::successors(self.first_held_from(EntrySlot::FIRST), |slot| self.first_held_from(slot.next()))
     }
 
     /// Returns the entry at a slot, if the slot has ever been used.
@@ -331,8 +291,15 @@ impl Store {
     /// Returns the first slot at or after `slot` that holds a key.
     #[must_use]
     pub fn first_held_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
-        let holds = |slot: &EntrySlot| self.records.entries[slot.index()].is_held();
-        (slot.number()..self.records.entries.len() as u32).map(EntrySlot::new).find(holds)
+        self.touch(1);
+        self.held.first_from(slot)
+    }
+
+    /// Returns the first ghost at or after a slot, or else the lowest one.
+    #[must_use]
+    pub fn next_ghost(&self, slot: EntrySlot) -> Option<EntrySlot> {
+        self.touch(1);
+        self.ghosts.first_around(slot)
     }
 
     /// Returns the key and the value of an entry that is held.
@@ -380,35 +347,18 @@ impl Store {
     /// Returns the slot of a key that only its owner writes, whichever generation wrote it.
     #[must_use]
     pub fn find(&self, owner: NodeId, key: &[u8]) -> Option<EntrySlot> {
+        self.find_where(owner, key, |log| !self.is_hidden(log))
+    }
+
+    fn find_where(&self, owner: NodeId, key: &[u8], is_wanted: impl Fn(LogSlot) -> bool) -> Option<EntrySlot> {
+        self.touch(1);
         self.key_index.find(key_hash(owner, key), |slot| {
             let entry = &self.records.entries[slot.index()];
-            !entry.is_shared() && self.records.owner(entry.log()) == owner && self.key(slot) == key
+            !entry.is_shared()
+                && self.records.owner(entry.log()) == owner
+                && self.key(slot) == key
+                && is_wanted(entry.log())
         })
-    }
-
-    /// Returns the slots of all contributions to a shared key and of their tombstones, in no particular order.
-    pub fn contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
-        let id = shared_hash(key);
-        let is = move |slot: &EntrySlot| self.get(*slot).is_shared() && self.key(*slot) == key;
-        self.key_index.near(id, id).filter(is)
-    }
-
-    /// Checks whether there is room for one more entry with `bytes` bytes of key and value.
-    pub fn check_room(&self, bytes: usize) -> Result<(), Full> {
-        self.check_room_replacing(0, 0, bytes)
-    }
-
-    /// Checks whether there is room for one more entry with `bytes` bytes of key and value, if `replaced` other entries
-    /// with `freed` bytes are removed before.
-    pub fn check_room_replacing(&self, replaced: u32, freed: usize, bytes: usize) -> Result<(), Full> {
-        let arena = &self.records.arena;
-        if self.held_count - replaced >= self.entries_max {
-            Err(Full::Entries)
-        } else if arena.has_room(freed, bytes) {
-            Ok(())
-        } else {
-            Err(Full::Bytes)
-        }
     }
 
     /// Stores an entry that replaces no other one, and returns its slot.
@@ -422,9 +372,12 @@ impl Store {
             "a key that only its owner writes has one entry"
         );
         let slot = self.store(log, draft, born, None);
-        let (shared, extra) = self.counts_of(slot, |_| true);
+        let (shared, extra) = self.counts_of(slot, |other| other != slot);
         (self.shared_count, self.extra_count) = (self.shared_count + shared, self.extra_count + extra);
-        self.key_index.insert(self.records.draft_hash(log, draft), slot);
+        self.key_index.insert(self.records.entry_hash(slot), slot);
+        if draft.key == HEADER_KEY {
+            self.note_header(log);
+        }
         Ok(slot)
     }
 
@@ -434,11 +387,11 @@ impl Store {
     /// # Errors
     /// If there is no room. Nothing has changed then.
     pub fn replace(&mut self, slot: EntrySlot, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
-        let hash = self.records.draft_hash(log, draft);
-        debug_assert_eq!(self.records.entry_hash(slot), hash, "both entries have the same key");
+        let hash = self.records.entry_hash(slot);
         self.check_room_replacing(1, self.stored_len(slot), draft.text_len())?;
         let (_, text) = self.retire(slot);
         let by = self.store(log, draft, born, Some(text));
+        debug_assert_eq!(self.records.entry_hash(by), hash, "both entries have the same key");
         self.key_index.replace_slot(hash, slot, by);
         Ok(by)
     }
@@ -459,7 +412,17 @@ impl Store {
             arena.insert(slot.number(), &text, moved).expect("there is room for it")
         });
         entries[slot.index()] = Entry::new(log, offset, draft, born);
+        self.set_born(slot, born);
         self.link(slot);
+        if draft.nature.shared {
+            self.index_contribution(slot, draft, draft.key_hash(self.records.owner(log)));
+        }
+        if draft.nature.removed {
+            self.removals.insert(slot);
+        }
+        self.held.insert(slot);
+        self.count_arriving(slot, usize::saturating_add);
+        self.durable_count += u32::from(draft.nature.durable);
         self.track_stored(slot);
         self.note_stored(slot);
         self.held_count += 1;
@@ -476,16 +439,14 @@ impl Store {
         match self.free_entry {
             0 if self.records.entries.len() < self.records.entries.capacity() => {
                 self.records.entries.push(Entry::NONE);
+                self.records.siblings.push(Sibling::default());
                 EntrySlot::new(self.records.entries.len() as u32 - 1)
             }
             0 => {
                 // No slot is free. There are more slots than entries, so some slot keeps only the hash of a replaced
                 // entry.
-                let (before, from) = self.records.entries.split_at(self.next_ghost as usize);
-                let ghost = from.iter().chain(before).position(|entry| entry.stage() == EntryStage::Superseded);
-                let ghost = ghost.expect("there are more slots than entries that may be held") as u32 + self.next_ghost;
-                self.next_ghost = ghost % self.records.entries.len() as u32;
-                self.release_ghost(EntrySlot::new(self.next_ghost));
+                let ghost = self.ghosts.pop().expect("there are more slots than entries that may be held");
+                self.release_ghost(ghost);
                 self.take_slot()
             }
             free => {
@@ -509,6 +470,9 @@ impl Store {
         let (shared, extra) = self.counts_of(slot, |other| other != slot);
         self.shared_count = self.shared_count.saturating_sub(shared);
         self.extra_count = self.extra_count.saturating_sub(extra);
+        if !self.get(slot).is_shared() && self.key(slot) == HEADER_KEY {
+            self.logs_by_writer.remove(self.get(slot).log());
+        }
         let records = &self.records;
         self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
         let (is_ghost, text) = self.retire(slot);
@@ -522,20 +486,35 @@ impl Store {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
         self.track_removed(slot);
         self.note_removed(slot);
-        self.unlink(slot);
-        self.held_count -= 1;
+        self.take_out(slot);
         let entry = &mut self.records.entries[slot.index()];
         let (stage, log, text) = (entry.stage(), entry.log(), entry.text_offset);
-        self.settling_count -= u32::from(stage == EntryStage::Settling);
         let is_ghost = stage == EntryStage::Settled;
         if is_ghost {
             entry.set_stage(EntryStage::Superseded);
             self.records.logs[log.index()].ghosts += 1;
+            self.ghosts.insert(slot);
         } else {
             self.free_slot(slot);
         }
-        debug_assert!(self.settling_count <= self.held_count);
         (is_ghost, text)
+    }
+
+    /// Takes an entry out of its log, the lists of its shared key, and all sets and counts of held entries.
+    fn take_out(&mut self, slot: EntrySlot) {
+        let entry = *self.get(slot);
+        self.touch(1);
+        self.unlink(slot);
+        self.unindex_contribution(slot);
+        self.count_arriving(slot, usize::saturating_sub);
+        for set in [&mut self.held, &mut self.removals, &mut self.hidden.doomed_entries] {
+            set.remove(slot);
+        }
+        self.checked.take_if(|log| *log == entry.log());
+        self.held_count -= 1;
+        self.durable_count = self.durable_count.saturating_sub((!entry.is_ephemeral()).into());
+        self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
+        debug_assert!(self.settling_count <= self.held_count);
     }
 
     /// Removes an entry, and its hash from the state fingerprint at once.
@@ -551,11 +530,9 @@ impl Store {
         let records = &self.records;
         debug_assert!(self.get(slot).is_held());
         self.key_index.remove_anywhere(slot, |other| records.entry_hash(other));
-        self.unlink(slot);
-        self.records.arena.remove(self.records.entries[slot.index()].text_offset);
-        self.held_count -= 1;
+        self.take_out(slot);
         let entry = self.records.entries[slot.index()];
-        self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
+        self.records.arena.remove(entry.text_offset);
         let log = entry.log();
         self.free_slot(slot);
         self.track_loss(log);
@@ -569,21 +546,8 @@ impl Store {
         self.records.entries.iter().filter(counts).for_each(|entry| record.update_sums(entry, u64::wrapping_add));
         self.records.logs[log.index()] = record;
         self.apply_sum_change(log, before);
-        let held = self.used_slots().filter(|slot| self.get(*slot).is_held());
-        let counts = held.map(|slot| self.counts_of(slot, |other| other < slot));
+        let counts = self.held_slots().map(|slot| self.counts_of(slot, |other| other < slot));
         (self.shared_count, self.extra_count) = counts.fold((0, 0), |sums, one| (sums.0 + one.0, sums.1 + one.1));
-    }
-
-    /// Flips one bit of an entry, as a memory error would. The bits up to [`PROTECTED_BITS`] are those of the entry
-    /// itself, and the bits of its key and value follow.
-    #[cfg(feature = "sim")]
-    pub fn flip(&mut self, slot: EntrySlot, bit: usize) {
-        let entry = &mut self.records.entries[slot.index()];
-        match bit {
-            0..64 => entry.check ^= 1 << bit,
-            64..72 => entry.key_len ^= 1 << (bit - 64),
-            72..PROTECTED_BITS => entry.flip(bit - 72),
-            _ => self.records.arena.flip(entry.text_offset, bit - PROTECTED_BITS),
-        }
+        self.durable_count = self.held_slots().filter(|slot| !self.get(*slot).is_ephemeral()).count() as u32;
     }
 }

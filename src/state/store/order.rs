@@ -1,8 +1,31 @@
 //! Links the entries of each log in version order, and tracks the first entry that gossip rounds still have to send.
+//!
+//! The entries in one of eight slots are *signposts*, which a tree keeps in the order of log and version. A search for
+//! a version follows the links from the next signpost, so it takes a few steps in a log of any length.
 
-use super::Store;
 use super::entry::Entry;
-use crate::bounded::{EntrySlot, LogSlot};
+use super::{ENTRIES_MAX, Store};
+use crate::bounded::{EntrySlot, LogSlot, scatter};
+
+/// One of each group of this many adjacent slots has a signpost.
+const SLOTS_PER_SIGNPOST: u32 = 8;
+/// A search tries this many entries at the end of a log before it looks for a signpost.
+const LAST_TRIED: u32 = 4;
+
+/// Returns the number of signposts for this many slots.
+pub(super) const fn signposts_for(slots: usize) -> usize {
+    slots.div_ceil(SLOTS_PER_SIGNPOST as usize)
+}
+
+/// Returns the slot of a signpost. It varies from group to group, since logs may take the slots in turn.
+const fn slot_of_signpost(signpost: u32) -> EntrySlot {
+    EntrySlot::new(signpost * SLOTS_PER_SIGNPOST + scatter(signpost) % SLOTS_PER_SIGNPOST)
+}
+
+/// Returns the number of the signpost in a slot, if it has one.
+fn signpost_in(slot: EntrySlot) -> Option<u32> {
+    Some(slot.number() / SLOTS_PER_SIGNPOST).filter(|signpost| slot_of_signpost(*signpost) == slot)
+}
 
 /// Returns the link to `slot`: its number plus one, since 0 stands for no entry.
 const fn link_to(slot: EntrySlot) -> u32 {
@@ -24,13 +47,37 @@ impl Store {
     /// Returns the slots of the last entry of a log whose version is at most `version`, and of the entry after it.
     #[must_use]
     pub fn neighbours(&self, log: LogSlot, version: u64) -> (Option<EntrySlot>, Option<EntrySlot>) {
-        let log = &self.records.logs[log.index()];
-        // Search from the end, since most callers ask for one of the last entries.
-        let (mut last_up_to, mut first_after) = (log.last, 0);
+        let record = &self.records.logs[log.index()];
+        // Most callers ask for one of the last entries.
+        let (mut last_up_to, mut first_after, mut steps) = (record.last, 0, 0);
         while let Some(entry) = self.linked(last_up_to).filter(|entry| entry.version() > version) {
-            (last_up_to, first_after) = (entry.previous, last_up_to);
+            (last_up_to, first_after, steps) = (entry.previous, last_up_to, steps + 1);
+            if steps != LAST_TRIED {
+                continue;
+            }
+            if self.linked(record.first).is_some_and(|first| first.version() > version) {
+                return (None, slot_of(record.first));
+            }
+            if let Some(signpost) = self.signpost_after(log, version) {
+                (last_up_to, first_after) = (self.get(signpost).previous, link_to(signpost));
+            }
         }
+        self.touch(steps.into());
         (slot_of(last_up_to), slot_of(first_after))
+    }
+
+    /// Returns the slot of the first signpost of a log whose version is higher than `version`.
+    fn signpost_after(&self, log: LogSlot, version: u64) -> Option<EntrySlot> {
+        let is_before = |signpost| self.get(slot_of_signpost(signpost)).write_id() <= (log, version);
+        self.signposts.partition_point(is_before).map(slot_of_signpost).filter(|slot| self.get(*slot).log() == log)
+    }
+
+    /// Returns the slots of the entries of a log from the one in `last` back to the first.
+    pub fn entries_back_from(&self, last: Option<EntrySlot>) -> impl Iterator<Item = EntrySlot> + '_ {
+        core::iter::successors(last, |slot| {
+            self.touch(1);
+            slot_of(self.get(*slot).previous)
+        })
     }
 
     /// Returns the slot of the first entry of a log whose version is higher than `version`.
@@ -54,6 +101,7 @@ impl Store {
     /// Returns the slot of the entry with the next higher version in the same log.
     #[must_use]
     pub fn next_in_log(&self, slot: EntrySlot) -> Option<EntrySlot> {
+        self.touch(1);
         slot_of(self.records.entries[slot.index()].next)
     }
 
@@ -67,6 +115,7 @@ impl Store {
     fn entries_from(&self, mut link: u32) -> impl Iterator<Item = EntrySlot> + '_ {
         core::iter::from_fn(move || {
             let slot = slot_of(link)?;
+            self.touch(1);
             link = self.records.entries[slot.index()].next;
             Some(slot)
         })
@@ -95,22 +144,42 @@ impl Store {
         }
     }
 
-    /// Advances the first entry that gossip rounds send of a log, for as long as `is_done` accepts that entry.
-    pub fn end_gossip_while(&mut self, log: LogSlot, is_done: impl Fn(&Entry) -> bool) {
-        let mut first = self.records.logs[log.index()].first_to_gossip;
-        while let Some(entry) = self.linked(first).filter(|entry| is_done(entry)) {
-            first = entry.next;
-        }
-        self.records.logs[log.index()].first_to_gossip = first;
+    /// Advances the first entry that gossip rounds send of a log, for as long as `is_done` accepts that entry. If these
+    /// are more than a page, it skips to the last page of the log. Gossip rounds send no more than that anyway. Returns
+    /// the number of entries that it has looked at.
+    pub fn end_gossip_while(&mut self, log: LogSlot, is_done: impl Fn(&Entry) -> bool) -> u64 {
+        let mut count = 0;
+        let mut first_left = |from: Option<EntrySlot>| {
+            let mut slots = self.entries_from(from.map_or(0, link_to)).enumerate().inspect(|_| count += 1);
+            slots.find(|(nth, slot)| *nth == ENTRIES_MAX || !is_done(self.get(*slot)))
+        };
+        let first = match first_left(slot_of(self.log(log).first_to_gossip)) {
+            Some((ENTRIES_MAX, reached)) => {
+                let last_page = self.entries_back_from(slot_of(self.log(log).last)).take(ENTRIES_MAX);
+                first_left(last_page.take_while(|slot| self.get(*slot).next != link_to(reached)).last())
+            }
+            found => found,
+        };
+        self.records.logs[log.index()].first_to_gossip = first.map_or(0, |(_, slot)| link_to(slot));
+        count
     }
 
-    /// Links an entry into its log, in the order of versions. The search begins at the end, where nearly every new
-    /// entry belongs.
+    /// Makes gossip rounds skip the entries of a log up to a version.
+    pub fn end_gossip_upto(&mut self, log: LogSlot, version: u64) {
+        if self.linked(self.log(log).first_to_gossip).is_some_and(|first| first.version() <= version) {
+            self.records.logs[log.index()].first_to_gossip = self.first_after(log, version).map_or(0, link_to);
+        }
+    }
+
+    /// Links an entry into its log, in the order of versions.
     pub(super) fn link(&mut self, slot: EntrySlot) {
         let entry = self.records.entries[slot.index()];
-        let mut before = self.records.logs[entry.log().index()].last;
-        while let Some(other) = self.linked(before).filter(|other| other.version() > entry.version()) {
-            before = other.previous;
+        let before = self.last_up_to(entry.log(), entry.version()).map_or(0, link_to);
+        self.touch(1);
+        if let Some(signpost) = signpost_in(slot) {
+            let entries = &self.records.entries;
+            self.signposts
+                .insert(signpost, |other| entries[slot_of_signpost(other).index()].write_id() < entry.write_id());
         }
         debug_assert!(
             self.linked(before).is_none_or(|other| other.version() < entry.version()),
@@ -133,6 +202,9 @@ impl Store {
     pub(super) fn unlink(&mut self, slot: EntrySlot) {
         let entry = self.records.entries[slot.index()];
         let (before, after) = (entry.previous, entry.next);
+        if let Some(signpost) = signpost_in(slot) {
+            self.signposts.remove(signpost);
+        }
         debug_assert!(self.linked(before).is_none_or(|other| other.next == link_to(slot)));
         debug_assert!(self.linked(after).is_none_or(|other| other.previous == link_to(slot)));
         let log = &mut self.records.logs[entry.log().index()];

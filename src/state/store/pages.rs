@@ -7,7 +7,7 @@ use crate::wire::{RawStatePage, SECTION_HEADER, StateEntry, Writer};
 
 /// The maximum number of entries in a page. A page is a section of a datagram. Each section counts its records in one
 /// byte, and the head of the page is one of the records.
-const ENTRIES_MAX: usize = u8::MAX as usize - 1;
+pub const ENTRIES_MAX: usize = u8::MAX as usize - 1;
 
 /// The number of bytes that a page takes in a datagram before its first entry.
 pub const STATE_PAGE_HEAD: usize = SECTION_HEADER + size_of::<RawStatePage>();
@@ -101,28 +101,25 @@ impl Store {
         upto: u64,
         room: usize,
     ) -> Option<EntrySlot> {
-        let len = |slot: EntrySlot| self.wire_entry(now, slot).wire_len(self.previous_version(slot));
-        let (mut first, mut next, mut total) = (from?, from, 0);
-        while let Some(slot) = next.filter(|slot| self.get(*slot).version() <= upto) {
-            total += len(slot);
-            while total > room && first != slot {
-                total -= len(first);
-                first = self.next_in_log(first)?;
-            }
-            next = self.next_in_log(slot);
-        }
-        Some(first)
+        let (from, mut total) = (from?, 0);
+        let (log, lowest) = self.get(from).write_id();
+        let fits = |slot: &EntrySlot| {
+            let is_last = total == 0;
+            total += self.wire_entry(now, *slot).wire_len(self.previous_version(*slot));
+            self.get(*slot).version() >= lowest && (is_last || total <= room)
+        };
+        self.entries_back_from(self.last_up_to(log, upto)).take_while(fits).last().or(Some(from))
     }
 
-    /// Counts one more transmission for each entry after the version `base` and up to `upto`. Returns the number of
-    /// these entries.
+    /// Counts one more transmission for each entry after the version `base` and up to `upto`, but for no more than a
+    /// page can have. Returns the number of these entries.
     pub fn count_sends(&mut self, log: LogSlot, base: u64, upto: u64) -> u64 {
         let mut entries = 0;
         let mut next = self.first_after(log, base);
         while let Some(slot) = next {
             next = self.next_in_log(slot);
             let entry = self.get_mut(slot);
-            if entry.version() > upto {
+            if entry.version() > upto || entries == ENTRIES_MAX as u64 {
                 break;
             }
             if entry.sends < MAYBE_REMOVED - 1 {

@@ -5,9 +5,9 @@
 //! From time to time the node computes the sums of one bucket anew, because a memory error could have changed a sum.
 //! The node would then seem to differ from others although it holds the same entries.
 
-use super::Store;
 use super::entry::EntryStage;
 use super::log::Log;
+use super::{Budget, LogCursor, LogId, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::wire::{state_bucket_of, state_bucket_range};
 
@@ -30,6 +30,7 @@ impl Store {
         self.update_sums(slot, u64::wrapping_sub);
         let log = self.records.entries[slot.index()].log();
         self.records.logs[log.index()].ghosts -= 1;
+        self.ghosts.remove(slot);
         self.free_slot(slot);
     }
 
@@ -45,6 +46,8 @@ impl Store {
     /// `apply` is the addition or the subtraction.
     fn update_sums(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
         let entry = self.records.entries[slot.index()];
+        self.touch(1);
+        self.checked.take_if(|log| *log == entry.log());
         let log = &mut self.records.logs[entry.log().index()];
         let before = log.sum();
         log.update_sums(&entry, apply);
@@ -61,66 +64,25 @@ impl Store {
         self.root = self.root.wrapping_add(change);
     }
 
-    /// Repairs the sums of one bucket, in case a memory error has changed them. The call for the last bucket also
-    /// repairs the state fingerprint. Returns whether any sum was wrong.
-    ///
-    /// Skips logs with [ghosts](EntryStage::Superseded), because these are part of the sums but are not linked into the
-    /// log.
-    pub fn repair_sums(&mut self, bucket: usize) -> bool {
-        let (first, last) = state_bucket_range(bucket);
-        let first_wrong =
-            |store: &Self| store.logs_in(first, last).find_map(|log| Some((log, store.corrected_sums(log)?)));
-        let sum_of_logs =
-            |store: &Self| store.logs_in(first, last).fold(0, |sum: u64, log| sum.wrapping_add(store.log(log).sum()));
-        let before = sum_of_logs(self);
-        let mut wrong = false;
-        while let Some((log, sums)) = first_wrong(self) {
-            let record = &mut self.records.logs[log.index()];
-            (record.sum, record.ephemeral_sum) = sums;
-            wrong = true;
-        }
-        let (sum, old) = (sum_of_logs(self), self.bucket_sums[bucket]);
-        self.bucket_sums[bucket] = sum;
-        if old == before {
+    /// Repairs the sum of a bucket from the sums of its logs. The call for the last bucket also repairs the state
+    /// fingerprint. `corrections` is the amount by which the sums of these logs have just been corrected. Returns
+    /// whether any sum was wrong.
+    fn repair_bucket(&mut self, bucket: usize, corrections: u64) -> bool {
+        let (owner, last) = state_bucket_range(bucket);
+        let logs = self.all_logs_in(LogId { owner, generation: 0 }, last);
+        let sum = logs.fold(0, |sum: u64, log| sum.wrapping_add(self.log(log).sum()));
+        let old = core::mem::replace(&mut self.bucket_sums[bucket], sum);
+        if old.wrapping_add(corrections) == sum {
             // If the sum of a log was wrong, the sum of the bucket and the fingerprint contain the same error. So
             // correct the fingerprint by the same amount.
-            self.root = self.root.wrapping_add(sum.wrapping_sub(old));
+            self.root = self.root.wrapping_add(corrections);
         }
         let mut root = self.root;
         if bucket + 1 == self.bucket_sums.len() {
             // By now, the sums of all buckets have been checked, so the fingerprint can be computed from them.
             root = self.bucket_sums.iter().fold(0, |root: u64, sum| root.wrapping_add(*sum));
         }
-        wrong | (old != sum) | (core::mem::replace(&mut self.root, root) != root)
-    }
-
-    /// Computes `sum` and `ephemeral_sum` of a log from its entries. Returns them if they differ from the stored ones,
-    /// and `None` if the stored ones are right or cannot be checked.
-    fn corrected_sums(&self, log: LogSlot) -> Option<(u64, u64)> {
-        let record = &self.records.logs[log.index()];
-        if record.ghosts > 0 {
-            return None;
-        }
-        let mut computed = Log { owner_is_up: record.owner_is_up, ..Log::NONE };
-        let settled = |slot: &EntrySlot| self.records.entries[slot.index()].stage() == EntryStage::Settled;
-        let entries = self.entries_after(log, 0).filter(settled).map(|slot| self.get(slot));
-        entries.for_each(|entry| computed.update_sums(entry, u64::wrapping_add));
-        let sums = (computed.sum, computed.ephemeral_sum);
-        (sums != (record.sum, record.ephemeral_sum)).then_some(sums)
-    }
-
-    /// Flips one bit in one of the stored sums, as a memory error would. The sums have 64 bits each, in this order: the
-    /// state fingerprint, the sum of the log's bucket, and the two sums of the log.
-    #[cfg(feature = "sim")]
-    pub fn flip_sum(&mut self, log: LogSlot, bit: usize) {
-        let record = &mut self.records.logs[log.index()];
-        let sum = match bit / 64 {
-            0 => &mut self.root,
-            1 => &mut self.bucket_sums[state_bucket_of(record.owner)],
-            2 => &mut record.sum,
-            _ => &mut record.ephemeral_sum,
-        };
-        *sum ^= 1 << (bit % 64);
+        (old != sum) | (core::mem::replace(&mut self.root, root) != root)
     }
 
     /// Computes the state fingerprint anew from all entries. Tests compare it with the stored one.
@@ -138,9 +100,62 @@ impl Store {
     /// Sets whether the owner of a log is up, in the generation that wrote the log. Only then do its ephemeral entries
     /// count in the state fingerprint.
     pub fn set_owner_up(&mut self, log: LogSlot, is_up: bool) {
+        self.checked.take_if(|checked| *checked == log);
         let record = &mut self.records.logs[log.index()];
         let before = record.sum();
         record.set_owner_up(is_up);
         self.apply_sum_change(log, before);
+    }
+}
+
+/// A [job](crate::state::jobs) that repairs the sums of one bucket, in case a memory error has changed them. It skips
+/// the logs that change meanwhile, and those with [ghosts](EntryStage::Superseded), which are part of the sums but are
+/// not linked into the log.
+#[derive(Clone, Copy, Debug)]
+pub struct SumCheck {
+    bucket: usize,
+    last_log: LogId,
+    /// The log that is being checked, and a record with the sums of its entries so far.
+    present: Option<(LogCursor, Log)>,
+    /// The amount by which the sums of logs were corrected.
+    corrections: u64,
+    has_corrected: bool,
+}
+
+impl SumCheck {
+    pub fn new(bucket: usize) -> Self {
+        let last_log = LogId { owner: state_bucket_range(bucket).0, generation: 0 };
+        Self { bucket, last_log, present: None, corrections: 0, has_corrected: false }
+    }
+
+    /// Takes a step. After the last one, returns whether any sum was wrong.
+    pub fn step(&mut self, store: &mut Store, budget: &mut Budget) -> Option<bool> {
+        while budget.take(1) {
+            let present = self.present.as_mut().filter(|(cursor, _)| store.checked == Some(cursor.log));
+            let Some((cursor, computed)) = present else {
+                let last = state_bucket_range(self.bucket).1;
+                let Some(log) = store.all_logs_in(self.last_log, last).next() else {
+                    return Some(store.repair_bucket(self.bucket, self.corrections) | self.has_corrected);
+                };
+                let &Log { owner_is_up, ghosts, .. } = store.log(log);
+                budget.spend(Budget::SEARCH);
+                self.last_log = store.log(log).id();
+                self.present = Some((LogCursor::new(store, log, 0), Log { owner_is_up, ..Log::NONE }));
+                store.checked = (ghosts == 0).then_some(log);
+                continue;
+            };
+            match cursor.next(store).map(|slot| store.get(slot)) {
+                Some(entry) if entry.stage() == EntryStage::Settled => computed.update_sums(entry, u64::wrapping_add),
+                Some(_) => {}
+                None if store.is_hidden(cursor.log) => store.checked = None,
+                None => {
+                    let record = &mut store.records.logs[cursor.log.index()];
+                    self.corrections = self.corrections.wrapping_add(computed.sum.wrapping_sub(record.sum));
+                    self.has_corrected |= (record.sum, record.ephemeral_sum) != (computed.sum, computed.ephemeral_sum);
+                    (record.sum, record.ephemeral_sum, store.checked) = (computed.sum, computed.ephemeral_sum, None);
+                }
+            }
+        }
+        None
     }
 }

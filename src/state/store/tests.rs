@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::{Class, Instant, Rng, Span};
-use crate::wire::{Nature, state_bucket_of};
+use crate::wire::{KEY_MAX, Nature, state_bucket_of};
 
 use super::*;
 
@@ -192,7 +192,7 @@ impl Both {
         };
         let expected = if held == entries_max(&self.limits) {
             Err(Full::Entries)
-        } else if bytes + draft.text_len() > super::bytes_max(&self.limits) {
+        } else if bytes + draft.text_len() > Store::bytes_max(&self.limits) {
             Err(Full::Bytes)
         } else {
             Ok(())

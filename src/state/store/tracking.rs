@@ -2,11 +2,12 @@
 //! and must equal the store at its end. So the store records the logs that change meanwhile, and the copied entries
 //! that are removed.
 
-use super::Store;
-use super::stamp::Stamp;
+use super::siblings::writer_hash;
+use super::{LogCursor, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot, SetQueue, boxed_slice};
 use crate::config::Limits;
 use crate::types::NodeId;
+use crate::wire::{key_hash, shared_hash};
 
 /// The maximum number of removals that wait to be copied. If there are more, the copy begins again.
 const REMOVALS_MAX: usize = 4_096;
@@ -16,7 +17,7 @@ const REMOVALS_MAX: usize = 4_096;
 pub struct Removal {
     /// The log and the version of the entry.
     pub write: Stamp,
-    /// The hash by which the store finds the key of the entry.
+    /// The hash of the key.
     pub key_hash: NodeId,
 }
 
@@ -46,8 +47,13 @@ pub struct Tracker {
     pub is_copying: bool,
     /// Whether the copy has to begin again, because further pages and removals cannot express a change.
     pub is_spoiled: bool,
-    /// The logs that may differ from their copies.
-    pub touched: SetQueue<LogSlot>,
+    /// The logs that may differ from their copies, besides those from the slot `unvisited` on.
+    touched: SetQueue<LogSlot>,
+    unvisited: Option<LogSlot>,
+    /// The log that is being copied.
+    pub current: Option<LogSlot>,
+    /// The progress among its entries that follow a gap.
+    pub after_gap: Option<LogCursor>,
     /// The copied entries that are gone.
     pub removals: Vec<Removal>,
     /// The slot of the last entry that the copy has visited.
@@ -89,6 +95,9 @@ impl Store {
             is_copying: false,
             is_spoiled: false,
             touched: SetQueue::new(Self::log_slots(limits)),
+            unvisited: None,
+            current: None,
+            after_gap: None,
             removals: Vec::with_capacity(REMOVALS_MAX),
             cursor: None,
             logs: Vec::with_capacity(Self::log_slots(limits)),
@@ -109,9 +118,19 @@ impl Store {
         tracker.removals.clear();
         tracker.logs.clear();
         tracker.entries[..self.records.entries.len().div_ceil(64)].fill(0);
-        for (log, _) in (0..).zip(&self.records.logs).filter(|(_, record)| record.in_use) {
-            tracker.touched.push(LogSlot::new(log));
+        (tracker.unvisited, tracker.current, tracker.after_gap) = (Some(LogSlot::FIRST), None, None);
+    }
+
+    /// Returns the log that is being copied, or else the next one that may differ from its copy. A log that changes
+    /// meanwhile is returned again later.
+    pub fn log_to_copy(&mut self) -> Option<LogSlot> {
+        let tracker = self.tracker.as_mut()?;
+        if tracker.current.is_none() {
+            let unvisited = tracker.unvisited.and_then(|from| self.used_logs.first_from(from));
+            tracker.unvisited = unvisited.map(LogSlot::next);
+            (tracker.current, tracker.after_gap) = (unvisited.or_else(|| tracker.touched.pop()), None);
         }
+        tracker.current
     }
 
     /// Stops tracking the snapshot, because it has ended or cannot be stored.
@@ -126,17 +145,18 @@ impl Store {
         self.tracker.as_ref().is_some_and(|tracker| tracker.is_spoiled)
     }
 
-    /// Whether a log slot is in use. Panics if it was never used.
+    /// Whether a slot has a log that is not hidden. Panics if it was never used.
     #[must_use]
     pub fn has_log(&self, log: LogSlot) -> bool {
-        self.log(log).in_use
+        self.log(log).in_use && !self.is_hidden(log)
     }
 
     /// Returns the slot of a write, if it is held. Takes constant time, unlike a search in its log.
     #[must_use]
     pub fn find_write(&self, key_hash: NodeId, write: Stamp) -> Option<EntrySlot> {
         let log = self.find_log(write.owner, write.life)?;
-        self.key_index.find(key_hash, |slot| self.get(slot).write_id() == (log, write.version))
+        let find = |hash| self.key_index.find(hash, |slot| self.get(slot).write_id() == (log, write.version));
+        find(writer_hash(key_hash, write.owner)).or_else(|| find(key_hash))
     }
 
     /// Notes that the watermark, the floor or the flags of a log may change.
@@ -174,11 +194,13 @@ impl Store {
         } else {
             let log = &self.records.logs[entry.log().index()];
             let write = Stamp { owner: log.owner, life: log.generation, version: entry.version() };
-            tracker.removals.push(Removal { write, key_hash: self.records.entry_hash(slot) });
+            let key = self.records.content(slot).1;
+            let key_hash = if entry.is_shared() { shared_hash(key) } else { key_hash(log.owner, key) };
+            tracker.removals.push(Removal { write, key_hash });
         }
     }
 
-    /// Notes that a log is released, or that one of its entries is lost to a memory error.
+    /// Notes that a log is released or discarded, or that one of its entries is lost to a memory error.
     pub(super) fn track_loss(&mut self, log: LogSlot) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.is_spoiled |= core::mem::take(tracker.log(log)).has_page;

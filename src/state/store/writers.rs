@@ -2,7 +2,7 @@
 //! logs and those that the program sees.
 
 use super::{LogId, Stamp, Store};
-use crate::bounded::EntrySlot;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::events::{Key, StateRef};
 use crate::types::{BootId, NodeId};
 
@@ -19,7 +19,8 @@ pub struct LogWriter {
 
 impl Store {
     fn header_of(&self, owner: NodeId) -> Option<LogWriter> {
-        let (id, rest) = self.value(self.find(owner, HEADER_KEY)?).split_first_chunk()?;
+        // The events about the entries of a hidden log name its writer too.
+        let (id, rest) = self.value(self.find_where(owner, HEADER_KEY, |_| true)?).split_first_chunk()?;
         let (boot, generation) = rest.split_first_chunk()?;
         let (id, boot) = (NodeId::from_u64(u64::from_le_bytes(*id)), BootId::from_u64(u64::from_le_bytes(*boot)));
         Some(LogWriter { id, boot, generation: u32::from_le_bytes(*generation.first_chunk()?) })
@@ -36,12 +37,27 @@ impl Store {
         log.kind().is_of_writer().then(|| self.header_of(log.owner))?
     }
 
+    /// Returns the id and the generation under which the program sees the writes of a writer log.
+    fn shown_writer(&self, log: LogSlot) -> Option<(NodeId, u32)> {
+        self.writer_of(self.log(log).id()).map(|writer| (writer.id, writer.generation))
+    }
+
+    /// Sorts a log by its writer, because its header has been stored.
+    pub(super) fn note_header(&mut self, log: LogSlot) {
+        let mut sorted = core::mem::take(&mut self.logs_by_writer);
+        sorted.remove(log);
+        if let writer @ Some(_) = self.shown_writer(log) {
+            sorted.insert(log, |other| self.shown_writer(other) <= writer);
+        }
+        self.logs_by_writer = sorted;
+    }
+
     /// Returns the internal ids of the writes to shared keys that the program sees under the id `shown`.
     pub fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
-        let is_of_writer = move |id: LogId| {
-            self.writer_of(id).is_some_and(|writer| (writer.id, writer.generation) == (shown.owner, shown.life))
-        };
-        let logs = self.logs().filter(move |log| is_of_writer(self.log(*log).id()));
+        let wanted = Some((shown.owner, shown.life));
+        let from_first = self.logs_by_writer.iter_from(move |log| self.shown_writer(log) < wanted);
+        let logs =
+            from_first.take_while(move |log| self.shown_writer(*log) == wanted).filter(|log| !self.is_hidden(*log));
         let slots = logs.filter_map(move |log| self.find_version(log, shown.version.saturating_add(1)));
         slots.filter(|slot| self.get(*slot).is_shared()).map(|slot| self.stamp_of(slot))
     }

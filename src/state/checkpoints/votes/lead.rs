@@ -107,6 +107,11 @@ impl Votes {
         self.leading.is_some()
     }
 
+    /// Returns the proposal whose digests the next call of [`Votes::on_timer`] may read, if this node leads.
+    pub fn digests_needed(&self) -> Option<LogId> {
+        self.leading.filter(|leading| leading.rounds.next_slot.is_none()).map(|leading| leading.proposal.id)
+    }
+
     /// Returns how long this node waits before it leads a fold. Members with lower ids wait less.
     pub fn wait_before_leading(&self, input: &Input<impl View>) -> Span {
         let Input { now, settle_time, ref view, .. } = *input;

@@ -15,7 +15,8 @@ use crate::bounded::{MemberSlot, boxed_slice};
 use crate::state::store::LogId;
 use crate::types::{Instant, NodeId, Span};
 
-/// The members and the logs, as the votes see them. A digest takes a pass through the store, so it is computed on demand.
+/// The members and the logs, as the votes see them. A digest takes a pass through the store, which the caller makes
+/// before the step that reads it.
 pub(crate) trait View {
     /// Returns the other members that are up.
     fn up(&self) -> &[MemberSlot];
@@ -24,6 +25,11 @@ pub(crate) trait View {
     fn absent_before(&self, cutoff: Instant) -> Option<NodeId>;
     /// Returns a digest of the node ids and boot ids of all members that are up, including this node.
     fn members_digest(&self) -> u64;
+    /// Whether the following digests can be read. If not, a voter [asks for them](Output::needs_digests). A leader's step
+    /// always has them [when it needs them](Votes::digests_needed).
+    fn has_digests(&self) -> bool {
+        true
+    }
     /// Returns a digest of how far this node has each log up to `era`, and of the totals in logs under members' names.
     /// It is stable once all members have stopped writing these logs, unless an absent one returns with further writes.
     ///
@@ -75,6 +81,8 @@ pub(crate) struct Output {
     pub notice: Option<NodeId>,
     /// Call [`Votes::on_timer`] at this time.
     pub timer: Option<Instant>,
+    /// Compute the digests for the request, and pass it in again.
+    pub needs_digests: bool,
     /// Answer the request with this vote.
     pub vote: Option<Vote>,
     /// Send [`Votes::request`] to the members from this slot on that [`Votes::asks`], then call [`Votes::on_asked`].

@@ -26,7 +26,7 @@ impl Votes {
         }
         // A return resets the cutoff. It may have brought writes of a process that the leader never sees.
         let is_settled = self.pledges.find(proposal).is_some_and(|pledge| pledge.is_checked && pledge.cutoff.is_some());
-        if !is_settled && !self.has_same_logs(input, request) {
+        if !is_settled && !self.has_same_logs(input, request, &mut output) {
             return output;
         }
         if !self.has_checked(proposal) {
@@ -44,8 +44,12 @@ impl Votes {
     }
 
     /// Whether this node would make the same checkpoint as the leader.
-    fn has_same_logs(&mut self, input: &Input<impl View>, request: &Request) -> bool {
+    fn has_same_logs(&mut self, input: &Input<impl View>, request: &Request, output: &mut Output) -> bool {
         if request.parent != input.installed || input.now < self.checks_from {
+            return false;
+        }
+        if !input.view.has_digests() {
+            output.needs_digests = true;
             return false;
         }
         self.checks_from = input.now + input.settle_time / CHECKS_IN_SETTLE_TIME;

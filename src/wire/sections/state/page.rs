@@ -312,7 +312,7 @@ impl<'a> StatePage<'a> {
         checks.clear();
         checks.extend(self.entries().map(|entry| entry.draft.check));
         let sum = checks.iter().fold(0, |sum: u64, check| sum.wrapping_add(*check));
-        (sum == self.checks()).then_some(WholePage { page: *self, checks })
+        (sum == self.checks()).then_some(WholePage { page: *self, checks, upto: self.head().upto })
     }
 }
 
@@ -350,12 +350,25 @@ pub(crate) type Checks = ArrayVec<u64, { u8::MAX as usize }>;
 pub(crate) struct WholePage<'a> {
     page: StatePage<'a>,
     checks: &'a [u64],
+    /// The last version that counts, which is lower than in `page` if only its beginning does.
+    upto: u64,
 }
 
 impl<'a> WholePage<'a> {
     /// Returns the head of the page.
     pub(crate) fn head(&self) -> StateHead {
-        self.page.head()
+        StateHead { upto: self.upto, ..self.page.head() }
+    }
+
+    /// Returns the number of entries.
+    pub(crate) const fn len(&self) -> usize {
+        self.checks.len()
+    }
+
+    /// Returns the beginning of the page, up to a version above its base.
+    pub(crate) fn up_to(&self, upto: u64) -> Self {
+        let count = self.entries().take_while(|entry| entry.draft.version <= upto).count();
+        Self { checks: &self.checks[..count], upto, ..*self }
     }
 
     /// Returns the entries in the order of their versions.

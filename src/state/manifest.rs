@@ -9,6 +9,8 @@
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
+use core::cmp::Ordering;
+
 use crate::bounded::LogSlot;
 use crate::state::store::{LogId, Stamp, Store};
 
@@ -121,20 +123,26 @@ impl Checkpoint {
         store.value(slot).chunks_exact(Line::LEN).nth(nth as usize)?.first_chunk().map(Line::from_bytes)
     }
 
-    /// Looks a log up in the checkpoint's list of source logs, by binary search.
+    /// Returns the number of lines about the logs up to an id, by binary search. A missing entry ends the search early.
     #[must_use]
-    pub fn line_of(&self, store: &Store, log: LogId) -> Option<Line> {
+    pub fn lines_up_to(&self, store: &Store, log: LogId) -> u32 {
         let (mut low, mut high) = (0, self.seal.lines);
         while low < high {
             let middle = low + (high - low) / 2;
-            let line = self.line(store, middle)?;
-            match line.upto.log().cmp(&log) {
-                core::cmp::Ordering::Less => low = middle + 1,
-                core::cmp::Ordering::Equal => return Some(line),
-                core::cmp::Ordering::Greater => high = middle,
+            match self.line(store, middle).map(|line| line.upto.log().cmp(&log)) {
+                Some(Ordering::Less) => low = middle + 1,
+                Some(Ordering::Equal) => return middle + 1,
+                Some(Ordering::Greater) => high = middle,
+                None => break,
             }
         }
-        None
+        low
+    }
+
+    /// Looks a log up in the checkpoint's list of source logs.
+    #[must_use]
+    pub fn line_of(&self, store: &Store, log: LogId) -> Option<Line> {
+        self.line(store, self.lines_up_to(store, log).checked_sub(1)?).filter(|line| line.upto.log() == log)
     }
 
     /// Returns the version up to which the checkpoint's leader had a log, or 0 if the checkpoint does not list the log.

@@ -1,0 +1,85 @@
+//! Carries out the [chores](crate::state::chores) of logs.
+
+use crate::bounded::EntrySlot;
+use crate::context::Context;
+use crate::events::{Event, StateRef};
+use crate::members::Members;
+use crate::state::States;
+use crate::state::chores::{Chore, Step, Todo};
+use crate::state::cleanup::reset::{RESET_KEY, forget_versions};
+use crate::state::store::{Budget, EntryStage, MAYBE_REMOVED};
+use crate::types::{Class, Phase};
+
+impl States {
+    /// Takes the next steps of the chores.
+    pub(super) fn continue_chores(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
+        while budget.left() > 0 {
+            let Some((log, todo, step)) = self.chores.next(&self.store) else { return };
+            budget.spend(1);
+            match step {
+                Step::Begin if todo.has(Chore::Advance) && !self.store.is_hidden(log) => {
+                    let entries =
+                        self.advance_over_gaps(cx, members, log, (budget.left() / Budget::CHANGE) as usize + 1);
+                    budget.spend(entries as u32 * Budget::CHANGE);
+                    self.install_if_complete(cx, members, log);
+                }
+                Step::Begin => {}
+                Step::Entry(slot) => self.do_chores(cx, members, slot, todo, budget),
+                Step::End if todo.has(Chore::Renew) => self.commit(cx, members, Class::Normal),
+                Step::End if todo.has(Chore::Forget) => forget_versions(&mut self.store, &mut self.gaps, log),
+                Step::End => {}
+            }
+        }
+    }
+
+    fn do_chores(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, todo: Todo, budget: &mut Budget) {
+        let (now, entry) = (cx.now(), *self.store.get(slot));
+        let (log, is_up) = (entry.log(), self.store.log(entry.log()).owner_is_up);
+        // Contributions to shared keys stay valid in the new generation, and durable attributes do if this node leaves.
+        if todo.has(Chore::Renew) && !entry.is_shared() && cx.phase() == Phase::Joined {
+            budget.spend(2 * Budget::CHANGE);
+            if !self.write_again(cx, members, slot) {
+                // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
+                // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
+                // values.
+                cx.counters.state_refused += u64::from(!entry.is_tombstone());
+                self.drop_entry(now, slot);
+            }
+            return;
+        }
+        let has_ephemeral_value = entry.is_ephemeral() && !entry.is_tombstone();
+        if todo.has(Chore::Announce) && has_ephemeral_value && self.reader().is_watched(&self.watches, slot) {
+            budget.spend(Budget::SEARCH);
+            cx.emit(Event::Changed(StateRef { follows_owner: true, ..self.store.state_ref(slot, !is_up) }));
+        }
+        if todo.has(Chore::Purge) && entry.is_ephemeral() && !is_up {
+            budget.spend(Budget::CHANGE);
+            self.store.log_mut(log).partial = true;
+            self.drop_entry(now, slot);
+        } else if todo.has(Chore::Forget) && self.store.key(slot) != RESET_KEY {
+            budget.spend(Budget::CHANGE);
+            // The key has no value until its owner sends it again.
+            if !entry.is_tombstone() {
+                self.emit_changed(cx, slot, true);
+            }
+            self.drop_entry(now, slot);
+            forget_versions(&mut self.store, &mut self.gaps, log);
+        } else if todo.has(Chore::DropOmitted) && entry.sends == MAYBE_REMOVED {
+            budget.spend_on(&self.store, slot);
+            match self.gaps.find(self.store.log(log).owner, self.store.log(log).generation) {
+                // The log has new gaps, which may have a later write of the key.
+                Some(index) => self.gaps.get_mut(index).has_maybe_removed = true,
+                None => self.drop_omitted(cx, slot),
+            }
+        } else if entry.is_shared() {
+            if todo.has(Chore::CheckContributions) {
+                budget.spend(Budget::SEARCH);
+                self.deadlines.set(now, slot, now);
+            }
+            if todo.has(Chore::CheckTargets) && !entry.is_tombstone() && entry.stage() == EntryStage::Settled {
+                budget.spend_on(&self.store, slot);
+                self.schedule_obsolete_checks(cx, slot);
+            }
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Hides logs and entries in one step, so that they can be written or removed in many.
+//!
+//! No search finds a hidden log or its entries, and no page has them. They still take room, and are part of the
+//! fingerprint. There are three causes:
+//!
+//! - A *draft* is a log that is being written, and appears when it is whole.
+//! - A *discarded* log waits for its removal.
+//! - *Doomed* logs and entries are marked one by one, and stay visible until all of them are hidden together. Pages
+//!   still have a doomed entry, since its log goes on.
+
+use super::Store;
+use crate::bounded::{EntrySlot, LogSlot, SlotSet};
+
+/// The logs and entries that are hidden, or are about to be.
+#[derive(Debug)]
+pub(super) struct Hidden {
+    /// Whether anything may be hidden. Usually nothing is, and a search need not look at the other fields.
+    has_any: bool,
+    draft: Option<LogSlot>,
+    discarded: SlotSet<LogSlot>,
+    hides_doomed: bool,
+    doomed_logs: SlotSet<LogSlot>,
+    pub doomed_entries: SlotSet<EntrySlot>,
+}
+
+impl Hidden {
+    pub fn new(entries: usize, logs: usize) -> Self {
+        Self {
+            has_any: false,
+            draft: None,
+            discarded: SlotSet::new(logs),
+            hides_doomed: false,
+            doomed_logs: SlotSet::new(logs),
+            doomed_entries: SlotSet::new(entries),
+        }
+    }
+
+    pub const fn memory_bytes(entries: usize, logs: usize) -> usize {
+        2 * SlotSet::memory_bytes(logs) + SlotSet::memory_bytes(entries)
+    }
+
+    /// Forgets a log that is released.
+    pub fn forget_log(&mut self, log: LogSlot) {
+        self.discarded.remove(log);
+        self.doomed_logs.remove(log);
+        self.update();
+    }
+
+    fn update(&mut self) {
+        self.has_any = self.draft.is_some() || self.hides_doomed || !self.discarded.is_empty();
+    }
+
+    #[cold]
+    fn has_log(&self, log: LogSlot) -> bool {
+        self.draft == Some(log) || self.discarded.contains(log) || self.hides_doomed && self.doomed_logs.contains(log)
+    }
+}
+
+impl Store {
+    /// Whether a log is [hidden](self).
+    #[inline]
+    pub fn is_hidden(&self, log: LogSlot) -> bool {
+        self.hidden.has_any && self.hidden.has_log(log)
+    }
+
+    #[inline]
+    pub fn is_in_hidden_log(&self, slot: EntrySlot) -> bool {
+        self.hidden.has_any && self.hidden.has_log(self.get(slot).log())
+    }
+
+    /// Whether reads must skip an entry, because it or its log is hidden.
+    #[inline]
+    pub fn is_entry_hidden(&self, slot: EntrySlot) -> bool {
+        self.hidden.has_any && (self.is_in_hidden_log(slot) || self.hidden.hides_doomed && self.is_doomed(slot))
+    }
+
+    /// Whether an entry is in a log that waits for its removal.
+    pub fn is_garbage(&self, slot: EntrySlot) -> bool {
+        self.is_in_hidden_log(slot) && self.hidden.draft != Some(self.get(slot).log())
+    }
+
+    /// Hides an empty log while it is written, or shows it with `None`.
+    pub fn set_draft(&mut self, log: Option<LogSlot>) {
+        if let Some(whole) = core::mem::replace(&mut self.hidden.draft, log) {
+            self.track_log(whole);
+        }
+        self.hidden.update();
+    }
+
+    /// Hides a log for good.
+    pub fn discard(&mut self, log: LogSlot) {
+        self.hidden.draft.take_if(|draft| *draft == log);
+        self.hidden.discarded.insert(log);
+        self.hidden.update();
+        self.track_loss(log);
+        self.mark_all_changed();
+    }
+
+    pub fn is_discarded(&self, log: LogSlot) -> bool {
+        self.hidden.discarded.contains(log)
+    }
+
+    /// Returns a hidden log that waits for its removal.
+    pub fn first_garbage(&self) -> Option<LogSlot> {
+        let Hidden { discarded, hides_doomed, doomed_logs, .. } = &self.hidden;
+        let doomed = || hides_doomed.then(|| doomed_logs.first_from(LogSlot::FIRST))?;
+        discarded.first_from(LogSlot::FIRST).or_else(doomed)
+    }
+
+    pub fn doom_log(&mut self, log: LogSlot) {
+        debug_assert!(!self.hidden.hides_doomed, "all are hidden together");
+        self.hidden.doomed_logs.insert(log);
+    }
+
+    pub fn set_doomed(&mut self, slot: EntrySlot, is_doomed: bool) {
+        debug_assert!(!self.hidden.hides_doomed && self.get(slot).is_held(), "all are hidden together");
+        let doomed = &mut self.hidden.doomed_entries;
+        if is_doomed { doomed.insert(slot) } else { doomed.remove(slot) }
+    }
+
+    pub fn is_doomed(&self, slot: EntrySlot) -> bool {
+        self.hidden.doomed_entries.contains(slot)
+    }
+
+    /// Returns the first doomed entry at or after a slot.
+    pub fn first_doomed_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
+        self.touch(1);
+        self.hidden.doomed_entries.first_from(slot)
+    }
+
+    /// Hides all doomed logs and entries.
+    pub fn hide_doomed(&mut self) {
+        self.hidden.hides_doomed = true;
+        if let Some(tracker) = &mut self.tracker {
+            // A copy may have the hidden logs, and further records cannot take them back.
+            tracker.is_spoiled |= !self.hidden.doomed_logs.is_empty();
+        }
+        self.hidden.update();
+        self.mark_all_changed();
+    }
+
+    /// Clears all marks of doom, because the doomed logs and entries are removed, or shall stay.
+    pub fn end_doom(&mut self) {
+        let hidden = &mut self.hidden;
+        debug_assert!(!hidden.hides_doomed || hidden.doomed_logs.is_empty() && hidden.doomed_entries.is_empty());
+        hidden.doomed_logs.clear();
+        hidden.doomed_entries.clear();
+        hidden.hides_doomed = false;
+        hidden.update();
+    }
+}

@@ -1,0 +1,113 @@
+//! Finds the entries of a shared key that have an element, or that overwrite or remove something of a log.
+//!
+//! A large set takes many entries, and so does its unset. So the store indexes all that these entries *mention*. Other
+//! entries are few for each key, and are not indexed: a search returns all of them that have a fitting shape. The same
+//! happens to an entry for which the index has no room, so a full index costs only time.
+
+use super::siblings::Shape;
+use super::{LogId, LogKind, Store};
+use crate::bounded::EntrySlot;
+use crate::config::Limits;
+use crate::state::encoding::{Contribution, Elements, Removals};
+use crate::types::{MergeRule, NodeId};
+use crate::wire::{Draft, shared_hash};
+
+/// The index has room for one mention in this many bytes of `limits.state_bytes`. A removal or an element of seven
+/// bytes takes as many.
+const BYTES_PER_MENTION: usize = 16;
+
+/// Returns the capacity of the index.
+pub(super) const fn capacity(limits: &Limits) -> usize {
+    limits.state_bytes as usize / BYTES_PER_MENTION
+}
+
+/// Something that an entry of a shared key refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mention<'a> {
+    /// An element of a set that the entry has.
+    Element(&'a [u8]),
+    /// A log of which the entry lists a write as overwritten.
+    Target(LogId),
+    /// A log of which the entry removes an element.
+    Removal(LogId),
+}
+
+impl Mention<'_> {
+    fn hash(self, key_hash: NodeId) -> u64 {
+        let own = match self {
+            Self::Element(element) => shared_hash(element).as_u64(),
+            Self::Target(log) => log.owner.as_u64() ^ u64::from(log.generation),
+            Self::Removal(log) => !log.owner.as_u64() ^ u64::from(log.generation),
+        };
+        let mixed = (own ^ key_hash.as_u64() >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        mixed ^ mixed >> 32
+    }
+
+    /// Whether an entry of this shape can have such a mention.
+    fn fits(self, shape: Shape) -> bool {
+        match self {
+            Self::Element(_) => shape.rule == Some(MergeRule::Set),
+            Self::Target(_) => shape.has_stamps,
+            Self::Removal(_) => shape.has_removals,
+        }
+    }
+}
+
+/// Calls `visit` with all that a contribution mentions. Successive removals in the same log count once.
+fn for_each_mention(contribution: &Contribution<'_>, mut visit: impl FnMut(Mention<'_>)) {
+    contribution.named_stamps().for_each(|stamp| visit(Mention::Target(stamp.log())));
+    if contribution.head.rule == MergeRule::Set {
+        Elements::of(contribution.content).for_each(|(.., element)| visit(Mention::Element(element)));
+        let mut last = None;
+        let logs = Removals::of(contribution.content).map(|dot| dot.log());
+        logs.filter(|log| last.replace(*log) != Some(*log)).for_each(|log| visit(Mention::Removal(log)));
+    }
+}
+
+impl Store {
+    /// Returns the slots of the entries of a shared key that may have a mention. A slot may occur repeatedly.
+    pub fn mentioning<'a>(&'a self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = EntrySlot> + 'a {
+        // Most keys have no indexed entry, and should not load the memory of the index.
+        let has_any = self.siblings(key, move |shape| shape.is_indexed && mention.fits(shape)).next().is_some();
+        let indexed = has_any.then(|| self.mentions.get(mention.hash(shared_hash(key)))).into_iter().flatten();
+        let is_of_key = move |slot: &EntrySlot| {
+            self.touch(1);
+            self.records.siblings[slot.index()].shape.is_some()
+                && self.key(*slot) == key
+                && !self.is_in_hidden_log(*slot)
+        };
+        indexed
+            .filter(is_of_key)
+            .chain(self.contributions_with(key, move |shape| !shape.is_indexed && mention.fits(shape)))
+    }
+
+    /// Adds an entry of a shared key that has just been stored to the indexes of its key.
+    pub(super) fn index_contribution(&mut self, slot: EntrySlot, draft: &Draft<'_>, key_hash: NodeId) {
+        let contribution = if draft.nature.removed { None } else { Contribution::read(draft.value) };
+        let kind = self.log(self.get(slot).log()).id().kind();
+        let indexed = contribution.filter(|new| match kind {
+            LogKind::Values if new.head.rule != MergeRule::Set || new.head.absent => false,
+            LogKind::Totals if !new.has_stamps() => false,
+            // No mention takes fewer than nine bytes.
+            LogKind::Values | LogKind::Totals => draft.value.len() / 9 <= self.mentions.room(),
+            LogKind::Named | LogKind::Checkpoint => false,
+        });
+        if let Some(new) = &indexed {
+            for_each_mention(new, |mention| self.mentions.insert(mention.hash(key_hash), slot));
+        }
+        if kind != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
+            self.removals.insert(slot);
+        }
+        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), indexed.is_some()));
+    }
+
+    /// Takes an entry out of the indexes of its shared key, if it has one. The mentions of a damaged entry may stay.
+    pub(super) fn unindex_contribution(&mut self, slot: EntrySlot) {
+        let sibling = self.records.siblings[slot.index()];
+        let Some(shape) = sibling.shape else { return };
+        if let Some(old) = shape.is_indexed.then(|| Contribution::read(self.records.content(slot).2)).flatten() {
+            for_each_mention(&old, |mention| self.mentions.remove(mention.hash(sibling.key_hash()), slot));
+        }
+        self.remove_sibling(slot);
+    }
+}

@@ -1,0 +1,121 @@
+//! Counts the entries and bytes in the store, and checks the room for more.
+
+use super::{LogKind, Store};
+use crate::bounded::{EntrySlot, LogSlot};
+
+/// The reason why the store has no room for an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Full {
+    /// The maximum number of entries is held.
+    Entries,
+    /// There are not enough free bytes for the key and the value.
+    Bytes,
+}
+
+/// An amount of room in the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Used {
+    pub entries: usize,
+    pub bytes: usize,
+}
+
+impl Store {
+    /// Returns the number of entries held.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.held_count
+    }
+
+    /// Returns the room that counts against the limits for writes. That leaves out a checkpoint that is still arriving:
+    /// it will free more than it takes, and the store has a reserve for it.
+    #[must_use]
+    pub fn used_by_writes(&self) -> Used {
+        let arriving = self.arriving.map_or(Used::default(), |(_, used)| used);
+        Used { entries: self.held_count as usize - arriving.entries, bytes: self.bytes_used() - arriving.bytes }
+    }
+
+    /// Notes that the checkpoint in a log counts from now on.
+    pub fn note_installed(&mut self, log: LogSlot) {
+        self.arriving.take_if(|(arriving, _)| *arriving == log);
+    }
+
+    /// Adds the room of an entry to that of the arriving checkpoint, or subtracts it, if the entry belongs to it.
+    pub(super) fn count_arriving(&mut self, slot: EntrySlot, apply: fn(usize, usize) -> usize) {
+        if let Some((log, Used { entries, bytes })) = self.arriving.filter(|(log, _)| *log == self.get(slot).log()) {
+            self.arriving =
+                Some((log, Used { entries: apply(entries, 1), bytes: apply(bytes, self.stored_len(slot)) }));
+        }
+    }
+
+    /// Returns the number of keys and tombstones. A shared key counts once, however many writers it has.
+    #[must_use]
+    pub const fn key_count(&self) -> u32 {
+        self.held_count.saturating_sub(self.extra_count)
+    }
+
+    /// Whether any entry belongs to a shared key.
+    #[must_use]
+    pub const fn has_shared_keys(&self) -> bool {
+        self.shared_count > 0
+    }
+
+    /// Whether any entry outlives its owner.
+    #[must_use]
+    pub const fn has_durable_entries(&self) -> bool {
+        self.durable_count > 0
+    }
+
+    /// Returns by how much an entry raises `shared_count` and `extra_count`. An entry of a shared key is extra if
+    /// `is_other` accepts any entry of the same key.
+    pub(super) fn counts_of(&self, slot: EntrySlot, is_other: impl Fn(EntrySlot) -> bool) -> (u32, u32) {
+        let entry = self.get(slot);
+        if entry.is_shared() {
+            return (1, self.siblings(self.key(slot), |_| true).any(is_other).into());
+        }
+        let describes_log = self.log(entry.log()).id().kind() != LogKind::Named;
+        (describes_log.into(), describes_log.into())
+    }
+
+    /// Whether the maximum number of entries is held.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.held_count >= self.entries_max
+    }
+
+    /// Returns the number of entries that have not [settled](crate::state) yet.
+    #[must_use]
+    pub const fn settling_count(&self) -> u32 {
+        self.settling_count
+    }
+
+    /// Returns the number of bytes that all keys and values have together.
+    #[must_use]
+    pub const fn bytes_used(&self) -> usize {
+        self.records.arena.used()
+    }
+
+    /// Returns the number of bytes that further keys and values may have together.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub const fn bytes_left(&self, limits: &crate::config::Limits) -> usize {
+        super::sizes::arena_capacity(limits).saturating_sub(self.bytes_used())
+    }
+
+    /// Checks whether there is room for one more entry with `bytes` bytes of key and value.
+    pub fn check_room(&self, bytes: usize) -> Result<(), Full> {
+        self.check_room_replacing(0, 0, bytes)
+    }
+
+    /// Checks whether there is room for one more entry with `bytes` bytes of key and value, if `replaced` other entries
+    /// with `freed` bytes are removed before.
+    pub fn check_room_replacing(&self, replaced: u32, freed: usize, bytes: usize) -> Result<(), Full> {
+        let arena = &self.records.arena;
+        if self.held_count - replaced >= self.entries_max {
+            Err(Full::Entries)
+        } else if arena.has_room(freed, bytes) {
+            Ok(())
+        } else {
+            Err(Full::Bytes)
+        }
+    }
+}

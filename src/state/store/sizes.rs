@@ -1,0 +1,79 @@
+//! Derives the sizes of the store's tables from the limits.
+
+use super::Store;
+use crate::config::Limits;
+use crate::wire::{KEY_MAX, MAX_MAX_DATAGRAM};
+
+/// For each group of this many entries, there is one more slot for a replaced entry whose hash is still needed.
+const ENTRIES_PER_GHOST: usize = 32;
+
+/// The capacity of the store, as a multiple of the configured limits. A shared key has an entry for each writer, so its
+/// writes may exceed the limits by three eighths. Writers do not coordinate, so each side of a partition may use that
+/// much. The store has room for the writes of both sides, and for a checkpoint.
+const CAPACITY_FACTOR: usize = 3;
+
+/// Returns the maximum number of entries, without superseded ones.
+pub(super) const fn entries_max(limits: &Limits) -> usize {
+    CAPACITY_FACTOR * limits.state_keys as usize
+}
+
+/// Returns the number of slots for entries, including superseded ones.
+pub(super) const fn entry_slots(limits: &Limits) -> usize {
+    entries_max(limits) + entries_max(limits) / ENTRIES_PER_GHOST + 1
+}
+
+/// Returns the maximum number of bytes that all keys and values may have together.
+const fn bytes_max(limits: &Limits) -> usize {
+    CAPACITY_FACTOR * limits.state_bytes as usize
+}
+
+/// Other members may be configured to write longer entries than this node. The store accepts such an entry only if its
+/// length is at most the size of the store divided by this number.
+const LONG_ENTRY_PART: usize = 96;
+
+/// Returns the capacity of the arena for keys and values, in bytes. The arena adds spare room for five entries of
+/// maximum length. If that length is above this node's own limit, the capacity is reduced by the extra spare room, so
+/// that the allocation does not grow.
+pub(super) const fn arena_capacity(limits: &Limits) -> usize {
+    bytes_max(limits) - 5 * (Store::entry_len_max(limits) - KEY_MAX - limits.state_value as usize)
+}
+
+impl Store {
+    /// Returns the number of slots for entries, including superseded ones. Other tables that are indexed by these slots
+    /// have the same size.
+    #[must_use]
+    pub const fn entry_slots(limits: &Limits) -> usize {
+        entry_slots(limits)
+    }
+
+    /// Returns the number of slots for logs. They suffice for both sides of a partition.
+    #[must_use]
+    pub const fn log_slots(limits: &Limits) -> usize {
+        2 * Self::own_logs_max(limits)
+    }
+
+    /// Returns the number of logs from which on this node opens no more of its own. Each key can have another owner.
+    #[must_use]
+    pub const fn own_logs_max(limits: &Limits) -> usize {
+        let (owners, keys) = (limits.state_owners as usize, limits.state_keys as usize);
+        let of_keys = keys + keys / ENTRIES_PER_GHOST;
+        1 + if owners > of_keys { owners } else { of_keys }
+    }
+
+    /// Returns the maximum length of key and value of one entry together, in bytes. Other members may be configured to
+    /// write longer entries than this node. The store accepts these unless they take a large part of its room.
+    #[must_use]
+    pub const fn entry_len_max(limits: &Limits) -> usize {
+        let part = bytes_max(limits) / LONG_ENTRY_PART;
+        let others = if part < MAX_MAX_DATAGRAM { part } else { MAX_MAX_DATAGRAM };
+        let own = limits.state_value as usize;
+        KEY_MAX + if own > others { own } else { others }
+    }
+
+    /// Returns the maximum number of bytes that all keys and values have together.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub const fn bytes_max(limits: &Limits) -> usize {
+        bytes_max(limits)
+    }
+}
