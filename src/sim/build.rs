@@ -1,11 +1,16 @@
 //! The program that a host runs: how many event loops it has, which protocol versions it speaks, and whether it has a
-//! data folder and fast suspicion.
+//! data folder and fast suspicion, and how quickly it does long work.
 
 use std::sync::Arc;
 
 use crate::config::{FastParams, Params};
+use crate::node::Node;
+use crate::state::jobs::STEP;
 use crate::types::{LOOPS_MAX, Span};
 use crate::wire::NEWEST_PROTOCOL;
+
+/// The pause between two steps of a node that [works slowly](Build::with_step).
+const STEP_PAUSE: Span = Span::millis(1);
 
 /// The program that a host runs. The default is this build with one event loop and no data folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,11 +19,12 @@ pub struct Build {
     protocol: u8,
     folder: bool,
     fast_interval: Option<Span>,
+    step: Option<u32>,
 }
 
 impl Default for Build {
     fn default() -> Self {
-        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false, fast_interval: None }
+        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false, fast_interval: None, step: None }
     }
 }
 
@@ -51,6 +57,30 @@ impl Build {
         Self { fast_interval: interval.map(|interval| interval.max(Span::millis(1))), ..self }
     }
 
+    /// Lets the node do long work, such as a fold, in steps of this many entries, one step in each millisecond. So faults
+    /// meet that work halfway, even in a small store. With `None`, steps have their usual size and take no time.
+    #[must_use]
+    pub fn with_step(self, entries: Option<u32>) -> Self {
+        Self { step: entries.map(|entries| entries.max(1)), ..self }
+    }
+
+    /// Returns the value of [`Build::with_step`].
+    pub(super) const fn slow_step(self) -> Option<u32> {
+        self.step
+    }
+
+    /// Returns the budget of a step.
+    pub(super) fn step(self) -> u32 {
+        self.step.unwrap_or(STEP)
+    }
+
+    /// Sets the pace of a node's work.
+    pub(super) const fn pace(self, node: &mut Node) {
+        if let Some(step) = self.step {
+            node.set_pace(step, STEP_PAUSE);
+        }
+    }
+
     /// Returns the interval of fast suspicion, if this program adds it to the parameters of the node.
     #[must_use]
     pub const fn fast_interval(self) -> Option<Span> {
@@ -77,7 +107,7 @@ impl Build {
 
     /// Returns the parameters of the first event loop.
     pub(super) fn apply(self, params: &Arc<Params>) -> Arc<Params> {
-        if self.with_folder(false) == Self::default() {
+        if self.with_folder(false).with_step(None) == Self::default() {
             return Arc::clone(params);
         }
         let mut params = Params { newest_protocol: self.protocol, ..Params::clone(params) };

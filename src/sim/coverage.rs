@@ -26,6 +26,9 @@ pub struct Coverage {
 
 impl Observer for Coverage {
     fn crashed(&mut self, _at: Instant, _host: HostId, node: &Node) {
+        if let Some(job) = node.fold_job() {
+            self.count("crash_in_fold", job);
+        }
         self.add_node(node);
     }
 

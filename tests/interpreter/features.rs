@@ -98,11 +98,12 @@ impl Interpreter {
     }
 }
 
-/// Returns the program that the options `loops`, `protocol`, `folder` and `fast` describe.
+/// Returns the program that the options `loops`, `protocol`, `folder`, `fast` and `step` describe.
 pub fn build(words: &[&str]) -> Result<Build, String> {
     let option = |name| after(words, name).map(small_number).transpose();
     let build = Build::default().with_folder(words.contains(&"folder"));
     let build = build.with_fast_interval(after(words, "fast").map(span).transpose()?);
+    let build = build.with_step(after(words, "step").map(number).transpose()?);
     Ok(build.with_loops(option("loops")?.unwrap_or(1)).with_protocol(option("protocol")?.unwrap_or(build.protocol())))
 }
 

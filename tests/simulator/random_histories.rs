@@ -83,6 +83,7 @@ const EXERCISED: [(&str, &str); 64] = [
 const FEATURES: &[&str] = &[
     "all_fast",
     "some_fast",
+    "slow_steps",
     "no_zones",
     "one_zone",
     "small_zones",

@@ -77,6 +77,14 @@ impl Features {
         }
     }
 
+    /// Lets all hosts, some or none do their long work slowly.
+    pub(super) fn draw_steps(&mut self, rng: &mut Rng) {
+        let of_four = one_of(rng, &[0, 2, 4, 4]);
+        for build in &mut self.builds {
+            *build = build.with_step((rng.below(4) < of_four).then_some(one_of(rng, &[2, 8, 32])));
+        }
+    }
+
     /// Returns whether any host has fast suspicion.
     #[must_use]
     pub fn has_fast_suspicion(&self) -> bool {
@@ -140,6 +148,7 @@ impl Features {
             ("some_folders", self.has_folders() && lacks_folder),
             ("all_fast", self.has_fast_suspicion() && all_are_fast),
             ("some_fast", self.has_fast_suspicion() && !all_are_fast),
+            ("slow_steps", self.builds.iter().any(|build| build.slow_step().is_some())),
             ("crowded_stores", self.is_crowded),
             ("tiny_limits", self.has_tiny_limits),
             ("one_seed", self.seeds == Some(1)),

@@ -30,6 +30,8 @@ const FAST_FROM_SEED: u64 = 50;
 const ATTRIBUTES_SALT: u64 = 0x7669_6577;
 /// One in this many histories has that scene.
 const MISSED_WRITE_ONE_IN: u32 = 4;
+/// Gives the pace of long work random numbers of its own.
+const STEPS_SALT: u64 = 0x7374_6570;
 /// Gives read errors random numbers of their own.
 const READ_SALT: u64 = 0x7265_6164;
 /// One in this many restarts from a data folder meets a read error.
@@ -123,6 +125,7 @@ impl History {
         if !is_strict {
             history.draw_single_writes(&mut Rng::from_seed(seed ^ SINGLE_WRITES_SALT));
             history.draw_tiny_limits();
+            history.features.draw_steps(&mut Rng::from_seed(seed ^ STEPS_SALT << 32));
             history.draw_missed_write(Rng::from_seed(seed ^ ATTRIBUTES_SALT << 32));
             history.draw_read_errors(&mut Rng::from_seed(seed ^ READ_SALT << 32));
         }
@@ -173,6 +176,7 @@ impl History {
         // No member folds while an older one is up.
         features.builds.iter_mut().for_each(|build| *build = build.with_protocol(NEWEST_PROTOCOL));
         features.draw_folders(&mut rng);
+        features.draw_steps(&mut Rng::from_seed(seed ^ STEPS_SALT << 32));
         features.seeds = one_of(&mut rng, &[None, Some(1), Some(2)]);
         let mut scenes = Scenes::new(rng, &plan, &features);
         scenes.draw_small_sides();

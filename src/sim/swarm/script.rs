@@ -140,7 +140,11 @@ pub(super) fn build_options(build: Build) -> String {
         |name, of: fn(Build) -> u8| (of(build) != of(Build::default())).then(|| format!(" {name} {}", of(build)));
     let folder = build.has_folder().then(|| " folder".to_owned());
     let fast = build.fast_interval().map(|interval| format!(" fast {}", time(interval)));
-    [option("loops", Build::loops), option("protocol", Build::protocol), folder, fast].into_iter().flatten().collect()
+    let step = build.slow_step().map(|entries| format!(" step {entries}"));
+    [option("loops", Build::loops), option("protocol", Build::protocol), folder, fast, step]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Returns a list of numbers as a script writes it.

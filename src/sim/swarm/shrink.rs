@@ -19,6 +19,7 @@ type Change = fn(&mut History);
 /// The changes that simplify features, parameters and topology, in the order in which they are tried.
 const SIMPLIFICATIONS: &[Change] = &[
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_fast_interval(None)),
+    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_step(None)),
     |history| history.features.encrypted = false,
     |history| history.features.fence = None,
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),

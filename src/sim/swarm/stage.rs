@@ -56,7 +56,8 @@ impl Stage {
     /// Creates an empty world with these checks. All randomness comes from `seed`.
     #[must_use]
     pub fn new(seed: u64, checks: Checks) -> Self {
-        let world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
+        let mut world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
+        world.checks_work = true;
         #[cfg(feature = "net")]
         let world = world.with_views();
         Self { world, promises: None, streams: Vec::new(), quiz: None, asked_version: 0 }

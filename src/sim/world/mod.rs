@@ -11,6 +11,7 @@ mod running;
 pub(crate) mod shortage;
 mod storage;
 mod transit;
+mod work;
 
 use core::net::SocketAddr;
 use std::collections::VecDeque;
@@ -99,6 +100,8 @@ pub struct World<O: ?Sized = ()> {
     /// Whether the nodes that start get views. This needs an observer that follows the changes of members.
     #[cfg(feature = "net")]
     pub(super) builds_views: bool,
+    /// Whether a call that touches too many entries is an error.
+    pub(super) checks_work: bool,
     /// The observer, which is called for everything that happens in the world.
     // The last field, because only this one may be of a type whose size is not known.
     pub observer: O,
@@ -140,6 +143,7 @@ impl<O: Observer> World<O> {
             trace: Xxh3::new(),
             #[cfg(feature = "net")]
             builds_views: false,
+            checks_work: false,
             transmit_buf: vec![0; MAX_MAX_DATAGRAM].into_boxed_slice(),
         }
     }

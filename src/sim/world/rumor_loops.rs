@@ -86,7 +86,7 @@ impl World<dyn AnyObserver + '_> {
             self.receive_in_loops(id, (first, others), local, (from, bytes));
             return Ok(());
         }
-        let result = self.observe_call(id, || first.handle_input(local, input));
+        let result = self.observe_input(id, first, local, input);
         self.take_output_of(id, 0, (first, others), local);
         for index in 1..=others.nodes.len() {
             let node = &mut others.nodes[index - 1];

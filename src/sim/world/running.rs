@@ -14,8 +14,8 @@ use crate::sim::{Build, FolderEvent, HostId, Latency, Observer, Spec, Written};
 use crate::types::{BootId, ConfigError, Instant, Refusal, Span};
 
 /// The world panics if it calls one node this many times for a timer at the same virtual instant. Such a node asks for
-/// the next call again and again without letting time pass.
-const TICKS_PER_INSTANT_MAX: u32 = 1_000;
+/// the next call again and again without letting time pass. A fold of 100,000 keys takes some thousand steps.
+const TICKS_PER_INSTANT_MAX: u32 = 100_000;
 /// The world panics if a node sends this many datagrams after a single input, because the node would probably never
 /// stop.
 const TRANSMITS_PER_INPUT_MAX: u32 = 100_000;
@@ -71,6 +71,7 @@ impl World<dyn AnyObserver + '_> {
         let (local, loops) = (host.clock_time(self.now), host.build.loops());
         let mut node = host.spec.create_node(host.build.apply(&host.spec.params), addr, boot, node_seed, local)?;
         let build = host.build;
+        build.pace(&mut node);
         if build.has_folder() {
             self.open_folder(id, &mut node, local);
         }
@@ -138,7 +139,7 @@ impl World<dyn AnyObserver + '_> {
             self.hosts[at].rumor_loops = Some(others);
             result
         } else {
-            let result = self.observe_call(id, || node.handle_input(local, input));
+            let result = self.observe_input(id, &mut node, local, input);
             self.take_output(id, &mut node, local);
             result
         };
@@ -177,8 +178,11 @@ impl World<dyn AnyObserver + '_> {
         let mut buf = core::mem::take(&mut self.transmit_buf);
         let mut transmits = 0;
         let blocked = self.hosts[at].process == Process::Blocked;
-        while let Some(transmit) =
-            (!blocked).then(|| self.observe_call(id, || node.poll_transmit(local, &mut buf))).flatten()
+        while let Some(transmit) = (!blocked)
+            .then(|| {
+                self.observe_work(id, node, node.params().max_datagram, |node| node.poll_transmit(local, &mut buf))
+            })
+            .flatten()
         {
             self.send(id, transmit.to, &buf[..transmit.len]);
             transmits += 1;

@@ -213,7 +213,9 @@ impl World<dyn AnyObserver + '_> {
         let host = &mut self.hosts[id.index()];
         host.storage.least_offset_s = host.storage.least_offset_s.min(host.wall_offset_s);
         let (mut takes_all, mut delay) = (is_last_snapshot, APPEND);
-        while let Some(part) = self.observe_call(id, || node.poll_snapshot(local, wall_ms, &mut buf)) {
+        while let Some(part) =
+            self.observe_work(id, node, PART_LEN, |node| node.poll_snapshot(local, wall_ms, &mut buf))
+        {
             if part.is_first {
                 self.observer.folder(self.now, id, FolderEvent::SnapshotBegun);
             }
