@@ -14,6 +14,7 @@ mod gone;
 mod join;
 mod lives;
 mod long;
+mod long_work;
 mod merge;
 mod modes;
 mod ready;

@@ -1,0 +1,197 @@
+//! A few bare nodes on a network in memory. A [`Meter`] sees each call of the first ones.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use bruit::{BootId, Class, Config, Identity, Instant, Limits, Node, Params, Rng, SharedOp, SharedWrite, Span, Write};
+
+/// The number of nodes whose calls are measured.
+const MEASURED: usize = 4;
+/// A node gets at most this many ticks in a millisecond, as if each took 100 µs.
+const TICKS_PER_MS: usize = 10;
+/// The length of the buffer for the parts of a snapshot.
+const PART_LEN: usize = 4_096;
+const WALL_MS: u64 = 1_800_000_000_000;
+
+/// Measures calls.
+pub trait Meter {
+    /// Runs `call`, and returns its cost.
+    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64;
+}
+
+/// One call of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Call {
+    pub phase: &'static str,
+    pub method: &'static str,
+    pub cost: u64,
+}
+
+/// The nodes, the datagrams on their way, and the calls so far.
+pub struct Network<'a> {
+    meter: &'a mut dyn Meter,
+    params: Params,
+    nodes: Vec<Option<Node>>,
+    now: Instant,
+    /// The datagrams that arrive in the next millisecond, each with its sender and its receiver.
+    datagrams: VecDeque<(usize, usize, Vec<u8>)>,
+    rng: Rng,
+    /// The nodes below this number are cut off from the others.
+    pub cut: usize,
+    pub loss_percent: u32,
+    /// The name under which the next calls are recorded.
+    pub phase: &'static str,
+    pub calls: Vec<Call>,
+    pub refused: u64,
+}
+
+fn addr_of(number: usize) -> SocketAddr {
+    SocketAddr::from(([10, 0, (number >> 8) as u8, number as u8], 4100))
+}
+
+fn number_of(addr: SocketAddr) -> usize {
+    let SocketAddr::V4(addr) = addr else { unreachable!("all nodes have IPv4 addresses") };
+    addr.ip().to_bits() as usize & 0xffff
+}
+
+impl<'a> Network<'a> {
+    /// Starts a cluster. Its nodes watch all keys and write snapshots.
+    pub fn new(meter: &'a mut dyn Meter, count: usize, config: &Config, limits: &Limits) -> Self {
+        let mut network = Self {
+            meter,
+            params: Params::new(config, limits).expect("valid limits"),
+            nodes: (0..count).map(|_| None).collect(),
+            now: Instant::ZERO,
+            datagrams: VecDeque::new(),
+            rng: Rng::from_seed(1),
+            cut: 0,
+            loss_percent: 0,
+            phase: "joining",
+            calls: Vec::new(),
+            refused: 0,
+        };
+        for number in 0..count {
+            network.start(number);
+            network.run(2);
+        }
+        network.run(8_000);
+        network
+    }
+
+    pub fn node(&self, number: usize) -> &Node {
+        self.nodes[number].as_ref().expect("it runs")
+    }
+
+    /// Starts a node without keys, in place of the one with this number.
+    pub fn start(&mut self, number: usize) {
+        let (name, boot) = (format!("n{number}").parse().expect("a name"), BootId::from_u64(self.rng.next_u64()));
+        let identity = Identity { name, cluster: "long", addr: addr_of(number), boot, zone: "", tags: &[] };
+        let mut node = Node::new(self.params.clone(), &identity, self.rng.next_u64(), self.now).expect("valid");
+        node.watch_prefix(self.now, b"").expect("the first watch");
+        if number < MEASURED {
+            node.keep_snapshots();
+        }
+        self.nodes[number] = Some(node);
+        let seeds = if number == 0 { Vec::new() } else { vec![addr_of(0)] };
+        self.command(number, "join", |node, now| node.join(now, &seeds)).expect("it is idle");
+    }
+
+    /// Calls a method of a node, and then takes its output.
+    pub fn command<T>(&mut self, number: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
+        let result = self.call(number, method, call);
+        let mut buf = [0; 1_500];
+        while let Some(sent) = self.call(number, "poll_transmit", |node, now| node.poll_transmit(now, &mut buf)) {
+            let to = number_of(sent.to);
+            if (number < self.cut) == (to < self.cut) && self.rng.below(100) >= self.loss_percent {
+                self.datagrams.push_back((number, to, buf[..sent.len].to_vec()));
+            }
+        }
+        let node = self.nodes[number].as_mut().expect("it runs");
+        while node.poll_event().is_some() || node.poll_notice().is_some() {}
+        result
+    }
+
+    fn call<T>(&mut self, number: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
+        let (node, now) = (self.nodes[number].as_mut().expect("it runs"), self.now);
+        if number >= MEASURED {
+            return call(node, now);
+        }
+        let (mut call, mut result) = (Some(call), None);
+        let cost = self.meter.measure(node, &mut |node| result = call.take().map(|call| call(node, now)));
+        self.calls.push(Call { phase: self.phase, method, cost });
+        result.expect("the meter makes the call")
+    }
+
+    /// Lets time pass.
+    pub fn run(&mut self, millis: u64) {
+        for _ in 0..millis {
+            self.now = self.now + Span::millis(1);
+            for (from, to, bytes) in std::mem::take(&mut self.datagrams) {
+                if self.nodes[to].is_some() {
+                    self.command(to, "receive", |node, now| node.receive(now, addr_of(from), &bytes));
+                }
+            }
+            for number in 0..self.nodes.len() {
+                self.run_timers(number);
+            }
+        }
+    }
+
+    fn run_timers(&mut self, number: usize) {
+        for _ in 0..TICKS_PER_MS {
+            let Some(node) = &self.nodes[number] else { return };
+            let [ticks, stores] =
+                [node.poll_timeout(), node.snapshot_due()].map(|due| due.is_some_and(|at| at <= self.now));
+            if !ticks && !stores {
+                return;
+            }
+            if ticks {
+                self.command(number, "tick", Node::tick);
+            }
+            let (wall_ms, mut buf) = (self.wall_ms(), [0; PART_LEN]);
+            let part = stores
+                .then(|| self.call(number, "poll_snapshot", |node, now| node.poll_snapshot(now, wall_ms, &mut buf)));
+            if part.flatten().is_some_and(|part| part.is_last) {
+                self.command(number, "snapshot_stored", Node::snapshot_stored);
+            }
+        }
+    }
+
+    fn wall_ms(&self) -> u64 {
+        WALL_MS + self.now.as_nanos() / 1_000_000
+    }
+
+    /// Writes a shared key.
+    pub fn share(&mut self, number: usize, key: &str, op: SharedOp<'_>) {
+        let write = SharedWrite { key: key.as_bytes(), op, rule: None, class: Class::Normal, wall_ms: self.wall_ms() };
+        self.refused +=
+            u64::from(self.command(number, "write_shared", |node, now| node.write_shared(now, write)).is_err());
+    }
+
+    /// Writes or removes an ephemeral attribute.
+    pub fn write(&mut self, number: usize, key: &str, value: Option<&[u8]>, ttl: Option<Span>) {
+        let write = Write { key: key.as_bytes(), value, class: Class::Normal, durable: false, ttl };
+        self.refused += u64::from(self.command(number, "write", |node, now| node.write(now, write)).is_err());
+    }
+
+    /// Lets a node hand its keys over and leave, and starts another one under its name.
+    pub fn replace(&mut self, number: usize) {
+        self.command(number, "hand_over", |node, now| node.hand_over(now, Span::secs(1)));
+        self.run(1_000);
+        self.command(number, "leave", Node::leave).expect("it is a member");
+        self.run(2_000);
+        self.start(number);
+        self.run(6_000);
+    }
+
+    /// Lets time pass until all nodes have the same keys. Panics if that takes five minutes.
+    pub fn agree(&mut self) {
+        self.run(3_000);
+        let has_agreed = (0..3_000).any(|_| {
+            self.run(100);
+            let first = self.node(0).state_root();
+            self.nodes.iter().flatten().all(|node| node.state_root() == first && node.is_ready())
+        });
+        assert!(has_agreed, "the nodes do not agree after \"{}\"", self.phase);
+    }
+}
