@@ -1,11 +1,12 @@
 //! Protects an event loop from the delays of a busy host, by a real-time priority and by locked memory.
 
+use core::time::Duration;
 use std::io;
-use std::sync::mpsc::sync_channel;
 use std::thread::{self, JoinHandle};
 
 use crate::net::error::{StartError, os};
 use crate::net::system;
+use crate::net::wakeups::mailbox::from_loop;
 use crate::types::in_range;
 
 const FOR_PRIORITY: &str = "grant CAP_SYS_NICE or raise RLIMIT_RTPRIO (`ulimit -r`; with systemd, LimitRTPRIO= and \
@@ -53,16 +54,16 @@ impl Scheduling {
     /// If there is no new thread, or the system refuses a setting. After a refusal `work` runs all the same, so that an
     /// event loop can end in good order when its handle is dropped.
     pub fn spawn(self, name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, StartError> {
-        let (report, applied) = (self != Self::default()).then(|| sync_channel(1)).unzip();
+        let (report, applied) = (self != Self::default()).then(|| from_loop(1)).unzip();
         let run = move || {
             if let Some(report) = report {
-                let _caller_waits = report.send(self.apply());
+                report.put(self.apply());
             }
             work();
         };
         let thread = thread::Builder::new().name(name.to_owned());
         let thread = thread.spawn(run).map_err(os("starting the thread of the loop"))?;
-        applied.and_then(|applied| applied.recv().ok()).unwrap_or(Ok(())).map(|()| thread)
+        applied.and_then(|applied| applied.sleep_for(Duration::MAX).ok()).unwrap_or(Ok(())).map(|()| thread)
     }
 
     /// Applies the settings to the calling thread. Locking takes long, so it comes before the priority.

@@ -4,6 +4,7 @@
 mod calls;
 mod excuses;
 mod imports;
+mod locks;
 mod markdown;
 mod mutations;
 #[path = "../common/not_run.rs"]

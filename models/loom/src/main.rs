@@ -1,14 +1,13 @@
 //! Checks the lock-free code of `bruit` and `bruit-tokio` with loom, which runs each model under all interleavings of
 //! its threads, within a bound on preemptions.
 //!
-//! This crate compiles the real source files. It replaces only what they import: atomics, channels, the selector, the
+//! This crate compiles the real source files. It replaces only what they import: atomics, parking, the selector, the
 //! pipe and the reactor of tokio. A lost wake-up shows as a deadlock. An argument selects models by a part of their name.
 
 #![allow(dead_code, reason = "the models call only a part of the included files")]
 
 // The included files find the stand-ins under the names of the real crates.
 extern crate self as bruit;
-extern crate self as crossbeam_channel;
 extern crate self as mio;
 extern crate self as tokio;
 
@@ -22,7 +21,6 @@ mod stand_ins;
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use stand_ins::channel::{Receiver, Sender, TryRecvError, bounded};
 use stand_ins::selector::{Registry, Token, Waker};
 
 /// A rumor is only its number here.

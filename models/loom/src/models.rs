@@ -14,7 +14,10 @@ use crate::net::lock_free::payloads::Payloads;
 use crate::net::lock_free::queue::Queue;
 use crate::net::lock_free::ring::{Cursor, Ring};
 use crate::net::lock_free::{atomic, seqlock};
+use crate::net::wakeups::doorbell::{Doorbell, Source, sleep_until};
+use crate::net::wakeups::latch::Latch;
 use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
+use crate::net::wakeups::mailbox::{Mailbox, NoItem, from_loop, sleep_for_item};
 use crate::net::{Handle, deliveries};
 use crate::pipe::Pipe;
 use crate::{Registry, Token};
@@ -37,7 +40,13 @@ models! {
     doorbell_wakes_a_reader_for_each_delivery: 4,
     doorbell_wakes_both_readers: 3,
     doorbell_wakes_all_readers_at_the_end: 3,
-    doorbell_wakes_a_waiter: 4,
+    doorbell_wakes_a_waiter_and_a_reader: 3,
+    doorbell_wakes_a_thread_in_a_further_seat: 3,
+    mailbox_gives_each_item_to_one_reader: 3,
+    mailbox_wakes_a_reader_for_two_loops: 3,
+    mailbox_ends_after_its_last_item: 3,
+    mailbox_passes_an_unused_wake_up_on: 3,
+    latch_wakes_all_threads: 3,
     paused_reread_is_resumed: 4,
     pipe_wakes_a_future_for_each_item: 4,
     pipe_wakes_a_future_at_the_end: 4,
@@ -198,7 +207,7 @@ fn doorbell_wakes_a_reader_for_each_delivery() {
     assert_eq!(reader.join().unwrap(), [Some(1), Some(2)]);
 }
 
-/// One token announces both deliveries, so the first reader has to put it back for the second.
+/// One notification announces both deliveries, so the first reader has to wake the second.
 fn doorbell_wakes_both_readers() {
     let (mut writer, reader) = deliveries::new(12);
     let reader = Arc::new(reader);
@@ -221,19 +230,93 @@ fn doorbell_wakes_all_readers_at_the_end() {
     assert_eq!(read, [None, Some(1)]);
 }
 
-/// Waits as `Waiter::wait` does, while the doorbell still has the token of a delivery that was read.
-fn doorbell_wakes_a_waiter() {
-    let (mut writer, reader) = deliveries::new(2);
-    deliver(&mut writer, 1);
-    assert_eq!(reader.try_read(&mut Vec::new()), Ok(1));
-    let waiter = thread::spawn(move || {
-        while !reader.is_ready_else_clear_doorbell() {
-            reader.doorbell().ready();
-        }
-        reader.try_read(&mut Vec::new())
-    });
+/// A thread that waits as `Waiter::wait` does takes nothing, so it has to wake the reader.
+fn doorbell_wakes_a_waiter_and_a_reader() {
+    let (mut writer, reader) = deliveries::new(12);
+    let reader = Arc::new(reader);
+    let waiter = spawn(&reader, |reader| sleep_until([reader], Duration::MAX, || reader.is_ready().then_some(())));
+    let reader = spawn(&reader, next);
+    assert_eq!(writer.rumor(&1, Some(&[])), 0);
     deliver(&mut writer, 2);
-    assert_eq!(waiter.join().unwrap(), Ok(2));
+    assert_eq!((waiter.join().unwrap(), reader.join().unwrap()), (Some(()), Some(1)));
+}
+
+/// The thread takes more seats than a doorbell has at first, and the notifications use up all but the last.
+fn doorbell_wakes_a_thread_in_a_further_seat() {
+    struct Last(Doorbell, AtomicU64);
+
+    impl Source for Last {
+        fn doorbell(&self) -> &Doorbell {
+            &self.0
+        }
+
+        fn is_ready(&self) -> bool {
+            self.1.load(Relaxed) == 1
+        }
+    }
+    let last = Arc::new(Last(Doorbell::default(), AtomicU64::new(0)));
+    let sleeper = spawn(&last, |last| {
+        let others: [&dyn Source; 4] = [last; 4];
+        let mut inner = || {
+            (0..4).for_each(|_| last.0.notify());
+            sleep_until([last], Duration::MAX, || last.is_ready().then_some(()))
+        };
+        sleep_until(others, Duration::MAX, &mut inner)
+    });
+    last.1.store(1, Relaxed);
+    last.0.notify();
+    assert_eq!(sleeper.join().unwrap(), Some(()));
+}
+
+fn take(mailbox: &Mailbox<u8>) -> Result<u8, NoItem> {
+    mailbox.sleep_for(Duration::MAX)
+}
+
+/// The mailbox has one slot, so the loop may find it full while a reader is in the middle of it.
+fn mailbox_gives_each_item_to_one_reader() {
+    let mailbox = Arc::new(Mailbox::new(1));
+    let readers = [spawn(&mailbox, Mailbox::try_take), spawn(&mailbox, Mailbox::try_take)];
+    let put: Vec<u8> = (1..=2).filter(|item| mailbox.put(*item)).collect();
+    let mut taken: Vec<u8> = readers.into_iter().filter_map(|reader| reader.join().unwrap().ok()).collect();
+    taken.extend(mailbox.try_take());
+    taken.sort_unstable();
+    assert_eq!(taken, put);
+}
+
+/// The item of one loop may wait behind the slot that the other one is filling.
+fn mailbox_wakes_a_reader_for_two_loops() {
+    let mailbox = Arc::new(Mailbox::new(2));
+    let loops = [1, 2].map(|item| spawn(&mailbox, move |mailbox| assert!(mailbox.put(item))));
+    assert_eq!(take(&mailbox).unwrap() + take(&mailbox).unwrap(), 3);
+    loops.into_iter().for_each(|one| one.join().unwrap());
+}
+
+fn mailbox_ends_after_its_last_item() {
+    let (sender, mailbox) = from_loop(1);
+    let readers = [spawn(&mailbox, take), spawn(&mailbox, take)];
+    assert!(sender.put(1));
+    drop(sender);
+    let taken = readers.map(|reader| reader.join().unwrap());
+    assert!(taken.contains(&Ok(1)) && taken.contains(&Err(NoItem::Ended)));
+}
+
+/// A thread that sleeps at two mailboxes, as in `Handle::next`, may be woken by the second and take from the first.
+fn mailbox_passes_an_unused_wake_up_on() {
+    let both = Arc::new([Mailbox::new(1), Mailbox::new(1)]);
+    let readers = [
+        spawn(&both, |[first, second]| sleep_for_item([first, second], Duration::MAX, || first.try_take())),
+        spawn(&both, |[_, second]| take(second)),
+    ];
+    assert!(both[0].put(1) && both[1].put(2));
+    assert_eq!(readers.map(|reader| reader.join().unwrap()), [Ok(1), Ok(2)]);
+}
+
+fn latch_wakes_all_threads() {
+    let shared = Arc::new((Latch::default(), AtomicU64::new(0)));
+    let waits = |(latch, effect): &(Latch, AtomicU64)| latch.wait(Duration::MAX) && effect.load(Relaxed) == 1;
+    let threads = [spawn(&shared, waits), spawn(&shared, waits)];
+    shared.0.set_with(|| shared.1.store(1, Relaxed));
+    assert!(threads.into_iter().all(|thread| thread.join().unwrap()));
 }
 
 /// The event loop goes on with a reread, or the reader that makes room wakes it.

@@ -17,20 +17,17 @@ pub(crate) mod lock_free {
 #[path = "../../../src/net/wakeups"]
 pub(crate) mod wakeups {
     pub(crate) mod doorbell;
+    pub(crate) mod latch;
     pub(crate) mod loop_waker;
+    pub(crate) mod mailbox;
     pub(crate) mod readiness;
 
-    /// Spinning only repeats a read, so a reader tries once and then sleeps, without a timeout.
+    /// Spinning only repeats a read, so a reader tries once and then sleeps.
     pub(crate) mod reader_backoff {
         pub(crate) use self::spin as spin_and_always_yield;
 
         pub(crate) fn spin<T>(take: impl FnOnce() -> T) -> T {
             take()
-        }
-
-        pub(crate) fn sleep_for(channel: &crate::Receiver<()>, _: std::time::Duration) -> Result<(), ()> {
-            channel.recv();
-            Ok(())
         }
     }
 }
@@ -52,7 +49,7 @@ pub(crate) mod deliveries {
     use super::wakeups::doorbell::Doorbell;
 
     pub(crate) fn new(capacity: usize) -> (writer::Deliveries, reader::Reader) {
-        let (queue, doorbell) = (Arc::new(queue::Queue::new(capacity, 0)), Doorbell::new());
+        let (queue, doorbell) = (Arc::new(queue::Queue::new(capacity, 0)), Arc::new(Doorbell::default()));
         (writer::Deliveries::new(Arc::clone(&queue), doorbell.clone()), reader::Reader::new([queue].into(), doorbell))
     }
 

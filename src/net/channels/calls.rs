@@ -7,12 +7,12 @@
 use core::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crossbeam_channel::{Receiver, Sender};
-
 use super::deliveries::Reread;
+use super::lent::Lent;
 use super::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
+use crate::net::wakeups::mailbox::Mailbox;
 use crate::node::{Input, Node};
 use crate::types::{Instant, Refusal};
 
@@ -56,7 +56,7 @@ impl<F: Work<R>, R: Send> AnyJob for Job<F, R> {
 
 /// A job on its way through the event loop.
 pub(crate) struct Call<J: ?Sized = dyn AnyJob> {
-    answered: Sender<()>,
+    answered: Mailbox<()>,
     /// The caller locks this only after the answer, so the event loop never waits for it.
     job: Mutex<J>,
 }
@@ -69,8 +69,7 @@ impl Call {
 
     /// Lets the caller take the result.
     pub(crate) fn answer(&self) {
-        // The channel has room for its only message. So this fails only if the caller has stopped waiting.
-        let _ = self.answered.try_send(());
+        self.answered.put(());
     }
 }
 
@@ -84,15 +83,12 @@ fn locked<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The calls that the event loop still had when their callers returned. Only callers take the lock.
-type Lent = Arc<Mutex<Vec<Arc<Call>>>>;
-
 /// The callers' end of a queue of calls.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     shared: Arc<Shared>,
     calls: Arc<Queue<Arc<Call>>>,
-    lent: Lent,
+    lent: Lent<Call>,
 }
 
 /// The event loop's end of a queue of calls.
@@ -100,28 +96,28 @@ pub(crate) struct Caller {
 pub(crate) struct CallQueue {
     pub waiting: Outlet<Arc<Call>>,
     /// Keeps the calls alive after the last caller is gone.
-    _lent: Lent,
+    _lent: Lent<Call>,
 }
 
 /// Allocates a queue in which `capacity` calls can wait.
 pub(crate) fn queue(shared: &Arc<Shared>, capacity: usize) -> (Caller, CallQueue) {
     let (calls, waiting) = to_loop(capacity);
     let lent = Lent::default();
-    (Caller { shared: Arc::clone(shared), calls, lent: Arc::clone(&lent) }, CallQueue { waiting, _lent: lent })
+    (Caller { shared: Arc::clone(shared), calls, lent: lent.clone() }, CallQueue { waiting, _lent: lent })
 }
 
 impl Caller {
     /// Runs `work` in the event loop, and returns its result. After [`CommandError::NoAnswer`] it may still run.
     pub(crate) fn call<R: Send + 'static>(&self, work: impl Work<R>) -> Result<R, CommandError> {
-        let (answered, answer) = crossbeam_channel::bounded(1);
-        let call = Arc::new(Call { answered, job: Mutex::new(Job { work: Some(work), result: None }) });
-        let result = self.send_and_wait(&(Arc::clone(&call) as _), &answer).map(|()| {
+        let job = Mutex::new(Job { work: Some(work), result: None });
+        let call = Arc::new(Call { answered: Mailbox::new(1), job });
+        let result = self.send_and_wait(&(Arc::clone(&call) as _)).map(|()| {
             let mut job = locked(&call.job);
             // Drop the captures at once, since they may be encryption keys.
             job.work = None;
             job.result.take().expect("a call runs before it is answered")
         });
-        self.free_when_returned(call);
+        self.lent.free_when_returned(call);
         result
     }
 
@@ -130,15 +126,8 @@ impl Caller {
         self.call(work)?.map_err(CommandError::Refused)
     }
 
-    fn send_and_wait(&self, call: &Arc<Call>, answer: &Receiver<()>) -> Result<(), CommandError> {
+    fn send_and_wait(&self, call: &Arc<Call>) -> Result<(), CommandError> {
         self.shared.send(&self.calls, call)?;
-        self.shared.receive(answer)
-    }
-
-    /// Frees this call and earlier ones, except those that the event loop still has.
-    fn free_when_returned(&self, call: Arc<Call>) {
-        let mut lent = locked(&self.lent);
-        lent.push(call);
-        lent.retain(|call| Arc::strong_count(call) > 1);
+        self.shared.receive(&call.answered)
     }
 }

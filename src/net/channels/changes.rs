@@ -1,8 +1,7 @@
 //! The queue for changes of watched keys. It is apart from the events, so that a flood of changes displaces none.
 
-use crossbeam_channel::{Receiver, Sender};
-
 use crate::net::values::keys::Change;
+use crate::net::wakeups::mailbox::{Receiver, Sender, from_loop};
 
 /// The event loop's end of the queue.
 #[derive(Debug)]
@@ -14,7 +13,7 @@ pub(crate) struct ChangeWriter {
 
 /// Allocates a queue with room for `capacity` changes.
 pub(crate) fn queue(capacity: usize) -> (ChangeWriter, Receiver<Change>) {
-    let (changes, reader) = crossbeam_channel::bounded(capacity);
+    let (changes, reader) = from_loop(capacity);
     (ChangeWriter { changes, lost: 0 }, reader)
 }
 
@@ -23,7 +22,7 @@ impl ChangeWriter {
     /// marker with the number of lost changes comes before the next change. Returns the number of changes lost.
     pub(crate) fn queue_change(&mut self, change: Change) -> u64 {
         let lost = if let Change::Resync { lost } = change { lost } else { 1 };
-        if self.report_lost_items() && self.changes.try_send(change).is_ok() {
+        if self.report_lost_items() && self.changes.put(change) {
             return 0;
         }
         self.lost += lost;
@@ -38,7 +37,7 @@ impl ChangeWriter {
     /// If the reader has lost changes of watched keys, queues a marker with their number. Returns `false` if the queue
     /// has no room for the marker yet.
     pub(crate) fn report_lost_items(&mut self) -> bool {
-        if self.lost > 0 && self.changes.try_send(Change::Resync { lost: self.lost }).is_ok() {
+        if self.lost > 0 && self.changes.put(Change::Resync { lost: self.lost }) {
             self.lost = 0;
         }
         self.lost == 0

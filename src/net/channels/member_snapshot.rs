@@ -15,7 +15,7 @@
 
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use core::sync::atomic::AtomicU64;
-use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::Ordering::{Acquire, Relaxed};
 use core::time::Duration;
 
 use crate::config::{Limits, PROFILE_BYTES_MAX};
@@ -135,13 +135,14 @@ impl Snapshot {
     }
 
     /// Calls `visit` with each slot that has changed since the last call for the same copy: its number, and the member
-    /// that it holds now, with the high half of the member's packet counter.
+    /// that it holds now, with the high half of the member's packet counter. A slot that is being written is left for
+    /// the next call, so this never waits.
     pub(crate) fn visit_changed(
         &self,
         copy: &mut Copied,
         mut visit: impl FnMut(usize, Option<(&MemberView<'_>, u32)>),
     ) {
-        let version = self.version.load(Relaxed);
+        let version = self.version.load(Acquire);
         if version == copy.version {
             return;
         }
@@ -152,7 +153,7 @@ impl Snapshot {
             if version.load(Relaxed) == *copied {
                 continue;
             }
-            let read = seqlock::read(version, || {
+            let read = seqlock::try_read(version, || {
                 self.load(at, words, &mut record);
                 version.load(Relaxed)
             });

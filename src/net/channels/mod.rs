@@ -8,8 +8,8 @@
 //! | event loop to a second reader, which allocates the queues | `tap` | |
 //! | between the event loops of a node | `loop_group` | `counter_lead` |
 //!
-//! `shared` holds the shared memory of one node together, and `ending` tracks the nodes of the process that are
-//! stopping.
+//! `shared` holds the shared memory of one node together, `lent` frees the memory of requests outside of the loop, and
+//! `ending` tracks the nodes of the process that are stopping.
 
 pub(crate) mod advertised;
 pub(crate) mod calls;
@@ -19,6 +19,7 @@ pub(crate) mod counter_lead;
 pub(crate) mod deliveries;
 pub(crate) mod departure;
 pub(crate) mod ending;
+pub(crate) mod lent;
 pub(crate) mod loop_group;
 pub(crate) mod member_snapshot;
 pub(crate) mod publications;

@@ -3,12 +3,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crossbeam_channel::Sender;
-
+use super::lent::Lent;
 use crate::net::error::CommandError;
 use crate::net::lock_free::payloads::Payloads;
 use crate::net::lock_free::queue::{Outlet, Queue, Rejected, to_loop};
 use crate::net::wakeups::loop_waker::WakeFlag;
+use crate::net::wakeups::mailbox::Mailbox;
 use crate::rumors::Publication;
 use crate::types::{Class, Refusal, RumorId, Topic};
 
@@ -16,12 +16,12 @@ use crate::types::{Class, Refusal, RumorId, Topic};
 pub(crate) const PUBLICATIONS_PER_ROUND: usize = 256;
 
 /// The way back to a publisher that waits for its answer.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Reply {
-    pub answers: Sender<Result<RumorId, Refusal>>,
+    pub answers: Mailbox<Result<RumorId, Refusal>>,
     /// Shared by publications that must not overtake each other. Once the node has had no room for one of them, it has
     /// that refusal, and the later ones get it too.
-    pub halt: Option<Arc<OnceLock<Refusal>>>,
+    pub halt: Option<OnceLock<Refusal>>,
 }
 
 #[derive(Debug)]
@@ -29,7 +29,7 @@ struct Queued {
     topic: Topic,
     class: Class,
     len: usize,
-    reply: Option<Reply>,
+    reply: Option<Arc<Reply>>,
 }
 
 /// The memory through which handles pass rumors to the event loop for publication.
@@ -37,6 +37,7 @@ struct Queued {
 struct Common {
     payloads: Payloads,
     woken: WakeFlag,
+    lent: Lent<Reply>,
 }
 
 /// The handles' side of the queue of rumors to publish.
@@ -57,7 +58,8 @@ pub(crate) struct Publications {
 
 /// Makes a queue for `slots` publications, with payloads of at most `len_max` bytes.
 pub(crate) fn publications(slots: usize, len_max: usize) -> (Publisher, Publications) {
-    let common = Arc::new(Common { payloads: Payloads::new(slots, len_max), woken: WakeFlag::default() });
+    let payloads = Payloads::new(slots, len_max);
+    let common = Arc::new(Common { payloads, woken: WakeFlag::default(), lent: Lent::default() });
     let (sender, queue) = to_loop(slots);
     let publisher = Publisher { common: Arc::clone(&common), queue: sender, len_max };
     (publisher, Publications { common, queue, payload: vec![0; len_max].into_boxed_slice() })
@@ -65,7 +67,7 @@ pub(crate) fn publications(slots: usize, len_max: usize) -> (Publisher, Publicat
 
 impl Publisher {
     /// Queues a publication. It does not wake the event loop: see [`Publisher::claim_wake_up`].
-    pub(crate) fn put(&self, publication: &Publication<'_>, reply: Option<Reply>) -> Result<(), CommandError> {
+    pub(crate) fn put(&self, publication: &Publication<'_>, reply: Option<Arc<Reply>>) -> Result<(), CommandError> {
         let Publication { topic, class, payload } = *publication;
         if payload.len() > self.len_max {
             return Err(CommandError::Refused(Refusal::PayloadTooLong { got: payload.len(), max: self.len_max }));
@@ -76,6 +78,11 @@ impl Publisher {
             Rejected::Full => CommandError::QueueFull,
             Rejected::Closed => CommandError::Stopped,
         })
+    }
+
+    /// Frees a reply for which its publisher waits no longer, as soon as the event loop has dropped it.
+    pub(crate) fn free_when_returned(&self, reply: Arc<Reply>) {
+        self.common.lent.free_when_returned(reply);
     }
 
     /// Notes that the event loop is woken for the queued publications. If it returns `true`, the caller must wake the
@@ -112,8 +119,8 @@ impl Publications {
         !self.is_empty()
     }
 
-    /// Takes the next publication, with the channel for its answer.
-    pub(crate) fn next(&mut self) -> Option<(Publication<'_>, Option<Reply>)> {
+    /// Takes the next publication, with the way back for its answer.
+    pub(crate) fn next(&mut self) -> Option<(Publication<'_>, Option<Arc<Reply>>)> {
         let Queued { topic, class, len, reply } = self.queue.pop_with(|slot, queued| {
             self.common.payloads.take(slot, &mut self.payload[..queued.len]);
             queued
@@ -156,6 +163,19 @@ mod tests {
         for _ in 0..3 {
             assert_eq!(publisher.put(&publication(b"x"), None), Err(CommandError::Stopped), "and no slot is lost");
         }
+    }
+
+    #[test]
+    fn a_publisher_frees_the_reply_that_the_loop_has_dropped_last() {
+        let (publisher, mut publications) = publications(2, 10);
+        let [first, second] = [(); 2].map(|()| Arc::new(Reply { answers: Mailbox::new(1), halt: None }));
+        let watched = Arc::downgrade(&first);
+        assert_eq!(publisher.put(&publication(b""), Some(Arc::clone(&first))), Ok(()));
+        publisher.free_when_returned(first);
+        drop(publications.next());
+        assert_eq!(watched.strong_count(), 1);
+        publisher.free_when_returned(second);
+        assert_eq!(watched.strong_count(), 0);
     }
 
     #[test]

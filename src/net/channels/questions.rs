@@ -10,10 +10,9 @@ use core::ops::Range;
 use core::time::Duration;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, Sender};
-
 use crate::config::QUESTION_PAYLOAD_MAX;
 use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
+use crate::net::wakeups::mailbox::{Mailbox, Receiver, Sender, from_loop};
 use crate::node::Node;
 use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
 use crate::types::{Instant, Name, NodeId, Topic};
@@ -150,15 +149,15 @@ pub(crate) struct LoopEnds {
 /// Allocates the queues.
 pub(crate) fn channel() -> (HandleEnds, LoopEnds) {
     let (orders_in, orders) = to_loop(CALLS + BATCHES);
-    let (reports_in, reports) = crossbeam_channel::bounded(REPORTS);
+    let (reports_in, reports) = from_loop(REPORTS);
     let loop_ends = LoopEnds { orders, reports: reports_in, batches: [const { None }; BATCHES], refused_at: None };
     (HandleEnds { orders: orders_in, reports }, loop_ends)
 }
 
 impl LoopEnds {
-    /// Returns the number of bytes of the queues' slots. Each slot of a channel has an extra word.
+    /// Returns the number of bytes of the queues' slots.
     pub(crate) const fn memory_bytes() -> usize {
-        Queue::<Order>::memory_bytes(CALLS + BATCHES) + REPORTS * (size_of::<Report>() + size_of::<usize>())
+        Queue::<Order>::memory_bytes(CALLS + BATCHES) + Mailbox::<Report>::memory_bytes(REPORTS)
     }
 
     /// Whether a call or a batch waits.
@@ -205,8 +204,8 @@ impl LoopEnds {
     }
 
     fn report(&self, report: Report) {
-        let sent = self.reports.try_send(report);
-        debug_assert!(!sent.is_err_and(|error| error.is_full()), "there is room for all reports");
+        let has_room = self.reports.put(report);
+        debug_assert!(has_room, "there is room for all reports");
     }
 }
 

@@ -5,9 +5,7 @@ use core::net::SocketAddr;
 use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::time::Duration;
-use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
-
-use crossbeam_channel::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use super::advertised::Advertised;
 use super::departure::Departure;
@@ -22,8 +20,10 @@ use crate::net::system::address::is_own;
 use crate::net::system::clock::Clock;
 use crate::net::values::fence::Fence;
 use crate::net::values::setup::Setup;
+use crate::net::wakeups::latch::Latch;
 use crate::net::wakeups::loop_waker::WakeHandle;
-use crate::net::wakeups::reader_backoff::poll_until;
+use crate::net::wakeups::mailbox::Mailbox;
+use crate::net::wakeups::reader_backoff::{poll_until, spin_and_always_yield};
 use crate::net::wakeups::readiness::Signal;
 use crate::types::{BootId, Instant, Name, NodeId, Span};
 
@@ -82,8 +82,7 @@ pub(crate) struct Shared {
     /// The time at which the program last used the node's survey. Only handles take the lock.
     pub surveyed_at: Mutex<Option<Instant>>,
     stop: AtomicBool,
-    stopped: Mutex<bool>,
-    ended: Condvar,
+    stopped: Latch,
 }
 
 impl Shared {
@@ -110,8 +109,7 @@ impl Shared {
             tap: OnceLock::new(),
             surveyed_at: Mutex::new(None),
             stop: AtomicBool::new(false),
-            stopped: Mutex::new(false),
-            ended: Condvar::new(),
+            stopped: Latch::default(),
         }
     }
 
@@ -166,13 +164,18 @@ impl Shared {
     }
 
     /// Waits for the event loop's answer. A request that was queued as the node ended never gets one.
-    pub(crate) fn receive<T>(&self, answer: &Receiver<T>) -> Result<T, CommandError> {
+    pub(crate) fn receive<T>(&self, answers: &Mailbox<T>) -> Result<T, CommandError> {
+        // This yields the core, so the event loop can answer at once if it waits for the same core.
+        if let Ok(answer) = spin_and_always_yield(|| answers.try_take()) {
+            return Ok(answer);
+        }
+        // Checks are counted in place of the time, so that a pause of the whole process is no timeout.
         for _ in 0..ANSWER_WITHIN.as_millis() / END_CHECKED_EVERY.as_millis() {
-            // This call yields the core, so the event loop can answer at once if it waits for the same core.
-            match answer.recv_timeout(END_CHECKED_EVERY) {
-                Ok(answer) => return Ok(answer),
-                Err(RecvTimeoutError::Timeout) if !self.has_stopped() => {}
-                Err(_) => return answer.try_recv().map_err(|_| CommandError::Stopped),
+            if self.has_stopped() {
+                return answers.try_take().map_err(|_| CommandError::Stopped);
+            }
+            if let Ok(answer) = answers.sleep_for(END_CHECKED_EVERY) {
+                return Ok(answer);
             }
         }
         Err(CommandError::NoAnswer)
@@ -189,12 +192,8 @@ impl Shared {
 
     /// Notes that the node has ended and its socket is closed.
     pub(crate) fn set_stopped(&self) {
-        let mut stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
-        *stopped = true;
-        // Do this before anybody can learn of the end, since the descriptor of an ended node is readable.
-        self.signal.raise();
-        drop(stopped);
-        self.ended.notify_all();
+        // The descriptor of an ended node is readable.
+        self.stopped.set_with(|| self.signal.raise());
         if let Some(tap) = self.tap.get() {
             tap.wake_readers();
         }
@@ -202,13 +201,11 @@ impl Shared {
 
     /// Waits until the node has ended, but not longer than `timeout`. Returns whether the node has ended.
     pub(crate) fn wait_stopped(&self, timeout: Duration) -> bool {
-        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
-        let waited = self.ended.wait_timeout_while(stopped, timeout, |stopped| !*stopped);
-        *waited.unwrap_or_else(PoisonError::into_inner).0
+        self.stopped.wait(timeout)
     }
 
     pub(crate) fn has_stopped(&self) -> bool {
-        *self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stopped.is_set()
     }
 }
 

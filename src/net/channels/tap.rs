@@ -5,10 +5,10 @@ use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::Acquire;
 use core::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, bounded};
-
 use crate::events::{Event, Notice};
 use crate::net::values::keys::Change;
+use crate::net::wakeups::mailbox::Mailbox;
+use crate::net::wakeups::reader_backoff::take_within;
 use crate::node::Node;
 use crate::state::TappedKeys;
 
@@ -21,17 +21,16 @@ pub(crate) const WATCHES_MAX: u32 = 64;
 
 /// A bounded queue. `None` in it only wakes the reader.
 #[derive(Debug)]
-pub(crate) struct TapQueue<T>(Sender<Option<T>>, Receiver<Option<T>>);
+pub(crate) struct TapQueue<T>(Mailbox<Option<T>>);
 
 impl<T> TapQueue<T> {
     fn new(capacity: usize) -> Self {
-        let (sender, receiver) = bounded(capacity);
-        Self(sender, receiver)
+        Self(Mailbox::new(capacity))
     }
 
     /// Returns whether the queue had room.
     fn put(&self, item: Option<T>) -> bool {
-        self.0.try_send(item).is_ok()
+        self.0.put(item)
     }
 
     /// Puts an item behind the marker for the `lost` items before it. Without room, it counts as `several` lost ones.
@@ -50,11 +49,11 @@ impl<T> TapQueue<T> {
     }
 
     pub(crate) fn take(&self, timeout: Duration) -> Option<T> {
-        self.1.recv_timeout(timeout).ok().flatten()
+        take_within(&self.0, timeout).ok().flatten()
     }
 
     fn clear(&self) {
-        self.1.try_iter().for_each(drop);
+        while self.0.try_take().is_ok() {}
     }
 }
 
@@ -101,7 +100,7 @@ impl TapQueues {
     pub(crate) fn keys_in<'n>(&self, node: &'n mut Node) -> Option<&'n mut TappedKeys> {
         let keys = node.tapped_keys();
         if keys.is_none() {
-            *keys = self.keys.1.try_recv().ok().flatten();
+            *keys = self.keys.0.try_take().ok().flatten();
         }
         keys.as_deref_mut()
     }

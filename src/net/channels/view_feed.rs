@@ -14,15 +14,13 @@ use core::time::Duration;
 use std::hash::DefaultHasher;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-
 use super::shared::Shared;
 use super::view_batch::Batch;
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::config::Limits;
 use crate::members::table::MemberEntry;
 use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
-use crate::net::wakeups::reader_backoff::sleep_for;
+use crate::net::wakeups::mailbox::{NoItem, Receiver, Sender, from_loop};
 use crate::node::Node;
 use crate::state::SlotContent;
 use crate::state::store::Store;
@@ -79,8 +77,8 @@ impl FeedReader {
     }
 
     /// Waits until the loop returns the batch.
-    pub(crate) fn wait(&self, timeout: Duration) -> Result<Batch, RecvTimeoutError> {
-        sleep_for(&self.filled, timeout)
+    pub(crate) fn wait(&self, timeout: Duration) -> Result<Batch, NoItem> {
+        self.filled.sleep_for(timeout)
     }
 }
 
@@ -96,7 +94,7 @@ impl FeedReader {
     }
 
     pub(crate) fn take_filled(&self) -> Option<Batch> {
-        self.filled.try_recv().ok()
+        self.filled.try_take().ok()
     }
 }
 
@@ -128,7 +126,7 @@ pub(crate) struct FeedWriter {
 pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
     let requests = Arc::new(Requests::default());
     let (empty_in, empty) = to_loop(1);
-    let (filled, filled_out) = crossbeam_channel::bounded(1);
+    let (filled, filled_out) = from_loop(1);
     let writer = FeedWriter {
         requests: Arc::clone(&requests),
         empty,
@@ -199,8 +197,8 @@ impl FeedWriter {
             return;
         }
         self.answered = request;
-        // The channel has room for the only batch, and the thread runs as long as the node.
-        let _ = self.filled.try_send(batch);
+        let has_room = self.filled.put(batch);
+        debug_assert!(has_room, "there is only one batch");
     }
 
     /// Copies the marked members. Returns `false` if some do not fit.

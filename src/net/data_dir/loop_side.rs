@@ -4,13 +4,12 @@
 use core::sync::atomic::Ordering::Release;
 use std::sync::Arc;
 
-use crossbeam_channel::Sender;
-
 use super::wall_ms;
 use super::watchdog::{Finding, Watchdog};
 use super::writer::{Finished, Job};
 use crate::net::channels::storage::StorageStatus;
 use crate::net::lock_free::queue::Outlet;
+use crate::net::wakeups::mailbox::Sender;
 use crate::node::{Node, SnapshotPart};
 use crate::types::Instant;
 
@@ -90,8 +89,8 @@ impl SnapshotSender {
 
     fn send(&mut self, part: Option<(SnapshotPart, Box<[u8]>)>) {
         self.in_flight += 1;
-        // The queue has room for all jobs, and the thread runs until the node ends.
-        let _ = self.jobs.try_send(Job { attempt: self.attempt, part });
+        let has_room = self.jobs.put(Job { attempt: self.attempt, part });
+        debug_assert!(has_room, "the queue has room for all jobs");
     }
 
     /// Passes the next part of a snapshot to the thread, if one is due.
@@ -117,6 +116,6 @@ impl SnapshotSender {
 
     /// Passes a node that has ended to the thread, which writes its last snapshot.
     pub(crate) fn finish(self, node: Node) {
-        let _ = self.ended_node.try_send(node);
+        self.ended_node.put(node);
     }
 }

@@ -30,6 +30,7 @@ use crate::net::channels::shared::Shared;
 use crate::net::channels::storage::{Storage, StorageStatus};
 use crate::net::error::{StartError, os};
 use crate::net::lock_free::queue::to_loop;
+use crate::net::wakeups::mailbox::from_loop;
 use crate::node::Node;
 
 /// The length of a buffer in bytes. A round of the event loop fills one, with some thousand entries.
@@ -90,9 +91,9 @@ pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<
         memory_bytes: buffers * BUFFER_LEN,
     });
     // One job for each buffer, and one check.
-    let (jobs, their_jobs) = crossbeam_channel::bounded(buffers + 1);
+    let (jobs, their_jobs) = from_loop(buffers + 1);
     let (their_finished, finished) = to_loop(buffers + 1);
-    let (ended_node, their_node) = crossbeam_channel::bounded(1);
+    let (ended_node, their_node) = from_loop(1);
     let writer = Writer {
         folder,
         jobs: their_jobs,

@@ -1,11 +1,10 @@
 //! The thread that writes the snapshots of a node. When the node ends, the thread gets it, and writes the last one.
 
 use core::sync::atomic::Ordering::Release;
+use core::time::Duration;
 use std::io;
 use std::sync::Arc;
 use std::time::SystemTime;
-
-use crossbeam_channel::Receiver;
 
 use super::disk::RealDisk;
 use super::{BUFFER_LEN, wall_ms};
@@ -14,6 +13,7 @@ use crate::net::channels::shared::Shared;
 use crate::net::channels::storage::StorageStatus;
 use crate::net::lock_free::queue::Queue;
 use crate::net::system::folders::survive_file_size_limit;
+use crate::net::wakeups::mailbox::Receiver;
 use crate::node::{Node, SnapshotPart};
 
 /// Work for the thread that writes to disk.
@@ -33,7 +33,7 @@ pub(super) struct Writer {
     pub folder: Folder<RealDisk>,
     pub jobs: Receiver<Job>,
     pub finished: Arc<Queue<Finished>>,
-    /// Receives the node when it ends, just before `jobs` is disconnected.
+    /// Receives the node when it ends, just before `jobs` ends.
     pub ended_node: Receiver<Node>,
     pub shared: Arc<Shared>,
     /// This must stay after `folder`: fields are dropped in order, and the lock must be free before the end is reported.
@@ -55,7 +55,7 @@ impl Writer {
     pub(super) fn run(mut self) {
         survive_file_size_limit();
         let mut failed_attempt = None;
-        while let Ok(job) = self.jobs.recv() {
+        while let Ok(job) = self.jobs.sleep_for(Duration::MAX) {
             let written = if failed_attempt == Some(job.attempt) {
                 Err(None)
             } else if let Some((part, buffer)) = &job.part {
@@ -70,7 +70,7 @@ impl Writer {
             let _ = self.finished.push(|_| (job, written));
             self.shared.wake();
         }
-        if let Ok(mut node) = self.ended_node.try_recv() {
+        if let Ok(mut node) = self.ended_node.try_take() {
             // Both files get the last snapshot, so that damage to one of them loses nothing.
             let is_stored = FILES.iter().all(|_| self.write_last(&mut node));
             self.status.0.is_hanging.store(false, Release);

@@ -6,15 +6,14 @@
 use core::fmt;
 use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
-use std::time::Instant;
-
-use crossbeam_channel::{TryRecvError, select};
 
 use super::Handle;
 use crate::events::{Event, Notice};
 use crate::net::values::delivery::Delivery;
 use crate::net::values::keys::Change;
-use crate::net::wakeups::reader_backoff::{self, poll_until, take_within};
+use crate::net::wakeups::doorbell::Source;
+use crate::net::wakeups::mailbox::{NoItem, sleep_for_item};
+use crate::net::wakeups::reader_backoff::{self, take_within};
 #[cfg(unix)]
 use crate::net::wakeups::readiness::Readiness;
 
@@ -69,8 +68,8 @@ impl Handle {
         let take = || self.take(&mut Vec::new());
         match if timeout == Duration::ZERO { take() } else { reader_backoff::spin(take) } {
             Ok(incoming) => Some(incoming),
-            Err(TryRecvError::Empty) if timeout > Duration::ZERO => self.sleep_for_next(timeout),
-            Err(TryRecvError::Empty | TryRecvError::Disconnected) => None,
+            Err(NoItem::Empty) if timeout > Duration::ZERO => self.sleep_for_next(timeout),
+            Err(NoItem::Empty | NoItem::Ended) => None,
         }
     }
 
@@ -113,7 +112,7 @@ impl Handle {
     /// Returns the next event if one is waiting, and `None` otherwise.
     #[must_use]
     pub fn try_event(&self) -> Option<Event> {
-        self.0.events.try_recv().ok()
+        self.0.events.try_take().ok()
     }
 
     /// Returns the next notice, which is a condition that an operator may have to act on. Waits up to `timeout` for it.
@@ -141,13 +140,13 @@ impl Handle {
     }
 
     /// Takes one item out of the queues, which are served round-robin. Returns
-    /// [`TryRecvError::Disconnected`] if the node has ended and everything is read. The payload of a rumor takes the
+    /// [`NoItem::Ended`] if the node has ended and everything is read. The payload of a rumor takes the
     /// memory of `spare`.
-    fn take(&self, spare: &mut Vec<u8>) -> Result<Incoming, TryRecvError> {
+    fn take(&self, spare: &mut Vec<u8>) -> Result<Incoming, NoItem> {
         let first = self.0.turn.load(Relaxed);
         let mut kinds = (0..KINDS).map(|nth| (first + nth) % KINDS);
         // While one kind of items floods in, the other queues are empty. `is_empty` is much cheaper on them than
-        // `try_recv`.
+        // `try_take`.
         let waiting = kinds.clone().find(|kind| self.may_have_any_in(*kind));
         if let Some(Ok(incoming)) = waiting.map(|kind| self.take_from(kind, spare)) {
             return Ok(incoming);
@@ -155,10 +154,10 @@ impl Handle {
         let mut has_ended = true;
         let late = kinds.find_map(|kind| {
             let taken = self.take_from(kind, spare);
-            has_ended &= taken != Err(TryRecvError::Empty);
+            has_ended &= taken != Err(NoItem::Empty);
             taken.ok()
         });
-        late.ok_or(if has_ended { TryRecvError::Disconnected } else { TryRecvError::Empty })
+        late.ok_or(if has_ended { NoItem::Ended } else { NoItem::Empty })
     }
 
     /// Whether it is worth trying to take an item from the queue with this number. This is always true for rumors,
@@ -175,12 +174,12 @@ impl Handle {
 
     /// Takes the next item out of the queue with this number. The next call of [`Handle::take`] then begins with the
     /// queue after it.
-    fn take_from(&self, kind: u8, spare: &mut Vec<u8>) -> Result<Incoming, TryRecvError> {
+    fn take_from(&self, kind: u8, spare: &mut Vec<u8>) -> Result<Incoming, NoItem> {
         let inner = &*self.0;
         let incoming = match kind {
-            0 => inner.events.try_recv().map(Incoming::Event),
-            1 => inner.notices.try_recv().map(Incoming::Notice),
-            2 => inner.changes.try_recv().map(Incoming::Change),
+            0 => inner.events.try_take().map(Incoming::Event),
+            1 => inner.notices.try_take().map(Incoming::Notice),
+            2 => inner.changes.try_take().map(Incoming::Change),
             _ => self.let_reread(inner.rumors().try_read(spare)).map(Incoming::Delivery),
         }?;
         inner.turn.store((kind + 1) % KINDS, Relaxed);
@@ -191,36 +190,8 @@ impl Handle {
     /// the node has ended and everything is read.
     fn sleep_for_next(&self, timeout: Duration) -> Option<Incoming> {
         let inner = &*self.0;
-        let began = Instant::now();
-        let mut left = timeout;
-        loop {
-            let taken = select! {
-                recv(inner.events) -> event => event.map(Incoming::Event).map_err(TryRecvError::from),
-                recv(inner.notices) -> notice => notice.map(Incoming::Notice).map_err(TryRecvError::from),
-                recv(inner.changes) -> change => change.map(Incoming::Change).map_err(TryRecvError::from),
-                recv(inner.rumors().doorbell()) -> _ => {
-                    self.let_reread(inner.rumors().answer_doorbell(&mut Vec::new())).map(Incoming::Delivery)
-                }
-                default(left) => return None,
-            };
-            if let Ok(incoming) = taken {
-                return Some(incoming);
-            }
-            left = timeout.saturating_sub(began.elapsed());
-            if taken == Err(TryRecvError::Disconnected) {
-                return self.take_last(left);
-            }
-        }
-    }
-
-    /// Takes an item after one of the queues has disconnected. The node is ending, but the other queues may still get
-    /// items.
-    fn take_last(&self, timeout: Duration) -> Option<Incoming> {
-        let look = || match self.take(&mut Vec::new()) {
-            Err(TryRecvError::Empty) => None,
-            taken => Some(taken.ok()),
-        };
-        poll_until(timeout, look).flatten()
+        let sources: [&dyn Source; 4] = [&*inner.events, &*inner.notices, &*inner.changes, inner.rumors()];
+        sleep_for_item(sources, timeout, || self.take(&mut Vec::new())).ok()
     }
 }
 

@@ -25,8 +25,6 @@ use core::net::SocketAddr;
 use core::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use crossbeam_channel::Receiver;
-
 use crate::events::{Event, Notice};
 use crate::net::channels::calls::{Caller, Work};
 use crate::net::channels::deliveries::Reader;
@@ -38,6 +36,7 @@ use crate::net::error::CommandError;
 use crate::net::values::fence::Fence;
 use crate::net::values::keys::Change;
 use crate::net::view::viewer::Viewer;
+use crate::net::wakeups::mailbox::Receiver;
 use crate::types::{BootId, Name, NodeId, Refusal};
 
 pub use self::incoming::Incoming;

@@ -7,6 +7,7 @@ use super::Handle;
 use crate::net::channels::publications::{PUBLICATIONS_PER_ROUND, Reply};
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
+use crate::net::wakeups::mailbox::Mailbox;
 use crate::net::wakeups::reader_backoff::poll_until;
 use crate::node::Input;
 use crate::rumors::{Order, Publication};
@@ -20,10 +21,13 @@ impl Handle {
     /// When the node refuses the rumor, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
     /// event loop does not accept or answer the request.
     pub fn publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
-        let (answers, answer) = crossbeam_channel::bounded(1);
-        self.put_when_room(&Publication { topic, class, payload }, Reply { answers, halt: None })?;
-        self.wake_for_publications();
-        self.0.shared.receive(&answer)?.map_err(CommandError::Refused)
+        let reply = Arc::new(Reply { answers: Mailbox::new(1), halt: None });
+        let answer = self.put_when_room(&Publication { topic, class, payload }, &reply).and_then(|()| {
+            self.wake_for_publications();
+            self.0.shared.receive(&reply.answers)
+        });
+        self.0.publisher.free_when_returned(reply);
+        answer?.map_err(CommandError::Refused)
     }
 
     /// Publishes several rumors. Like [`Handle::publish`], but waits for the event loop once and not for each rumor.
@@ -36,22 +40,22 @@ impl Handle {
     /// ones get [`Refusal::RumorsWait`], unless they are too long, and do not count as refused. So the caller can try them
     /// again later, and they keep their order.
     pub fn publish_until_full(&self, publications: &[Publication<'_>]) -> Vec<Result<RumorId, CommandError>> {
-        self.publish_batch(publications, Some(Arc::default()))
+        self.publish_batch(publications, Some(OnceLock::new()))
     }
 
     fn publish_batch(
         &self,
         publications: &[Publication<'_>],
-        halt: Option<Arc<OnceLock<Refusal>>>,
+        halt: Option<OnceLock<Refusal>>,
     ) -> Vec<Result<RumorId, CommandError>> {
-        let (sender, answers) = crossbeam_channel::bounded(publications.len());
-        let reply = Reply { answers: sender, halt };
+        let reply = Arc::new(Reply { answers: Mailbox::new(publications.len().max(1)), halt });
         let mut has_timed_out = false;
         let mut answered = || {
             // A missing answer is a sign that the event loop hangs. In this case, do not wait for the answers to the
             // other publications. If an answer still comes, nobody can tell to which publication it belongs, because it
             // may be the missing one.
-            let answer = if has_timed_out { Err(CommandError::NoAnswer) } else { self.0.shared.receive(&answers) };
+            let answer =
+                if has_timed_out { Err(CommandError::NoAnswer) } else { self.0.shared.receive(&reply.answers) };
             has_timed_out = answer == Err(CommandError::NoAnswer);
             answer.and_then(|id| id.map_err(CommandError::Refused))
         };
@@ -69,7 +73,7 @@ impl Handle {
                 let Some(waiting) = results.get_mut(oldest) else {
                     // The queue is full of the publications of other threads, or the event loop hangs.
                     if !is_stuck {
-                        queued = self.put_when_room(publication, reply.clone());
+                        queued = self.put_when_room(publication, &reply);
                         is_stuck = queued == Err(CommandError::QueueFull);
                     }
                     break;
@@ -84,9 +88,9 @@ impl Handle {
                 self.wake_for_publications();
             }
         }
-        // Drop this sender, or `answers` would not disconnect when the event loop ends.
-        drop(reply.answers);
-        results.into_iter().map(|result| result.unwrap_or_else(&mut answered)).collect()
+        let results = results.into_iter().map(|result| result.unwrap_or_else(&mut answered)).collect();
+        self.0.publisher.free_when_returned(reply);
+        results
     }
 
     /// Publishes a rumor like [`Handle::publish`], but does not wait for the event loop. A rumor that the node refuses
@@ -102,7 +106,7 @@ impl Handle {
     }
 
     /// Queues a publication. Waits for room unless the event loop hangs.
-    fn put_when_room(&self, publication: &Publication<'_>, reply: Reply) -> Result<(), CommandError> {
+    fn put_when_room(&self, publication: &Publication<'_>, reply: &Arc<Reply>) -> Result<(), CommandError> {
         let put = || match self.0.publisher.put(publication, Some(reply.clone())) {
             Err(CommandError::QueueFull) if self.0.shared.has_stopped() => Some(Err(CommandError::Stopped)),
             Err(CommandError::QueueFull) => None,

@@ -5,14 +5,14 @@
 
 use core::fmt;
 use core::time::Duration;
-use std::time::Instant;
-
-use crossbeam_channel::{Receiver, Select, Sender};
 
 use super::Handle;
 use crate::events::{Event, Notice};
 use crate::net::channels::deliveries::Reader;
 use crate::net::values::keys::Change;
+use crate::net::wakeups::doorbell::{Source, sleep_until};
+use crate::net::wakeups::latch::Latch;
+use crate::net::wakeups::mailbox::Receiver;
 
 /// Blocks a thread until a node has something for the program. [`Handle::waiter`] returns it.
 ///
@@ -23,8 +23,7 @@ pub struct Waiter {
     notices: Receiver<Notice>,
     changes: Receiver<Change>,
     deliveries: Reader,
-    /// A queue that has an item once the waiter is closed. Nobody takes the item out.
-    closed: (Sender<()>, Receiver<()>),
+    closed: Latch,
 }
 
 impl Handle {
@@ -38,7 +37,7 @@ impl Handle {
             notices: inner.notices.clone(),
             changes: inner.changes.clone(),
             deliveries: inner.rumors().clone(),
-            closed: crossbeam_channel::bounded(1),
+            closed: Latch::default(),
         }
     }
 }
@@ -49,33 +48,19 @@ impl Waiter {
     ///
     /// [`Handle::try_next`] may find nothing afterwards, for example because another thread was faster.
     pub fn wait(&self, timeout: Duration) -> bool {
-        let mut queues = Select::new();
-        queues.recv(&self.events);
-        queues.recv(&self.notices);
-        queues.recv(&self.changes);
-        queues.recv(&self.closed.1);
-        let doorbell = queues.recv(self.deliveries.doorbell());
-        let began = Instant::now();
-        // The wake-up channel may still hold a token for deliveries that have been read.
-        while !self.deliveries.is_ready_else_clear_doorbell() {
-            let ready = queues.ready_timeout(timeout.saturating_sub(began.elapsed()));
-            if ready != Ok(doorbell) {
-                return ready.is_ok();
-            }
-        }
-        true
+        let sources: [&dyn Source; 5] = [&*self.events, &*self.notices, &*self.changes, &self.deliveries, &self.closed];
+        sleep_until(sources, timeout, || sources.iter().any(|source| source.is_ready()).then_some(())).is_some()
     }
 
     /// Makes all present and future calls of [`Waiter::wait`] return at once, so that their threads can end. The node
     /// and its other waiters are not affected.
     pub fn close(&self) {
-        // This fails only if the waiter is closed already.
-        let _ = self.closed.0.try_send(());
+        self.closed.set_with(|| ());
     }
 }
 
 impl fmt::Debug for Waiter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Waiter").field("closed", &self.closed.1.is_full()).finish_non_exhaustive()
+        f.debug_struct("Waiter").field("closed", &self.closed.is_set()).finish_non_exhaustive()
     }
 }

@@ -1,8 +1,9 @@
-//! The atomics of the code that loom checks. `models/loom` compiles that code with its own version of this module.
+//! The atomics and thread calls of the code that loom checks. `models/loom` replaces this module.
 
 pub(crate) use core::hint::spin_loop;
 pub(crate) use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, fence};
-pub(crate) use std::thread::yield_now;
+pub(crate) use std::sync::OnceLock;
+pub(crate) use std::thread::{Thread, current, park_timeout, yield_now};
 
 use zerocopy::FromZeros;
 

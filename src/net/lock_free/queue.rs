@@ -1,8 +1,9 @@
-//! A bounded queue from any number of threads to one event loop, which never waits for them.
+//! A bounded queue between threads, none of which ever waits for another.
 //!
-//! A sender first claims a slot, and then fills it. If it is preempted in between, the queue counts as empty up to that
-//! slot, and the sender wakes the loop when it has finished. `crossbeam-channel` spins in this case, which never ends if
-//! the loop has real-time priority on the sender's core. The layout is that of Dmitry Vyukov's bounded queue.
+//! A thread first claims a slot, and then fills or empties it. If it is preempted in between, the queue counts as empty
+//! or full at that slot. A sender wakes the reader when it has finished. Common channels spin in this case, which never
+//! ends if an event loop has real-time priority on the other thread's core. The layout is that of Dmitry Vyukov's
+//! bounded queue.
 
 use core::ops::Deref;
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
@@ -24,7 +25,7 @@ pub(crate) struct Queue<T> {
     slots: Box<[Slot<T>]>,
     /// The position that the next sender claims.
     tail: AtomicU64,
-    /// The position of the next item to take. Only the receiver uses it.
+    /// The position of the next item to take.
     head: AtomicU64,
     is_closed: AtomicBool,
 }
@@ -86,28 +87,47 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Takes the next item. `read` gets it with the index of its slot, before a sender can use that again.
+    /// Takes the next item, for the only reader. `read` gets it with the index of its slot, before a sender can use that
+    /// again.
     pub(crate) fn pop_with<R>(&self, read: impl FnOnce(usize, T) -> R) -> Option<R> {
-        let position = self.head.load(Relaxed);
-        let (index, slot) = self.slot_at(position);
-        if slot.turn.load(Acquire) != 2 * position + 1 {
-            return None;
-        }
-        let result = slot.swap(None).map(|item| read(index, item));
+        let position = self.oldest()?;
         self.head.store(position + 1, Relaxed);
-        slot.turn.store(2 * (position + self.slots.len() as u64), Release);
-        result
+        self.empty_slot(position, read)
     }
 
-    /// Takes the next item.
+    /// Takes the next item, for the only reader.
     pub(crate) fn pop(&self) -> Option<T> {
         self.pop_with(|_, item| item)
     }
 
+    /// Takes the next item, for one of several readers.
+    pub(crate) fn pop_contended(&self) -> Option<T> {
+        // Each repetition follows the success of another reader.
+        loop {
+            let position = self.oldest()?;
+            if self.head.compare_exchange(position, position + 1, Relaxed, Relaxed).is_ok() {
+                return self.empty_slot(position, |_, item| item);
+            }
+        }
+    }
+
+    /// Returns the position of the next item, if it is there. Another reader may have taken it meanwhile.
+    fn oldest(&self) -> Option<u64> {
+        let position = self.head.load(Relaxed);
+        (self.slot_at(position).1.turn.load(Acquire) > 2 * position).then_some(position)
+    }
+
+    /// Passes the item at a position that this thread has claimed to `read`, and then frees its slot.
+    fn empty_slot<R>(&self, position: u64, read: impl FnOnce(usize, T) -> R) -> Option<R> {
+        let (index, slot) = self.slot_at(position);
+        let result = slot.swap(None).map(|item| read(index, item));
+        slot.turn.store(2 * (position + self.slots.len() as u64), Release);
+        result
+    }
+
     /// Whether no item can be taken now.
     pub(crate) fn is_empty(&self) -> bool {
-        let position = self.head.load(Relaxed);
-        self.slot_at(position).1.turn.load(Acquire) != 2 * position + 1
+        self.oldest().is_none()
     }
 
     /// Returns the number of slots that senders have claimed since the start.

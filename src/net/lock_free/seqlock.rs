@@ -40,14 +40,19 @@ pub(crate) fn undisturbed(version: &AtomicU64, seen: u64) -> bool {
     version.load(Relaxed) == seen
 }
 
-/// Calls `read` until no write disturbs it. Returns `None` when every attempt was disturbed.
+/// Calls `read` once, unless a write is going on. Returns `None` if a write has disturbed it.
+pub(crate) fn try_read<T>(version: &AtomicU64, read: impl FnOnce() -> T) -> Option<T> {
+    let seen = before(version)?;
+    let value = read();
+    undisturbed(version, seen).then_some(value)
+}
+
+/// Calls `read` until no write disturbs it. Returns `None` when every attempt was disturbed. This waits for the
+/// writer, so an event loop calls [`try_read`] instead.
 pub(crate) fn read<T>(version: &AtomicU64, mut read: impl FnMut() -> T) -> Option<T> {
     for i in 0..TRIES {
-        if let Some(seen) = before(version) {
-            let value = read();
-            if undisturbed(version, seen) {
-                return Some(value);
-            }
+        if let Some(value) = try_read(version, &mut read) {
+            return Some(value);
         }
         // The scheduler may have suspended the writer in the middle of a write, so let the writer use this processor
         // core after some attempts.

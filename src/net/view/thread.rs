@@ -3,8 +3,6 @@
 use core::time::Duration;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crossbeam_channel::RecvTimeoutError;
-
 use super::early::Early;
 use super::mirror::Mirror;
 use super::published::Published;
@@ -13,6 +11,7 @@ use crate::net::channels::shared::Shared;
 use crate::net::channels::view_batch::Batch;
 use crate::net::channels::view_feed::FeedReader;
 use crate::net::error::CommandError;
+use crate::net::wakeups::mailbox::NoItem;
 use crate::state::AttributeChange;
 use crate::types::{Instant, Phase, Span};
 
@@ -96,8 +95,8 @@ impl ViewThread {
         loop {
             match feed.wait(deadline.map_or(Duration::MAX, |at| at.since(shared.now()).into())) {
                 Ok(batch) => return Some(batch),
-                Err(RecvTimeoutError::Disconnected) => return None,
-                Err(RecvTimeoutError::Timeout) => {
+                Err(NoItem::Ended) => return None,
+                Err(NoItem::Empty) => {
                     feed.requests.ask(shared);
                     deadline = None;
                 }

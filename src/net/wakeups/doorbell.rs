@@ -1,53 +1,178 @@
-//! Wakes the threads that sleep until a queue has a delivery.
+//! Wakes the threads that sleep until an event loop has something for them. The loop never waits here.
 //!
-//! The doorbell is a channel with room for one token, so a thread can sleep on it and on other channels at once. The
-//! event loop puts the token in after it has written deliveries. The token wakes only one thread. So each thread that
-//! takes it must look at the queues afterwards, and put it back if something is left for other threads.
+//! A thread that sleeps has a *seat* at the doorbell of each source that it waits for. A notification unparks only one
+//! thread, so it costs the loop at most one system call. Each thread that leaves its seat wakes the next one if the
+//! source is still ready.
 
-use core::sync::atomic::Ordering::SeqCst;
+use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
+use core::time::Duration;
+use std::sync::RwLock;
+use std::time::Instant;
 
-use crossbeam_channel::{Receiver, Sender};
+use crate::net::lock_free::atomic::{AtomicU64, OnceLock, Thread, current, fence, park_timeout};
 
-use crate::net::lock_free::atomic::fence;
+/// The number of seats that are allocated together.
+const SEATS: usize = 4;
 
-/// A channel with room for one token, which wakes a sleeping reader. Clones refer to the same channel.
-#[derive(Clone, Debug)]
+/// The seats of the threads that sleep until one source is ready.
+#[derive(Debug, Default)]
 pub(crate) struct Doorbell {
-    sender: Sender<()>,
-    receiver: Receiver<()>,
+    /// A bit for each seat that a thread has.
+    taken: AtomicU64,
+    /// A bit for each seat whose thread sleeps or is about to, and has not been woken yet.
+    asleep: AtomicU64,
+    /// The thread that has or last had each seat. These locks are only tried, so nobody waits for one.
+    threads: [RwLock<Option<Thread>>; SEATS],
+    /// Further seats. The first thread that needs one allocates them.
+    more: OnceLock<Box<Self>>,
+}
+
+/// Something that a thread can wait for.
+pub(crate) trait Source {
+    /// Returns the doorbell that is notified after the source has become ready.
+    fn doorbell(&self) -> &Doorbell;
+
+    /// Whether a thread that waits for this source has a reason to wake up.
+    fn is_ready(&self) -> bool;
 }
 
 impl Doorbell {
-    pub(crate) fn new() -> Self {
-        let (sender, receiver) = crossbeam_channel::bounded(1);
-        Self { sender, receiver }
-    }
-
-    /// Wakes a thread that sleeps, or the next one that tries to. While no reader sleeps, the token stays in the channel,
-    /// and this call writes nothing.
+    /// Wakes one thread, if any sleeps. Call this after the source has become ready.
     pub(crate) fn notify(&self) {
-        // The event loop writes a delivery before it looks for the token. A reader takes the token before it looks for
-        // deliveries. This fence and the one below put these accesses into one order. So the event loop sees that the
-        // token is gone, or the reader finds the delivery.
-        fence(SeqCst);
-        if self.receiver.is_empty() {
-            // This fails only if another thread has just put the token in.
-            let _ = self.sender.try_send(());
+        self.sleepers().any(|(seats, seat)| seats.wake(seat));
+    }
+
+    /// Wakes all threads, because the source has ended. One that also waits for other sources may sleep on.
+    pub(crate) fn notify_all(&self) {
+        for (seats, seat) in self.sleepers() {
+            seats.wake(seat);
         }
     }
 
-    /// Returns the channel on which a thread sleeps. A thread that takes the token must call [`Doorbell::notify_again_if`].
-    pub(crate) const fn receiver(&self) -> &Receiver<()> {
-        &self.receiver
+    fn sleepers(&self) -> impl Iterator<Item = (&Self, usize)> {
+        // The source is changed before `asleep` is read, and a sleeper sets its bit before it looks at the source. This
+        // fence and the one in `sleep_until` put these accesses into one order. So this call sees the bit, or the
+        // sleeper sees the change.
+        fence(SeqCst);
+        core::iter::successors(Some(self), |seats| seats.more.get().map(|more| &**more)).flat_map(|seats| {
+            let asleep = seats.asleep.load(Relaxed);
+            (0..SEATS).filter(move |seat| asleep & 1 << seat != 0).map(move |seat| (seats, seat))
+        })
     }
 
-    /// Puts the token back if `is_ready` says that there is something to read. Returns that answer.
-    pub(crate) fn notify_again_if(&self, is_ready: impl FnOnce() -> bool) -> bool {
-        fence(SeqCst);
-        let is_ready = is_ready();
-        if is_ready {
-            self.notify();
+    /// Wakes the thread in a seat. Returns `false` if it no longer sleeps.
+    fn wake(&self, seat: usize) -> bool {
+        if self.asleep.fetch_and(!(1 << seat), Acquire) & 1 << seat == 0 {
+            return false;
         }
-        is_ready
+        // If the lock is taken, the sleeper has just left, and has woken the next one.
+        if let Ok(Some(thread)) = self.threads[seat].try_read().as_deref() {
+            thread.unpark();
+        }
+        true
+    }
+
+    /// Gives the calling thread a free seat. Returns the seats that it is one of, and its bit.
+    fn take_seat(&self) -> (&Self, u64) {
+        let mut seats = self;
+        loop {
+            for (thread, bit) in seats.threads.iter().zip((0..).map(|seat| 1 << seat)) {
+                if seats.taken.fetch_or(bit, Acquire) & bit != 0 {
+                    continue;
+                }
+                // The event loop may still be unparking the last thread in this seat.
+                if let Ok(mut thread) = thread.try_write() {
+                    *thread = Some(current());
+                    return (seats, bit);
+                }
+                seats.taken.fetch_and(!bit, Release);
+            }
+            seats = seats.more.get_or_init(Box::default);
+        }
+    }
+}
+
+/// The seat of the calling thread at the doorbell of a source.
+struct Seat<'a> {
+    source: &'a dyn Source,
+    seats: &'a Doorbell,
+    bit: u64,
+}
+
+impl Drop for Seat<'_> {
+    fn drop(&mut self) {
+        self.seats.asleep.fetch_and(!self.bit, Relaxed);
+        self.seats.taken.fetch_and(!self.bit, Release);
+        // This thread may have got a notification that it has not used, or one for several items.
+        fence(SeqCst);
+        if self.source.is_ready() {
+            self.source.doorbell().notify();
+        }
+    }
+}
+
+/// Calls `look` until it returns something or the time `timeout` is over. Sleeps in between until one of the sources
+/// is notified, and never yields. `look` must not return `None` while a source has an item.
+pub(crate) fn sleep_until<T, const N: usize>(
+    sources: [&dyn Source; N],
+    timeout: Duration,
+    mut look: impl FnMut() -> Option<T>,
+) -> Option<T> {
+    if timeout == Duration::ZERO {
+        return look();
+    }
+    let began = Instant::now();
+    let seats = sources.map(|source| {
+        let (seats, bit) = source.doorbell().take_seat();
+        Seat { source, seats, bit }
+    });
+    loop {
+        for seat in &seats {
+            seat.seats.asleep.fetch_or(seat.bit, Release);
+        }
+        fence(SeqCst);
+        let left = timeout.saturating_sub(began.elapsed());
+        let found = look();
+        if found.is_some() || left == Duration::ZERO {
+            return found;
+        }
+        park_timeout(left);
+    }
+}
+
+#[cfg(test)]
+impl Doorbell {
+    /// Takes a seat as a thread that sleeps. Returns a function that says whether it has been woken.
+    pub(crate) fn pretend_to_sleep(&self) -> impl Fn() -> bool + '_ {
+        let (seats, bit) = self.take_seat();
+        seats.asleep.fetch_or(bit, Release);
+        move || seats.asleep.load(Relaxed) & bit == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_notification_wakes_one_sleeper() {
+        let doorbell = Doorbell::default();
+        let sleepers: Vec<_> = (0..2 * SEATS + 1).map(|_| doorbell.pretend_to_sleep()).collect();
+        for woken in 0..=sleepers.len() {
+            assert_eq!(sleepers.iter().filter(|is_woken| is_woken()).count(), woken);
+            doorbell.notify();
+        }
+    }
+
+    #[test]
+    fn nobody_waits_for_a_thread_in_the_middle_of_a_seat() {
+        let doorbell = Doorbell::default();
+        let slow_notifier = doorbell.threads[0].read();
+        assert_eq!(doorbell.take_seat().1, 0b10, "a sleeper takes the next seat");
+        drop(slow_notifier);
+        let is_woken = doorbell.pretend_to_sleep();
+        let _slow_sleeper = doorbell.threads[0].write();
+        doorbell.notify();
+        assert!(is_woken());
     }
 }

@@ -3,17 +3,15 @@
 //! A reader spins briefly, yields its core a few times, and then sleeps. A yield helps if the event loop waits for the
 //! same core. But if the core is busy, the reader waits for the time slices of other threads, and a new item cannot wake
 //! it, because it does not sleep. So if slow yields delay items often, the thread does not yield for a while.
-//! The blocking calls of `crossbeam-channel` always yield, which is why the functions here sleep in `select!`.
 //!
-//! A thread always yields in three cases: while it waits for the answer to a command; in `Handle::next_rumor` if the
-//! event loop spins; and in `Waiter::wait`, because `crossbeam-channel` has no other way to wait without taking an
-//! item.
+//! A thread always yields in two cases: while it waits for the answer to a command, and in `Handle::next_rumor` if the
+//! event loop spins.
 
 use core::cell::Cell;
 use core::time::Duration;
 use std::time::Instant;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError, never, select};
+use super::mailbox::{Mailbox, NoItem};
 
 /// The number of times that [`spin`] spins. Each spin is twice as long as the last, and all take a few microseconds.
 const SPINS: u32 = 7;
@@ -39,10 +37,10 @@ thread_local! {
 
 /// Calls `take` until it finds an item or the end of the queue, but only a few times. Under load, the next item usually
 /// comes meanwhile, and the event loop need not wake the thread.
-pub(crate) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+pub(crate) fn spin<T>(mut take: impl FnMut() -> Result<T, NoItem>) -> Result<T, NoItem> {
     let mut taken = spin_without_yields(&mut take);
     for _ in 0..YIELDS {
-        if !matches!(taken, Err(TryRecvError::Empty)) {
+        if !matches!(taken, Err(NoItem::Empty)) {
             break;
         }
         let Some(took) = try_yield() else { break };
@@ -57,10 +55,10 @@ pub(crate) fn spin<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Resu
 
 /// Like [`spin`], but yields even if yields are slow. An event loop that spins on the same core yields too, so the two
 /// threads take turns.
-pub(crate) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+pub(crate) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, NoItem>) -> Result<T, NoItem> {
     let mut taken = spin_without_yields(&mut take);
     for _ in 0..YIELDS {
-        if !matches!(taken, Err(TryRecvError::Empty)) {
+        if !matches!(taken, Err(NoItem::Empty)) {
             break;
         }
         std::thread::yield_now();
@@ -69,10 +67,10 @@ pub(crate) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, TryRe
     taken
 }
 
-fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, TryRecvError>) -> Result<T, TryRecvError> {
+fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, NoItem>) -> Result<T, NoItem> {
     for look in 0..SPINS {
         match take() {
-            Err(TryRecvError::Empty) => (0..1 << look).for_each(|_| core::hint::spin_loop()),
+            Err(NoItem::Empty) => (0..1 << look).for_each(|_| core::hint::spin_loop()),
             taken => return taken,
         }
     }
@@ -98,22 +96,10 @@ fn pause_after(took: Duration) -> Option<Duration> {
 }
 
 /// Takes the next item out of a queue. Waits up to `timeout` for it.
-pub(crate) fn take_within<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
-    match if timeout == Duration::ZERO { queue.try_recv() } else { spin(|| queue.try_recv()) } {
-        Ok(item) => Ok(item),
-        Err(TryRecvError::Disconnected) => Err(RecvTimeoutError::Disconnected),
-        Err(TryRecvError::Empty) if timeout == Duration::ZERO => Err(RecvTimeoutError::Timeout),
-        Err(TryRecvError::Empty) => sleep_for(queue, timeout),
-    }
-}
-
-/// Sleeps until a queue has an item, and takes it. Never yields.
-pub(crate) fn sleep_for<T>(queue: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
-    // Without the arm for `never`, the macro would call `recv_timeout`, which yields.
-    select! {
-        recv(queue) -> item => item.map_err(|_| RecvTimeoutError::Disconnected),
-        recv(never::<()>()) -> _ => Err(RecvTimeoutError::Timeout),
-        default(timeout) => Err(RecvTimeoutError::Timeout),
+pub(crate) fn take_within<T>(queue: &Mailbox<T>, timeout: Duration) -> Result<T, NoItem> {
+    match if timeout == Duration::ZERO { queue.try_take() } else { spin(|| queue.try_take()) } {
+        Err(NoItem::Empty) if timeout > Duration::ZERO => queue.sleep_for(timeout),
+        taken => taken,
     }
 }
 
@@ -134,6 +120,7 @@ pub(crate) fn poll_until<T>(timeout: Duration, mut check: impl FnMut() -> Option
 #[cfg(all(test, target_os = "linux", not(miri)))]
 mod tests {
     use super::*;
+    use crate::net::wakeups::mailbox::from_loop;
     use crate::net::{Builder, Options};
 
     const SHORT: Duration = Duration::from_millis(1);
@@ -172,19 +159,18 @@ mod tests {
     fn a_slow_yield_begins_a_pause_only_if_it_delays_an_item() {
         QUICK_YIELDS.set(0);
         YIELD_TAKES.set(SHORT);
-        assert_eq!(yields_in(|| spin(|| Err::<(), _>(TryRecvError::Empty))), YIELDS, "no item was delayed");
+        assert_eq!(yields_in(|| spin(|| Err::<(), _>(NoItem::Empty))), YIELDS, "no item was delayed");
         let (began, before) = (Instant::now(), YIELDED.get());
-        assert_eq!(spin(|| (YIELDED.get() > before).then_some(7).ok_or(TryRecvError::Empty)), Ok(7));
+        assert_eq!(spin(|| (YIELDED.get() > before).then_some(7).ok_or(NoItem::Empty)), Ok(7));
         assert!(NO_YIELD_BEFORE.get() >= Some(began + SHORT * PAUSE_FACTOR));
         NO_YIELD_BEFORE.set(Some(began));
-        assert!(yields_in(|| spin(|| Err::<(), _>(TryRecvError::Empty))) > 0, "this pause is over");
+        assert!(yields_in(|| spin(|| Err::<(), _>(NoItem::Empty))) > 0, "this pause is over");
     }
 
     #[test]
     fn no_reader_yields_during_a_pause() {
         NO_YIELD_BEFORE.set(Some(Instant::now() + Duration::from_secs(3600)));
-        let (_sender, queue) = crossbeam_channel::bounded::<()>(1);
-        assert!(yields_in(|| queue.recv_timeout(SHORT)) > 0, "yields are counted, and the crate still needs this file");
+        assert!(yields_in(std::thread::yield_now) > 0, "yields are counted");
         let node =
             Builder::new("alone").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
         assert!(node.wait_joined(Duration::from_secs(60)));
@@ -195,8 +181,9 @@ mod tests {
             yields_in(|| node.next_notice(SHORT)),
             yields_in(|| node.next_rumor(SHORT)),
             yields_in(|| node.next_change(SHORT)),
+            yields_in(|| node.waiter().wait(SHORT)),
         ];
-        assert_eq!(yields, [0; 5]);
+        assert_eq!(yields, [0; 6]);
     }
 
     #[test]
@@ -211,13 +198,13 @@ mod tests {
     #[test]
     fn an_item_a_timeout_and_the_end_are_told_apart() {
         for timeout in [Duration::ZERO, SHORT] {
-            let (sender, queue) = crossbeam_channel::bounded(1);
-            assert_eq!(take_within(&queue, timeout), Err(RecvTimeoutError::Timeout));
-            sender.send(7).expect("there is room");
+            let (sender, queue) = from_loop(1);
+            assert_eq!(take_within(&queue, timeout), Err(NoItem::Empty));
+            assert!(sender.put(7));
             drop(sender);
-            assert_eq!(sleep_for(&queue, Duration::MAX), Ok(7));
-            assert_eq!(sleep_for(&queue, Duration::MAX), Err(RecvTimeoutError::Disconnected));
-            assert_eq!(take_within(&queue, timeout), Err(RecvTimeoutError::Disconnected));
+            assert_eq!(queue.sleep_for(Duration::MAX), Ok(7));
+            assert_eq!(queue.sleep_for(Duration::MAX), Err(NoItem::Ended));
+            assert_eq!(take_within(&queue, timeout), Err(NoItem::Ended));
         }
     }
 }

@@ -13,6 +13,8 @@ pub(crate) use loom::hint::spin_loop;
 pub(crate) use loom::sync::atomic::{AtomicUsize, fence};
 pub(crate) use loom::thread::yield_now;
 
+pub(crate) use super::parking::{OnceLock, Thread, current, park_timeout};
+
 loom::thread_local! {
     /// Whether this thread has made a `SeqCst` write since its last `SeqCst` read.
     static HAS_WRITTEN: Cell<bool> = Cell::new(false);
@@ -88,6 +90,10 @@ impl AtomicU64 {
 
     pub(crate) fn fetch_or(&self, value: u64, order: Ordering) -> u64 {
         read_and_write(order, || self.0.fetch_or(value, order))
+    }
+
+    pub(crate) fn fetch_and(&self, value: u64, order: Ordering) -> u64 {
+        read_and_write(order, || self.0.fetch_and(value, order))
     }
 
     pub(crate) fn compare_exchange(&self, old: u64, new: u64, order: Ordering, failure: Ordering) -> Result<u64, u64> {

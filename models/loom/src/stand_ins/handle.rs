@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::time::Duration;
 
-use loom::sync::Mutex;
 use loom::sync::atomic::AtomicU64;
 
+use crate::net::wakeups::latch::Latch;
 use crate::net::wakeups::readiness::{Readiness, Signal};
 
 pub(crate) type Incoming = u64;
@@ -18,7 +18,7 @@ pub(crate) struct Handle {
     signal: Arc<Signal>,
     queued: AtomicU64,
     taken: std::sync::atomic::AtomicU64,
-    is_stopped: Mutex<bool>,
+    stopped: Latch,
 }
 
 impl Handle {
@@ -33,7 +33,7 @@ impl Handle {
     }
 
     pub(crate) fn wait_stopped(&self, _: Duration) -> bool {
-        *self.is_stopped.lock().unwrap()
+        self.stopped.is_set()
     }
 
     /// Queues an item, as a round of the event loop does.
@@ -44,8 +44,6 @@ impl Handle {
 
     /// Ends the node, as `Shared::set_stopped` does.
     pub(crate) fn set_stopped(&self) {
-        let mut is_stopped = self.is_stopped.lock().unwrap();
-        *is_stopped = true;
-        self.signal.raise();
+        self.stopped.set_with(|| self.signal.raise());
     }
 }

@@ -35,14 +35,14 @@ pub(crate) use self::writer::Deliveries;
 /// Makes a queue for `capacity` deliveries, with payloads of at most `len_max` bytes.
 pub(crate) fn queue(capacity: usize, len_max: usize) -> (Deliveries, Reader) {
     let queue = Arc::new(Queue::new(capacity, len_max));
-    let doorbell = Doorbell::new();
-    (Deliveries::new(Arc::clone(&queue), doorbell.clone()), Reader::new([queue].into(), doorbell))
+    let doorbell = Arc::new(Doorbell::default());
+    (Deliveries::new(Arc::clone(&queue), Arc::clone(&doorbell)), Reader::new([queue].into(), doorbell))
 }
 
 /// Returns one reader for the queues of several event loops. Call this before they run.
 pub(crate) fn reader_of_all<'a>(writers: impl Iterator<Item = &'a mut Deliveries>) -> Reader {
-    let doorbell = Doorbell::new();
-    Reader::new(writers.map(|writer| writer.add_reader(doorbell.clone())).collect(), doorbell)
+    let doorbell = Arc::new(Doorbell::default());
+    Reader::new(writers.map(|writer| writer.add_reader(Arc::clone(&doorbell))).collect(), doorbell)
 }
 
 /// Returns the number of bytes that [`queue()`] allocates for the deliveries.

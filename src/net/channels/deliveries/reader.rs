@@ -3,16 +3,14 @@
 use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::time::Duration;
 use std::sync::Arc;
-use std::time::Instant;
-
-use crossbeam_channel::{Receiver, TryRecvError};
 
 use super::queue::Queue;
 use super::record::{self, Marker};
 use crate::net::lock_free::atomic::AtomicUsize;
 use crate::net::lock_free::ring::Record;
 use crate::net::values::delivery::Delivery;
-use crate::net::wakeups::doorbell::Doorbell;
+use crate::net::wakeups::doorbell::{Doorbell, Source};
+use crate::net::wakeups::mailbox::{NoItem, sleep_for_item};
 use crate::net::wakeups::reader_backoff;
 
 /// A reader of several queues takes at most this many deliveries from one of them before it turns to the next.
@@ -22,7 +20,7 @@ pub(super) const TURN_LEN: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Reader {
     queues: Box<[Arc<Queue>]>,
-    doorbell: Doorbell,
+    doorbell: Arc<Doorbell>,
     /// The index of the queue whose turn it is, times [`TURN_LEN`], plus the number of deliveries taken in this turn.
     turn: AtomicUsize,
     /// Whether the event loop spins. Then it competes with the reader for a core, and the two take turns by yielding.
@@ -31,12 +29,22 @@ pub(crate) struct Reader {
 
 impl Clone for Reader {
     fn clone(&self) -> Self {
-        Self { loop_spins: self.loop_spins, ..Self::new(self.queues.clone(), self.doorbell.clone()) }
+        Self { loop_spins: self.loop_spins, ..Self::new(self.queues.clone(), Arc::clone(&self.doorbell)) }
+    }
+}
+
+impl Source for Reader {
+    fn doorbell(&self) -> &Doorbell {
+        &self.doorbell
+    }
+
+    fn is_ready(&self) -> bool {
+        self.queues.iter().any(|queue| !queue.ring.is_empty()) || self.have_all_ended()
     }
 }
 
 impl Reader {
-    pub(super) fn new(queues: Box<[Arc<Queue>]>, doorbell: Doorbell) -> Self {
+    pub(super) fn new(queues: Box<[Arc<Queue>]>, doorbell: Arc<Doorbell>) -> Self {
         Self { queues, doorbell, turn: AtomicUsize::new(0), loop_spins: false }
     }
 
@@ -48,53 +56,26 @@ impl Reader {
         let read = || self.try_read(spare);
         match if self.loop_spins { reader_backoff::spin_and_always_yield(read) } else { reader_backoff::spin(read) } {
             Ok(delivery) => Some(delivery),
-            Err(TryRecvError::Empty) => self.sleep_for_next(timeout, spare),
-            Err(TryRecvError::Disconnected) => None,
+            Err(NoItem::Empty) => self.sleep_for_next(timeout, spare),
+            Err(NoItem::Ended) => None,
         }
     }
 
     /// Like [`Reader::next`], but does not spin first.
     pub(super) fn sleep_for_next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
-        let (began, mut left) = (Instant::now(), timeout);
-        loop {
-            reader_backoff::sleep_for(self.doorbell(), left).ok()?;
-            match self.answer_doorbell(spare) {
-                Err(TryRecvError::Empty) => left = timeout.saturating_sub(began.elapsed()),
-                read => return read.ok(),
-            }
-        }
+        sleep_for_item([self], timeout, || self.try_read(spare)).ok()
     }
 
-    /// Returns the next delivery if one waits. The error is [`TryRecvError::Disconnected`] if the event loops have
+    /// Returns the next delivery if one waits. The error is [`NoItem::Ended`] if the event loops have
     /// ended and everything is read. The payload reuses the allocation of `spare`.
-    pub(crate) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
+    pub(crate) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, NoItem> {
         let record = match self.pop(spare) {
             Some(record) => record,
             // An event loop may have written its last deliveries just before it ended.
-            None if self.have_all_ended() => {
-                self.pop(spare).or_else(|| self.last_marker()).ok_or(TryRecvError::Disconnected)?
-            }
-            None => return Err(TryRecvError::Empty),
+            None if self.have_all_ended() => self.pop(spare).or_else(|| self.last_marker()).ok_or(NoItem::Ended)?,
+            None => return Err(NoItem::Empty),
         };
         Ok(record::delivery(record, spare))
-    }
-
-    /// Returns a channel on which a thread can sleep until a delivery may wait. A thread that takes the item out of this
-    /// channel must call [`Reader::answer_doorbell`].
-    pub(crate) const fn doorbell(&self) -> &Receiver<()> {
-        self.doorbell.receiver()
-    }
-
-    /// Like [`Reader::try_read`], but also wakes the next sleeping thread if there is more to read.
-    pub(crate) fn answer_doorbell(&self, spare: &mut Vec<u8>) -> Result<Delivery, TryRecvError> {
-        let read = self.try_read(spare);
-        self.doorbell.notify_again_if(|| self.is_ready());
-        read
-    }
-
-    /// Whether a delivery waits, or all event loops have ended. If not, empties the wake-up channel until that changes.
-    pub(crate) fn is_ready_else_clear_doorbell(&self) -> bool {
-        self.is_ready() || self.doorbell().try_recv().is_ok() && self.doorbell.notify_again_if(|| self.is_ready())
     }
 
     /// Whether the reader has to wake the event loops now. This is the case if one of them has paused delivering old
@@ -110,10 +91,6 @@ impl Reader {
     fn last_marker(&self) -> Option<Record> {
         let lost = self.queues.iter().map(|queue| queue.lost_at_end.swap(0, Relaxed)).sum();
         (lost > 0).then(|| record::of_marker(Marker::Resync { lost }))
-    }
-
-    fn is_ready(&self) -> bool {
-        self.queues.iter().any(|queue| !queue.ring.is_empty()) || self.have_all_ended()
     }
 
     fn have_all_ended(&self) -> bool {

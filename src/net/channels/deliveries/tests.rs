@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use crossbeam_channel::TryRecvError;
-
 use super::*;
 use crate::events::RumorRef;
+use crate::net::wakeups::doorbell::Source;
+use crate::net::wakeups::mailbox::NoItem;
 use crate::net::{Delivery, Rumor};
 use crate::types::{Class, NodeId, RumorId, Span, Topic};
 
@@ -137,11 +137,12 @@ fn every_field_reaches_the_reader() {
 fn readers_are_woken_once_for_many_rumors() {
     for (capacity, due_after) in [(2, 1), (16, 4), (1_024, 256), (1 << 16, 256)] {
         let (mut writer, reader) = queue(capacity, 8);
+        let is_woken = reader.doorbell().pretend_to_sleep();
         for n in 0..due_after {
-            assert!(reader.doorbell().is_empty(), "{n} of {capacity}");
+            assert!(!is_woken(), "{n} of {capacity}");
             writer.rumor(&rumor(n), Some(&[n as u8]));
         }
-        assert!(!reader.doorbell().is_empty(), "{capacity}");
+        assert!(is_woken(), "{capacity}");
     }
 }
 
@@ -169,22 +170,17 @@ fn the_doorbell_rings_until_all_is_read() {
     writer.rumor(&rumor(1), Some(&[1]));
     writer.rumor(&rumor(2), Some(&[2]));
     writer.wake_readers();
-    for _sleeping_reader in 0..2 {
-        assert!(reader.doorbell().try_recv().is_ok() && reader.answer_doorbell(&mut Vec::new()).is_ok());
-    }
-    assert!(reader.doorbell().is_empty());
-
-    writer.rumor(&rumor(3), Some(&[3]));
-    writer.wake_readers();
-    assert!(reader.is_ready_else_clear_doorbell() && !reader.doorbell().is_empty());
-    assert_eq!(sequences(&reader), [Ok(3)]);
-    assert!(!reader.is_ready_else_clear_doorbell() && reader.doorbell().is_empty());
-
+    // Returns the result of a reader, and whether it has woken another one that sleeps.
+    let read = || {
+        let is_woken = reader.doorbell().pretend_to_sleep();
+        let has_read = reader.sleep_for_next(Duration::from_millis(1), &mut Vec::new()).is_some();
+        let result = (has_read, is_woken());
+        reader.doorbell().notify();
+        result
+    };
+    assert_eq!([read(), read(), read()], [(true, true), (true, false), (false, false)]);
     drop(writer);
-    for _sleeping_reader in 0..2 {
-        assert!(reader.doorbell().try_recv().is_ok());
-        assert_eq!(reader.answer_doorbell(&mut Vec::new()), Err(TryRecvError::Disconnected));
-    }
+    assert_eq!([read(), read()], [(false, true); 2], "all readers learn of the end");
 }
 
 #[test]
@@ -204,10 +200,10 @@ fn the_end_comes_after_the_last_delivery_of_the_last_event_loop() {
     let all = reader_of_all([&mut first, &mut second].into_iter());
     let error = |reader: &Reader| reader.try_read(&mut Vec::new()).err();
     drop(first);
-    assert_eq!((error(&of_first), error(&all)), (Some(TryRecvError::Disconnected), Some(TryRecvError::Empty)));
+    assert_eq!((error(&of_first), error(&all)), (Some(NoItem::Ended), Some(NoItem::Empty)));
     second.rumor(&rumor(1), Some(&[1]));
     drop(second);
-    assert_eq!((error(&all), error(&all)), (None, Some(TryRecvError::Disconnected)));
+    assert_eq!((error(&all), error(&all)), (None, Some(NoItem::Ended)));
     assert_eq!(all.next(Duration::MAX, &mut Vec::new()), None);
 }
 
@@ -218,7 +214,7 @@ fn sleeping_readers_get_each_rumor_once() {
     let rumors: u64 = if cfg!(miri) { 30 } else { 3_000 };
     let [(mut first, of_first), (mut second, _)] = [(); 2].map(|()| queue(4, 8));
     let all = reader_of_all([&mut first, &mut second].into_iter());
-    let (report, reports) = crossbeam_channel::unbounded();
+    let (report, reports) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         for reader in [&all, &all, &of_first] {
             let report = report.clone();
@@ -238,5 +234,5 @@ fn sleeping_readers_get_each_rumor_once() {
             assert_eq!(read, [n, n + 1, n + 2]);
         }
     });
-    assert!(reports.is_empty());
+    assert!(reports.try_recv().is_err());
 }

@@ -24,8 +24,8 @@ const WAKE_AFTER_MAX: usize = 256;
 pub(crate) struct Deliveries {
     queue: Arc<Queue>,
     cursor: Cursor,
-    /// The wake-up channel for the readers of this queue, and the one for the readers of all queues of the node.
-    doorbells: ArrayVec<Doorbell, 2>,
+    /// The doorbell for the readers of this queue, and the one for the readers of all queues of the node.
+    doorbells: ArrayVec<Arc<Doorbell>, 2>,
     /// Wakes a reader that sleeps on the node's file descriptor.
     signal: Option<Arc<Signal>>,
     /// The number of deliveries since the readers were last woken.
@@ -37,7 +37,7 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(super) fn new(queue: Arc<Queue>, doorbell: Doorbell) -> Self {
+    pub(super) fn new(queue: Arc<Queue>, doorbell: Arc<Doorbell>) -> Self {
         let wake_after = (queue.ring.capacity() / 4).clamp(1, WAKE_AFTER_MAX);
         let doorbells = [doorbell].into_iter().collect();
         Self { queue, cursor: Cursor::default(), doorbells, signal: None, since_wake: 0, wake_after, lost: 0 }
@@ -48,8 +48,8 @@ impl Deliveries {
         self.signal = Some(Arc::clone(signal));
     }
 
-    /// Returns the queue for a second reader, which sleeps on the channel `doorbell`.
-    pub(super) fn add_reader(&mut self, doorbell: Doorbell) -> Arc<Queue> {
+    /// Returns the queue for a second reader, which sleeps at `doorbell`.
+    pub(super) fn add_reader(&mut self, doorbell: Arc<Doorbell>) -> Arc<Queue> {
         self.doorbells.push(doorbell);
         Arc::clone(&self.queue)
     }
@@ -83,7 +83,7 @@ impl Deliveries {
     /// Wakes the readers that sleep, if anything was delivered since the last call.
     pub(crate) fn wake_readers(&mut self) {
         if core::mem::take(&mut self.since_wake) > 0 {
-            self.doorbells.iter().for_each(Doorbell::notify);
+            self.doorbells.iter().for_each(|doorbell| doorbell.notify());
             if let Some(signal) = &self.signal {
                 signal.raise();
             }
@@ -130,6 +130,6 @@ impl Drop for Deliveries {
             self.queue.lost_at_end.store(self.lost, Release);
         }
         self.queue.is_closed.store(true, Release);
-        self.doorbells.iter().for_each(Doorbell::notify);
+        self.doorbells.iter().for_each(|doorbell| doorbell.notify_all());
     }
 }

@@ -13,7 +13,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crossbeam_channel::Sender;
 use mio::{Interest, Registry, Token};
 
 use self::rumor_loops::GroupedLoop;
@@ -49,6 +48,7 @@ use crate::net::values::keys::Change;
 use crate::net::values::setup::Setup;
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
+use crate::net::wakeups::mailbox::{Mailbox, Sender, from_loop};
 use crate::node::Node;
 use crate::snapshot::RestoreError;
 use crate::types::{Instant, Phase, Span};
@@ -65,8 +65,8 @@ pub(crate) struct Endpoint {
     pub histograms: LoopHistograms,
     pub members: member_snapshot::Writer,
     pub commands: CallQueue,
-    pub events: Sender<Event>,
-    pub notices: Sender<Notice>,
+    pub events: Arc<Sender<Event>>,
+    pub notices: Arc<Sender<Notice>>,
     /// The number of lost events that the program has not been told of yet.
     pub events_lost: u64,
     pub publications: Publications,
@@ -192,8 +192,8 @@ fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> C
 /// The event loop's ends of the queues between a node and its handles.
 struct Queues {
     commands: CallQueue,
-    events: Sender<Event>,
-    notices: Sender<Notice>,
+    events: Arc<Sender<Event>>,
+    notices: Arc<Sender<Notice>>,
     publications: Publications,
     deliveries: Deliveries,
     state: CallQueue,
@@ -206,8 +206,8 @@ struct Queues {
 fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
     let (command_caller, commands) = calls::queue(shared, options.commands);
     let (state_caller, state) = calls::queue(shared, STATE_CALLS);
-    let (events, event_receiver) = crossbeam_channel::bounded(options.events);
-    let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
+    let (events, event_receiver) = from_loop(options.events);
+    let (notices, notice_receiver) = from_loop(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
     let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
@@ -220,6 +220,7 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let callers = (command_caller, state_caller);
     let receivers = (event_receiver, notice_receiver, change_receiver);
     let handle = Handle::new(Arc::clone(shared), callers, receivers, (publisher, reader), viewer, handle_ends);
+    let (events, notices) = (Arc::new(events), Arc::new(notices));
     (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
 }
 
@@ -354,10 +355,9 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + Backlog::memory_bytes(options.batch, max_datagram)
         + LoopHistograms::memory_bytes()
         + Queue::<Arc<Call>>::memory_bytes(options.commands + STATE_CALLS)
-        // Each slot of a channel takes one word more than its value.
-        + options.changes * (size_of::<Change>() + size_of::<usize>())
-        + options.events * (size_of::<Event>() + size_of::<usize>())
-        + notices_max * (size_of::<Notice>() + size_of::<usize>())
+        + Mailbox::<Change>::memory_bytes(options.changes)
+        + Mailbox::<Event>::memory_bytes(options.events)
+        + Mailbox::<Notice>::memory_bytes(notices_max)
         + Publications::memory_bytes(options.publications, payload_max)
         + deliveries::memory_bytes(options.rumors, payload_max)
         + LoopEnds::memory_bytes()

@@ -80,9 +80,9 @@ impl Endpoint {
     /// Reports a notice to the program, and to subscribers of `tracing`.
     pub(crate) fn queue_notice(&mut self, now: Instant, notice: Notice) {
         self.traces.report_notice(now, &notice);
-        // If the queue is full or has no reader, the notice is lost. The node repeats most notices while their cause
+        // If the queue is full, the notice is lost. The node repeats most notices while their cause
         // lasts.
-        let _ = self.notices.try_send(notice);
+        self.notices.put(notice);
         if let Some(tap) = self.shared.open_tap() {
             tap.copy_notice(notice);
         }
@@ -174,8 +174,7 @@ impl Endpoint {
             self.tap.copy_event(tap, event);
         }
         let lost = if let Event::Resync { lost } = event { lost } else { 1 };
-        // A disconnected queue has no reader left, so nothing counts as lost.
-        if !self.report_lost_items() || self.events.try_send(event).is_err_and(|error| error.is_full()) {
+        if !self.report_lost_items() || !self.events.put(event) {
             self.events_lost += lost;
             self.io.events_lost += lost;
         }
@@ -184,7 +183,7 @@ impl Endpoint {
     /// Queues a marker with the number of lost events, if there were any. Returns `false` if the queue has no room for
     /// the marker yet.
     pub(super) fn report_lost_items(&mut self) -> bool {
-        if self.events_lost > 0 && self.events.try_send(Event::Resync { lost: self.events_lost }).is_ok() {
+        if self.events_lost > 0 && self.events.put(Event::Resync { lost: self.events_lost }) {
             self.events_lost = 0;
         }
         self.events_lost == 0

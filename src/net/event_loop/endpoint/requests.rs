@@ -81,7 +81,7 @@ impl Endpoint {
                 self.follow_first_loop(now);
             }
             let Some((publication, reply)) = self.publications.next() else { break };
-            let halt = reply.as_ref().and_then(|reply| reply.halt.as_deref());
+            let halt = reply.as_ref().and_then(|reply| reply.halt.as_ref());
             let done = match halt.and_then(OnceLock::get) {
                 Some(refusal) => Err(*refusal),
                 None => self.node.handle_input(now, Input::Publish(publication)),
@@ -95,7 +95,7 @@ impl Endpoint {
             }
             if let Some(reply) = reply {
                 let id = done.map(|()| self.node.published().expect("it has just been published"));
-                answers.push((reply.answers, id));
+                answers.push((reply, id));
             }
         }
         self.pending.work |= !self.publications.is_empty();
@@ -107,8 +107,8 @@ impl Endpoint {
             self.flush(now, buffers);
         }
         for (reply, id) in answers {
-            // This fails only if the publisher has stopped waiting.
-            let _ = reply.try_send(id);
+            let has_room = reply.answers.put(id);
+            debug_assert!(has_room, "the publisher has made room for all its answers");
         }
         now
     }

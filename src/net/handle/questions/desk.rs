@@ -6,13 +6,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crossbeam_channel::select;
-
 use super::inbox::Inbox;
 use crate::net::channels::questions::{BATCHES, Batch, CALLS, Call, CallResult, HandleEnds, Item, Order, Report};
 use crate::net::channels::shared::Shared;
 use crate::net::values::answer::Answer;
-use crate::net::wakeups::doorbell::Doorbell;
+use crate::net::wakeups::mailbox::{Mailbox, NoItem, sleep_for_item};
 use crate::questions::messages::question_piece::PIECE;
 use crate::questions::{QuestionError, QuestionId};
 use crate::types::{Instant, Name, Topic};
@@ -184,13 +182,13 @@ pub(crate) struct Desk {
     shared: Arc<Shared>,
     ends: HandleEnds,
     /// Tells the thread that a call waits, whose deadline it must watch.
-    doorbell: Doorbell,
+    blocked: Mailbox<()>,
     state: Mutex<State>,
 }
 
 impl Desk {
     pub(crate) fn new(shared: Arc<Shared>, ends: HandleEnds) -> Self {
-        Self { shared, ends, doorbell: Doorbell::new(), state: Mutex::default() }
+        Self { shared, ends, blocked: Mailbox::new(1), state: Mutex::default() }
     }
 
     pub(super) fn now(&self) -> Instant {
@@ -220,7 +218,8 @@ impl Desk {
         let queue = place.map_or(OTHER_CALLS, |(queue, _)| queue);
         state.append(queue, call, place.map(|(_, deadline)| deadline), caller);
         if state.queues[queue].is_blocked {
-            self.doorbell.notify();
+            // If there is no room, the thread has been told already.
+            self.blocked.put(());
         }
         self.pass_on(state);
         Ok(())
@@ -287,21 +286,19 @@ impl Desk {
         let (mut wakers, mut next_deadline) = (Vec::new(), None::<Instant>);
         loop {
             let wait = next_deadline.map_or(Duration::MAX, |deadline| deadline.since(self.now()).into());
-            let report = select! {
-                recv(self.ends.reports) -> report => Some(report),
-                recv(self.doorbell.receiver()) -> _ => None,
-                default(wait) => None,
-            };
+            let take =
+                || if self.blocked.try_take().is_ok() { Ok(None) } else { self.ends.reports.try_take().map(Some) };
+            let report = sleep_for_item([&*self.ends.reports, &self.blocked], wait, take);
             let (mut state, now) = (self.lock(), self.now());
             match report {
-                Some(Ok(Report::Done(queue, call, result))) => state.on_done((queue, call, result), &mut wakers),
-                Some(Ok(Report::Batch(mut batch))) => {
+                Ok(Some(Report::Done(queue, call, result))) => state.on_done((queue, call, result), &mut wakers),
+                Ok(Some(Report::Batch(mut batch))) => {
                     batch.items.drain(..).for_each(|item| state.deliver(now, item, &batch.bytes, &mut wakers));
                     self.lend(batch);
                 }
-                Some(Ok(Report::Room)) => state.queues.iter_mut().for_each(|queue| queue.is_blocked = false),
-                Some(Err(_)) => state.stop(&mut wakers),
-                None => {}
+                Ok(Some(Report::Room)) => state.queues.iter_mut().for_each(|queue| queue.is_blocked = false),
+                Err(NoItem::Ended) => state.stop(&mut wakers),
+                Ok(None) | Err(NoItem::Empty) => {}
             }
             next_deadline = state.expire(now, &mut wakers);
             let has_stopped = state.has_stopped;

@@ -1,0 +1,49 @@
+//! Keeps locks, channels and spinning out of the code that an event loop runs. A loop with real-time priority would
+//! wait for a thread that cannot run.
+
+use std::path::Path;
+
+/// The folders and files with code that an event loop runs.
+const OF_LOOPS: [&str; 7] = [
+    "src/net/channels",
+    "src/net/data_dir/loop_side.rs",
+    "src/net/event_loop",
+    "src/net/lock_free",
+    "src/net/scheduling.rs",
+    "src/net/socket",
+    "src/net/wakeups",
+];
+const WAITS: [&str; 7] = ["Mutex", "RwLock", "Condvar", "mpsc", "crossbeam", "spin_loop", "seqlock::read"];
+/// The exceptions: a file, a word, and the reason why no loop waits there.
+const PERMITTED: [(&str, &str, &str); 14] = [
+    ("advertised.rs", "seqlock::read", "only handles read"),
+    ("atomic.rs", "spin_loop", "it is for seqlock.rs"),
+    ("calls.rs", "Mutex", "the caller locks only after the answer"),
+    ("doorbell.rs", "RwLock", "the locks are only tried"),
+    ("ending.rs", "Mutex", "only handles lock"),
+    ("lent.rs", "Mutex", "only callers lock"),
+    ("member_snapshot.rs", "seqlock::read", "rumor loops call `try_read`"),
+    ("on_demand.rs", "seqlock::read", "only handles read"),
+    ("queue.rs", "Mutex", "only the thread whose turn it is locks"),
+    ("reader_backoff.rs", "spin_loop", "only readers spin"),
+    ("seqlock.rs", "spin_loop", "only `read` spins"),
+    ("shared.rs", "Mutex", "only handles lock"),
+    ("storage.rs", "Mutex", "only handles and the writer thread lock"),
+    ("tests.rs", "mpsc", "it is no part of the library"),
+];
+
+#[test]
+fn an_event_loop_takes_no_lock() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut found = Vec::new();
+    for (path, text) in super::rust_files() {
+        if OF_LOOPS.iter().any(|part| path.starts_with(root.join(part))) {
+            let code = text.split("\nmod tests {").next().unwrap_or_default();
+            let name = path.file_name().and_then(|name| name.to_str()).expect("UTF-8").to_owned();
+            found.extend(WAITS.into_iter().filter(|word| code.contains(word)).map(|word| (name.clone(), word)));
+        }
+    }
+    found.sort_unstable();
+    let permitted = PERMITTED.map(|(name, word, _)| (name.to_owned(), word));
+    assert_eq!(found, permitted, "use a queue, a mailbox or a latch, or add the reason why no loop waits");
+}
