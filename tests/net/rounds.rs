@@ -1,14 +1,16 @@
 //! Tests one round of an event loop with a single node. The tests run the loop step by step, at times that they choose.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use bruit::net::{Handle, Loop, Options};
 use bruit::wire::Kind;
-use bruit::{BootId, Class, Config, Input, Instant, Limits, Order, Profile, Span, Topic, Write};
+use bruit::{BootId, Class, Config, Input, Instant, Limits, Order, Profile, Publication, Span, Topic, Write};
 
 use crate::common::params::{identity, params_with};
 use crate::common::real::defaults;
+use crate::common::waiting::PATIENCE;
 
 /// The number of pings that a probe sends if its target is the only other member. After the last one, the node
 /// accuses the target.
@@ -116,4 +118,128 @@ fn received_acks_are_read_before_timeouts() {
     let counters = a.node(0).counters();
     assert_eq!((counters.accusations, counters.probes_answered), (0, answered + 1));
     assert_eq!(seen.info().health, 0, "the node is not to blame");
+}
+
+/// Returns a loop whose node has founded a cluster and written `keys` durable keys, with its handle and the time.
+fn filled(keys: u32, dir: Option<&Path>) -> (Loop, Handle, Instant) {
+    let limits = Limits { state_keys: keys, state_bytes: 200 * keys, ..Limits::for_members(4) };
+    let (mut looped, handle) = unlimited("a", &limits, &[]);
+    dir.into_iter().for_each(|dir| looped.set_data_dir(dir).expect("an empty folder"));
+    let now = looped.begin();
+    (0..keys).for_each(|nth| write(&mut looped, now, nth));
+    (looped, handle, now)
+}
+
+/// Returns a loop whose node may send as much as it wants.
+fn unlimited(name: &str, limits: &Limits, seeds: &[SocketAddr]) -> (Loop, Handle) {
+    let bind = ([127, 0, 0, 1], 0).into();
+    let identity = identity(name, "round", bind, BootId::from_u64(name.len() as u64));
+    let config = Config { datagrams_per_second: 10_000_000, bytes_per_second: 1 << 30, ..Config::new(Profile::Local) };
+    let options = Options { bind, publications: 2_048, ..defaults() };
+    Loop::new(params_with(&config, limits), &identity, seeds, &options).expect("a free port")
+}
+
+fn write(looped: &mut Loop, now: Instant, nth: u32) {
+    let key = format!("key-{nth}");
+    let write = Write { key: key.as_bytes(), value: Some(&[7; 100]), class: Class::Bulk, durable: true, ttl: None };
+    assert_eq!(looped.node(0).handle_input(now, Input::Write(write)), Ok(()));
+}
+
+/// Runs rounds until `call` has returned on another thread.
+fn serve<T: Send>(looped: &mut Loop, now: Instant, call: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| {
+        let caller = scope.spawn(call);
+        while !caller.is_finished() {
+            round(looped, now);
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        caller.join().expect("no panic")
+    })
+}
+
+#[test]
+fn a_listing_takes_steps_even_over_keys_that_are_gone() {
+    let (mut a, handle, now) = filled(5_000, None);
+    for nth in 1..5_000 {
+        let key = format!("key-{nth}");
+        let removal = Write { key: key.as_bytes(), value: None, class: Class::Bulk, durable: true, ttl: None };
+        assert_eq!(a.node(0).handle_input(now, Input::Write(removal)), Ok(()));
+    }
+    let values = serve(&mut a, now, || handle.values(b"")).expect("the loop runs");
+    assert_eq!((values.len(), a.io(0, "commands")), (1, 5));
+}
+
+#[test]
+fn a_snapshot_ends_under_steady_writes_in_bounded_steps() {
+    const KEYS: u32 = 10_000;
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("steady-{}", std::process::id()));
+    let (mut a, handle, now) = filled(KEYS, Some(&dir));
+    let (began, mut rounds) = (std::time::Instant::now(), 0);
+    let stored = || handle.storage().expect("it has a folder");
+    while stored().stored == 0 {
+        assert!(began.elapsed() < PATIENCE, "the snapshot does not end");
+        let at = a.node(0).snapshot_due().map_or(now, |due| due.max(now));
+        // These are more bytes than an ordinary round copies.
+        (0..400).for_each(|nth| write(&mut a, at, (400 * rounds + nth) * 7 % KEYS));
+        round(&mut a, at);
+        rounds += 1;
+    }
+    let (bytes, rounds) = (stored().bytes, u64::from(rounds));
+    assert!(bytes > u64::from(100 * KEYS) && bytes / rounds <= 128 << 10, "{bytes} bytes in {rounds} rounds");
+    drop(a);
+    assert!(handle.wait_stopped(PATIENCE));
+    let (mut again, handle) =
+        unlimited("a", &Limits { state_keys: KEYS, state_bytes: 200 * KEYS, ..Limits::for_members(4) }, &[]);
+    again.set_data_dir(&dir).expect("an intact folder");
+    assert_eq!(handle.storage().map(|storage| storage.restored_keys), Some(KEYS));
+    drop(again);
+    assert!(handle.wait_stopped(PATIENCE));
+    std::fs::remove_dir_all(dir).expect("it is writable");
+}
+
+#[test]
+fn a_handover_takes_the_publications_before_it_in_several_rounds() {
+    let (mut a, handle, now) = filled(8, None);
+    for _ in 0..2_000 {
+        assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(()));
+    }
+    std::thread::scope(|scope| {
+        let caller = scope.spawn(|| handle.hand_over(Duration::from_secs(60)));
+        std::thread::sleep(Duration::from_millis(50));
+        while a.node(0).handover().is_none() {
+            let before = a.io(0, "rumors_taken");
+            round(&mut a, now);
+            assert!(a.io(0, "rumors_taken") - before <= 2 * PUBLICATIONS_PER_ROUND);
+        }
+        assert_eq!(a.io(0, "rumors_taken"), 2_000);
+        drop(a);
+        caller.join().expect("no panic");
+    });
+}
+
+#[test]
+fn a_round_writes_a_bounded_number_of_datagrams() {
+    const RUMORS: u32 = 1_000;
+    let limits = Limits { rumor_bytes: 2_000 * RUMORS, ..Limits::for_members(4) };
+    let (mut a, seen) = unlimited("a", &limits, &[]);
+    let (mut b, _other) = unlimited("bb", &limits, &[seen.local_addr()]);
+    let mut now = a.begin().max(b.begin());
+    while a.node(0).members().count() < 2 || b.node(0).members().count() < 2 {
+        now = now.max(next(&mut a).min(next(&mut b)));
+        round(&mut a, now);
+        round(&mut b, now);
+    }
+    for _ in 0..RUMORS {
+        let rumor = Publication { topic: Topic::from_u64(1), class: Class::Urgent, payload: &[7; 900] };
+        assert_eq!(a.node(0).handle_input(now, Input::Publish(rumor)), Ok(()));
+    }
+    let first = a.io(0, "sent");
+    // The call makes the loop take the output of the node. Afterwards nothing wakes it.
+    let _ = seen.try_publish(Topic::from_u64(1), Class::Urgent, b"x");
+    while a.io(0, "sent") - first < u64::from(RUMORS) {
+        let before = a.io(0, "sent");
+        a.step(now).expect("nothing is waited for");
+        let sent = a.io(0, "sent") - before;
+        assert!((1..400).contains(&sent), "{sent} datagrams after {}", before - first);
+    }
 }

@@ -116,10 +116,18 @@ impl Batch {
         &self.bytes[start..end]
     }
 
-    /// Empties the batch, and notes the state of the node.
-    pub(super) fn begin(&mut self, now: Instant, node: &Node, request: u64) {
+    /// Returns a measure of the work that filling the batch has taken: its records, of which long ones count more.
+    pub(super) fn weight(&self) -> usize {
+        self.records.len() + self.bytes.len() / BYTES_PER_RECORD
+    }
+
+    pub(super) fn clear(&mut self) {
         self.records.clear();
         self.bytes.clear();
+    }
+
+    /// Notes the state of the node, before further records are added.
+    pub(super) fn note_moment(&mut self, now: Instant, node: &Node, request: u64) {
         (self.request, self.is_joined) = (request, node.phase() == Phase::Joined);
         self.moment = Moment { now, agreed_at: node.state_agreed_at(), settle_time: node.settle_time() };
     }

@@ -1,13 +1,15 @@
 //! Carries the changes of members and keys from the event loop to the thread that builds views.
 //!
-//! The node marks the slots that change. The thread lends the loop one [`Batch`]. At the end of a round, the loop
-//! copies the marked slots into it, and returns it. While the thread has the batch, marks accumulate, so nothing can
-//! overflow. If a batch leaves no mark, the thread's copy equals the node at one moment.
+//! The node marks the slots that change. The thread lends the loop one [`Batch`]. At the end of each round, the loop
+//! copies some of the marked slots into it. It returns the batch when that is full or no mark is left. While the thread
+//! has the batch, marks accumulate, so nothing can overflow. If a batch leaves no mark, the thread's copy equals the node
+//! at one moment.
 //!
 //! The program's shared keys are left out until the program reads a view. bruit's own readers do not need them, and
 //! there may be many.
 
 use core::hash::{Hash, Hasher};
+use core::ops::Range;
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64, fence};
 use core::time::Duration;
@@ -25,6 +27,14 @@ use crate::node::Node;
 use crate::state::SlotContent;
 use crate::state::store::Store;
 use crate::types::Instant;
+
+/// The [weight](Batch::weight) that a round copies, apart from the slots for its own changes.
+const COPIED_PER_ROUND: usize = 256;
+/// A round copies this many further slots for each entry that it has stored, which is more than an entry marks in its
+/// life. So the copy catches up under any load, and its work is in proportion to that of the round.
+const SLOTS_PER_CHANGE: u64 = 4;
+/// The number of slots that a round marks, while the copy begins.
+const MARKED_PER_ROUND: usize = 4_096;
 
 /// Whether a key is one by which bruit's tools talk to each other. Views keep them apart, for watches that ask for them.
 pub(crate) fn is_control(key: &[u8]) -> bool {
@@ -104,8 +114,12 @@ pub(crate) struct FeedWriter {
     requests: Arc<Requests>,
     empty: Outlet<Batch>,
     filled: Sender<Batch>,
-    /// The batch, if the last changes were all left out.
+    /// The batch, if it is neither full nor complete, or if the last changes were all left out.
     unfilled: Option<Batch>,
+    /// The slots of the store that have to be marked before the copy goes on.
+    unmarked: Range<u32>,
+    /// The number of entries that the node had stored at the end of the last round.
+    stored: u64,
     /// Whether the last batch has left no marks.
     was_last: bool,
     /// Whether the copy includes the program's shared keys.
@@ -132,6 +146,8 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
         empty,
         filled,
         unfilled: None,
+        unmarked: 0..0,
+        stored: 0,
         was_last: true,
         copies_all: false,
         copied: SlotSet::new(Store::entry_slots(limits)),
@@ -167,65 +183,106 @@ impl FeedWriter {
         }
     }
 
-    /// Sends the thread a batch, if there are changes or requests, and if the thread has lent one.
-    pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) {
+    /// Copies some changes into the batch, if the thread has lent one, and returns it if it is full or complete. Call this
+    /// once in each round. Returns whether work is left for which the thread will not wake the loop.
+    pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) -> bool {
+        let stored = node.counters().state_written + node.counters().state_new;
+        let changes = stored - core::mem::replace(&mut self.stored, stored);
         let request = self.requests.last.load(SeqCst);
         if request == 0 {
-            return;
+            return false;
         }
-        if let Some(marks) = self.unused_marks.take() {
-            node.mark_changes_in(marks);
-            node.member_slots().for_each(|slot| self.changed_members.insert(slot));
+        if !self.mark_first_slots(node) {
+            return true;
         }
-        if !self.copies_all && self.requests.wants_all.load(SeqCst) {
-            self.copies_all = true;
-            node.mark_all_changed();
-        }
-        let has_keys = node.changed_slots().is_some_and(|marks| !marks.is_empty());
-        if request == self.answered && !has_keys && self.changed_members.is_empty() {
-            return;
+        if request == self.answered && !self.has_marks(node) {
+            return false;
         }
         self.requests.lacks_batch.store(true, Relaxed);
         fence(SeqCst);
-        let Some(mut batch) = self.unfilled.take().or_else(|| self.empty.pop()) else { return };
-        batch.begin(now(), node, request);
-        batch.is_last = self.copy_members(node, &mut batch) && self.copy_keys(node, &mut batch);
+        let Some(mut batch) = self.take_batch() else { return false };
+        batch.note_moment(now(), node, request);
+        let has_room = self.copy_some(node, &mut batch, changes);
+        batch.is_last = !self.has_marks(node);
+        if has_room && !batch.is_last {
+            self.unfilled = Some(batch);
+            return true;
+        }
         self.requests.lacks_batch.store(!batch.is_last, Relaxed);
         let was_last = core::mem::replace(&mut self.was_last, batch.is_last);
         if was_last && batch.is_last && batch.records.is_empty() && request == self.answered {
             self.unfilled = Some(batch);
-            return;
+            return false;
         }
         self.answered = request;
         let has_room = self.filled.put(batch);
         debug_assert!(has_room, "there is only one batch");
+        false
     }
 
-    /// Copies the marked members. Returns `false` if some do not fit.
-    fn copy_members(&mut self, node: &Node, batch: &mut Batch) -> bool {
-        while let Some(slot) = self.changed_members.pop() {
-            if !batch.put_member(slot, node.member_at(slot).as_ref()) {
-                self.changed_members.insert(slot);
+    /// Marks some of the slots that were in use when the copy began or was widened. Returns `false` if some are left.
+    fn mark_first_slots(&mut self, node: &mut Node) -> bool {
+        if let Some(marks) = self.unused_marks.take() {
+            node.mark_changes_in(marks);
+            node.member_slots().for_each(|slot| self.changed_members.insert(slot));
+            self.unmarked = 0..node.entry_slots_used();
+        }
+        if !self.copies_all && self.requests.wants_all.load(SeqCst) {
+            (self.copies_all, self.unmarked) = (true, 0..node.entry_slots_used());
+        }
+        if let Some(marks) = node.changed_slots() {
+            self.unmarked.by_ref().take(MARKED_PER_ROUND).for_each(|slot| marks.insert(EntrySlot::new(slot)));
+        }
+        self.unmarked.is_empty()
+    }
+
+    fn has_marks(&self, node: &mut Node) -> bool {
+        !self.changed_members.is_empty() || node.changed_slots().is_some_and(|marks| !marks.is_empty())
+    }
+
+    fn take_batch(&mut self) -> Option<Batch> {
+        self.unfilled.take().or_else(|| {
+            let mut batch = self.empty.pop()?;
+            batch.clear();
+            Some(batch)
+        })
+    }
+
+    /// Copies the marked slots for a round that has stored `changes` entries. Returns `false` if one does not fit.
+    fn copy_some(&mut self, node: &mut Node, batch: &mut Batch, changes: u64) -> bool {
+        let (mut owed, mut weight) = (SLOTS_PER_CHANGE * changes, 0);
+        while weight < COPIED_PER_ROUND && self.has_marks(node) {
+            let before = batch.weight();
+            if !self.copy_next(node, batch) {
                 return false;
+            }
+            if owed > 0 {
+                owed -= 1;
+            } else {
+                weight += (batch.weight() - before).max(1);
             }
         }
         true
     }
 
-    /// Copies the marked slots of the store. Returns `false` if some do not fit.
-    fn copy_keys(&mut self, node: &mut Node, batch: &mut Batch) -> bool {
-        while let Some(slot) = node.changed_slots().and_then(SlotSet::pop) {
-            let fits =
-                if self.copies_all { batch.put_slot(node, slot) } else { self.copy_if_needed(node, slot, batch) };
+    /// Copies a marked member, or else a marked slot of the store. Returns `false` if it does not fit.
+    fn copy_next(&mut self, node: &mut Node, batch: &mut Batch) -> bool {
+        if let Some(slot) = self.changed_members.pop() {
+            let fits = batch.put_member(slot, node.member_at(slot).as_ref());
             if !fits {
-                node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
-                return false;
+                self.changed_members.insert(slot);
             }
-            if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_all || is_control(key)) {
-                node.unmark_contributions(slot);
-            }
+            return fits;
         }
-        true
+        let Some(slot) = node.changed_slots().and_then(SlotSet::pop) else { return true };
+        let fits = if self.copies_all { batch.put_slot(node, slot) } else { self.copy_if_needed(node, slot, batch) };
+        if !fits {
+            node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
+        } else if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_all || is_control(key))
+        {
+            node.unmark_contributions(slot);
+        }
+        fits
     }
 
     /// Copies a slot, but treats the program's shared keys as vacant. Returns `false` if it does not fit.
@@ -244,5 +301,56 @@ impl FeedWriter {
             }
         }
         batch.put_slot(node, slot)
+    }
+}
+
+#[cfg(all(test, feature = "sim"))]
+mod tests {
+    use super::*;
+    use crate::config::{Config, Identity, Params, Profile};
+    use crate::node::Input;
+    use crate::state::Write;
+    use crate::types::{BootId, Class, Name};
+
+    const KEYS: usize = 10_000;
+
+    fn write(node: &mut Node, nth: usize) {
+        let key = format!("key-{}", nth % KEYS);
+        let write = Write { key: key.as_bytes(), value: Some(b"v"), class: Class::Bulk, durable: false, ttl: None };
+        assert_eq!(node.handle_input(Instant::ZERO, Input::Write(write)), Ok(()));
+    }
+
+    /// Copies a full store into one large batch, with this many writes in each round. Returns the most records of a
+    /// round.
+    fn most_records_in_a_round(writes: usize) -> usize {
+        let limits = Limits { state_keys: KEYS as u32, ..Limits::for_members(4) };
+        let (name, addr) = (Name::new("a").expect("short"), ([127, 0, 0, 1], 9).into());
+        let identity = Identity { name, cluster: "views", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
+        let params = Params::new(&Config::new(Profile::Local), &limits).expect("consistent");
+        let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("valid");
+        assert_eq!(node.handle_input(Instant::ZERO, Input::Join(&[])), Ok(()));
+        (0..KEYS).for_each(|nth| write(&mut node, nth));
+        let (reader, mut writer) = feed(&limits);
+        assert!(!writer.send(|| Instant::ZERO, &mut node), "nobody has asked");
+        reader.ask_directly();
+        reader.lend_directly(Batch::new(4 * KEYS));
+        let (mut copied, mut most) = (0, 0);
+        for round in 0..KEYS / COPIED_PER_ROUND + 10 {
+            (0..writes).for_each(|nth| write(&mut node, 7 * (round * writes + nth)));
+            let goes_on = writer.send(|| Instant::ZERO, &mut node);
+            if let Some(batch) = reader.take_filled() {
+                assert!(!goes_on && batch.is_last && batch.records.len() > KEYS);
+                return most.max(batch.records.len() - copied);
+            }
+            assert!(goes_on);
+            let records = writer.unfilled.as_ref().map_or(0, |batch| batch.records.len());
+            most = most.max(records - core::mem::replace(&mut copied, records));
+        }
+        panic!("the copy does not catch up");
+    }
+
+    #[test]
+    fn a_round_copies_a_bounded_part_and_still_catches_up() {
+        assert_eq!([0, 300].map(most_records_in_a_round), [COPIED_PER_ROUND, COPIED_PER_ROUND + 4 * 300]);
     }
 }

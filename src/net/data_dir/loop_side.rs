@@ -4,6 +4,7 @@
 use core::sync::atomic::Ordering::Release;
 use std::sync::Arc;
 
+use super::pace::Pace;
 use super::wall_ms;
 use super::watchdog::{Finding, Watchdog};
 use super::writer::{Finished, Job};
@@ -13,9 +14,8 @@ use crate::net::wakeups::mailbox::Sender;
 use crate::node::{Node, SnapshotPart};
 use crate::types::Instant;
 
-/// The maximum number of buffers in flight, unless the snapshot lags behind the writes. The other buffers stay
-/// untouched, and so take no physical memory.
-pub(super) const IN_FLIGHT_MAX: usize = 4;
+/// The highest number of bytes that one step copies. They are some hundred entries.
+const STEP_LEN: usize = 32 << 10;
 
 /// The queues to the writer thread, and the pool of free buffers.
 pub(crate) struct SnapshotSender {
@@ -28,9 +28,9 @@ pub(crate) struct SnapshotSender {
     pub(super) in_flight: usize,
     /// The number of snapshots that could not be stored so far.
     pub(super) attempt: u64,
-    /// Whether the keys change faster than the writer thread stores them. The rest of the snapshot is then copied in
-    /// one round of the event loop.
-    pub(super) is_behind: bool,
+    /// The buffer that is being filled, and the part that it holds so far.
+    pub(super) filling: Option<(SnapshotPart, Box<[u8]>)>,
+    pub(super) pace: Pace,
     pub(super) watchdog: Watchdog,
     pub(super) status: Arc<StorageStatus>,
 }
@@ -44,8 +44,8 @@ impl SnapshotSender {
     /// Returns when the next part of a snapshot can be copied. The writer thread wakes the loop when it returns a
     /// buffer.
     fn part_due(&self, node: &Node) -> Option<Instant> {
-        let has_buffers = if self.is_behind { self.in_flight == 0 } else { self.in_flight < IN_FLIGHT_MAX };
-        if has_buffers { node.snapshot_due() } else { None }
+        let has_buffer = self.filling.is_some() || self.pace.may_begin_buffer(self.in_flight, self.free.len());
+        if has_buffer { node.snapshot_due() } else { None }
     }
 
     /// Passes the results of the writer thread to the node. Returns whether a snapshot was stored, has failed or hangs.
@@ -59,7 +59,8 @@ impl SnapshotSender {
             match written {
                 Ok(()) if attempt == self.attempt && is_last => node.snapshot_stored(now),
                 Err(os_error) if attempt == self.attempt => {
-                    (self.attempt, self.is_behind) = (self.attempt + 1, false);
+                    (self.attempt, self.pace) = (self.attempt + 1, Pace::default());
+                    self.free.extend(self.filling.take().map(|(_, buffer)| buffer));
                     node.snapshot_failed(now, os_error);
                 }
                 Ok(()) | Err(_) => continue,
@@ -93,20 +94,39 @@ impl SnapshotSender {
         debug_assert!(has_room, "the queue has room for all jobs");
     }
 
-    /// Passes the next part of a snapshot to the thread, if one is due.
-    pub(crate) fn pass_part(&mut self, now: Instant, node: &mut Node) {
-        if self.part_due(node).is_none_or(|at| at > now) {
-            return;
+    /// Copies a round's share of a snapshot, if one is due, and passes full buffers to the thread. Returns the number of
+    /// bytes, or `None` if nothing was due.
+    pub(crate) fn copy_some(&mut self, now: Instant, node: &mut Node) -> Option<usize> {
+        (0..self.pace.steps()).map_while(|_| self.take_step(now, node)).reduce(|sum, len| sum + len)
+    }
+
+    /// Appends the next bytes of a snapshot to the present buffer, and returns their number.
+    fn take_step(&mut self, now: Instant, node: &mut Node) -> Option<usize> {
+        self.part_due(node).filter(|at| *at <= now)?;
+        if self.filling.is_none() {
+            let empty = SnapshotPart { len: 0, is_first: false, is_last: false, is_behind: false };
+            self.filling = Some((empty, self.free.pop()?));
+            self.pace.note_buffer(self.free.len());
         }
-        let (takes_all, wall_ms) = (self.is_behind, wall_ms());
-        while let Some(mut buffer) = self.free.pop() {
-            let Some(part) = node.poll_snapshot(now, wall_ms, &mut buffer) else { return self.free.push(buffer) };
-            self.is_behind = part.is_behind;
-            self.send(Some((part, buffer)));
-            if !takes_all {
-                return;
-            }
+        let (whole, buffer) = self.filling.as_mut()?;
+        let room = whole.len..buffer.len().min(whole.len + STEP_LEN);
+        let part = node.poll_snapshot(now, wall_ms(), &mut buffer[room])?;
+        if part.is_first {
+            // The snapshot has begun again, so the earlier bytes are discarded.
+            buffer.copy_within(whole.len..whole.len + part.len, 0);
+            *whole = part;
+        } else {
+            (whole.len, whole.is_last) = (whole.len + part.len, part.is_last);
         }
+        if part.is_last || whole.len == buffer.len() {
+            let full = self.filling.take();
+            self.send(full);
+        }
+        self.pace.note_step(part.len, part.is_behind);
+        if part.is_last {
+            self.pace = Pace::default();
+        }
+        Some(part.len)
     }
 
     /// Publishes for the handles whether everything is stored.

@@ -4,11 +4,13 @@
 //!  event loop (loop_side.rs)  -- full buffers -->  thread (writer.rs)  -->  crate::folder  -->  disk.rs
 //!                             <-- buffers and results --
 //! ```
-//! While the thread is idle, `watchdog.rs` lets it check the folder. It also notices if the thread hangs.
+//! `pace.rs` decides how much a round copies. While the thread is idle, `watchdog.rs` lets it check the folder.
+//! It also notices if the thread hangs.
 
 mod disk;
 mod files;
 mod loop_side;
+mod pace;
 mod watchdog;
 mod writer;
 
@@ -23,6 +25,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{io, thread};
 
 use self::disk::RealDisk;
+use self::pace::{IN_FLIGHT_MAX, Pace};
 use self::watchdog::Watchdog;
 use self::writer::{Closing, Writer};
 use crate::folder::{Folder, FolderError};
@@ -33,7 +36,7 @@ use crate::net::lock_free::queue::to_loop;
 use crate::net::wakeups::mailbox::from_loop;
 use crate::node::Node;
 
-/// The length of a buffer in bytes. A round of the event loop fills one, with some thousand entries.
+/// The length of a buffer in bytes.
 const BUFFER_LEN: usize = 128 << 10;
 
 /// The reason why a data folder cannot be used.
@@ -81,7 +84,8 @@ pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<
     let mut folder = RealDisk::open(&dir).and_then(open).map_err(|cause| refusal(&dir, cause))?;
     folder.disk_mut().accept().map_err(|cause| refusal(&dir, cause))?;
     let storage = restored_storage(dir, node);
-    let buffers = node.snapshot_len_max().div_ceil(BUFFER_LEN).max(loop_side::IN_FLIGHT_MAX);
+    // An eighth more is for the changes during a sprint.
+    let buffers = (node.snapshot_len_max() / 8 * 9).div_ceil(BUFFER_LEN).max(IN_FLIGHT_MAX);
     let status = Arc::new(StorageStatus {
         storage: Mutex::new(storage),
         is_current: AtomicBool::new(false),
@@ -115,7 +119,8 @@ pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<
         free,
         in_flight: 0,
         attempt: 0,
-        is_behind: false,
+        filling: None,
+        pace: Pace::default(),
         watchdog,
         status,
     })

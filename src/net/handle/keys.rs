@@ -115,13 +115,13 @@ impl Handle {
     }
 
     /// Aggregates the values that members hold under a key, over all members that are up or over those of one zone; see
-    /// [`Node::aggregate`](crate::Node::aggregate). Costs two look-ups in the event loop for each member.
+    /// [`Node::aggregate`](crate::Node::aggregate). The event loop visits 256 members at a time, so a change during
+    /// the call may be included or not.
     ///
     /// # Errors
     /// When the loop does not accept or answer the request.
     pub fn aggregate(&self, key: &[u8], zone: Option<&str>) -> Result<Aggregate, CommandError> {
-        let (key, zone) = (key.to_vec(), zone.map(str::to_owned));
-        self.0.state.call(move |turn| turn.node.aggregate(turn.now, &key, zone.as_deref()))
+        reads::aggregate(&self.0.state, key, zone)
     }
 
     /// Returns the zones of the cluster: their members by state, whether they can be reached, and this node's traffic
@@ -149,11 +149,7 @@ impl Handle {
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
     pub fn packet_counters(&self, members: &[NodeId]) -> Result<Vec<u64>, CommandError> {
-        let (members, mut counters) = (members.to_vec(), Vec::with_capacity(members.len()));
-        self.0.state.call(move |turn| {
-            counters.extend(members.iter().map(|id| turn.node.packet_counter_of(*id)));
-            core::mem::take(&mut counters)
-        })
+        reads::packet_counters(&self.0.state, members)
     }
 
     /// Sets the value that this node contributes to a number that gossip averages over all members. `None` withdraws

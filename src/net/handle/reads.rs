@@ -1,6 +1,12 @@
 //! Copies keys, zones and suspicions out of the node. The event loop allocates nothing, so it builds each value with
-//! empty strings and lists, and the caller fills them in.
+//! empty strings and lists, and the caller fills them in. A pass over a table takes several calls, each for a limited
+//! number of slots, whatever they hold.
 
+use core::ops::Range;
+
+use crate::averaging::Aggregate;
+use crate::bounded::{EntrySlot, MemberSlot};
+use crate::members::MemberView;
 use crate::net::channels::calls::{Caller, Turn};
 use crate::net::channels::copies::{Copies, ROOM};
 use crate::net::error::CommandError;
@@ -11,9 +17,10 @@ use crate::state::{SharedContribution, SharedValue, StateView};
 use crate::types::{Instant, MergeRule, Name, NodeId};
 use crate::wire::State;
 
-/// The highest number of keys that one call scans. Without this limit, the search for a rare prefix would hold up the
-/// event loop.
-const SCANNED_PER_CALL: usize = 1_024;
+/// The highest number of slots of the store that one call visits.
+const SCANNED_PER_CALL: u32 = 1_024;
+/// The highest number of members that one call visits.
+const MEMBERS_PER_CALL: u32 = 256;
 /// The highest number of suspects that are listed.
 const SUSPECTS_MAX: usize = 1_024;
 
@@ -35,7 +42,7 @@ pub(super) fn value(
 pub(super) fn values(caller: &Caller, prefix: &[u8]) -> Result<Vec<Value>, CommandError> {
     let (mut values, mut next) = (Vec::new(), Some(0));
     while let Some(slot) = next {
-        let (prefix, mut room) = (prefix.to_vec(), Copies::new(SCANNED_PER_CALL, ROOM));
+        let (prefix, mut room) = (prefix.to_vec(), Copies::new(SCANNED_PER_CALL as usize, ROOM));
         let (after, copies) = caller.call(move |turn| (scan(turn, slot, &prefix, &mut room), room.take()))?;
         values.extend(into_values(copies));
         next = after;
@@ -45,15 +52,59 @@ pub(super) fn values(caller: &Caller, prefix: &[u8]) -> Result<Vec<Value>, Comma
 
 /// Copies the values whose keys begin with `prefix`, from `slot` on. Returns the slot at which the next call has to
 /// continue, or `None` when no values are left.
-fn scan(turn: &Turn<'_>, mut slot: u32, prefix: &[u8], copies: &mut Copies<Value, 2>) -> Option<u32> {
-    for _ in 0..SCANNED_PER_CALL {
-        let (at, view) = turn.node.next_state_from(turn.now, slot)?;
-        if view.key.starts_with(prefix) && !push_value(copies, &view) {
-            return Some(at);
+fn scan(turn: &Turn<'_>, first: u32, prefix: &[u8], copies: &mut Copies<Value, 2>) -> Option<u32> {
+    let (slots, next) = step(first, SCANNED_PER_CALL, turn.node.entry_slots_used());
+    for slot in slots {
+        let found = turn.node.state_in(turn.now, EntrySlot::new(slot));
+        if found.is_some_and(|view| view.key.starts_with(prefix) && !push_value(copies, &view)) {
+            return Some(slot);
         }
-        slot = at + 1;
     }
-    Some(slot)
+    next
+}
+
+/// Returns up to `count` of the slots `first..end`, and the first one that is left, if any.
+fn step(first: u32, count: u32, end: u32) -> (Range<u32>, Option<u32>) {
+    let next = end.min(first.saturating_add(count));
+    (first..next, (next < end).then_some(next))
+}
+
+/// Returns the members in the next slots from `first` on, and the slot at which the next call has to continue.
+fn some_members(node: &Node, first: u32) -> (impl Iterator<Item = MemberView<'_>>, Option<u32>) {
+    let (slots, next) = step(first, MEMBERS_PER_CALL, node.member_slots_used());
+    (slots.filter_map(|slot| node.member_at(MemberSlot::new(slot))), next)
+}
+
+/// Returns what [`Node::aggregate`] does.
+pub(super) fn aggregate(caller: &Caller, key: &[u8], zone: Option<&str>) -> Result<Aggregate, CommandError> {
+    let (mut aggregate, mut next) = (Aggregate::default(), Some(0));
+    while let Some(first) = next {
+        let (key, zone) = (key.to_vec(), zone.map(str::to_owned));
+        (aggregate, next) = caller.call(move |turn| {
+            let (members, next) = some_members(turn.node, first);
+            for member in members.filter(|member| zone.as_ref().is_none_or(|zone| zone == member.zone)) {
+                let counts = member.is_self || member.state.is_up() && !turn.node.is_unreachable(member.id);
+                if let (true, Some(view)) = (counts, turn.node.state(turn.now, member.id, &key)) {
+                    aggregate.add_value(view.value);
+                }
+            }
+            (core::mem::take(&mut aggregate), next)
+        })?;
+    }
+    Ok(aggregate)
+}
+
+/// Returns the highest packet counter of each of these members.
+pub(super) fn packet_counters(caller: &Caller, members: &[NodeId]) -> Result<Vec<u64>, CommandError> {
+    let mut all = Vec::new();
+    for some in members.chunks(MEMBERS_PER_CALL as usize) {
+        let (some, mut counters) = (some.to_vec(), Vec::with_capacity(some.len()));
+        all.extend(caller.call(move |turn| {
+            counters.extend(some.iter().map(|id| turn.node.packet_counter_of(*id)));
+            core::mem::take(&mut counters)
+        })?);
+    }
+    Ok(all)
 }
 
 fn push_value(copies: &mut Copies<Value, 2>, view: &StateView<'_>) -> bool {
@@ -154,19 +205,27 @@ enum Party {
 
 /// Returns the suspected members and their accusers.
 pub(super) fn suspicions(caller: &Caller) -> Result<Vec<Suspicion>, CommandError> {
-    let ((), parties) = caller.copy(|turn, parties| {
-        for suspect in turn.node.members().filter(|member| member.state == State::Suspect).take(SUSPECTS_MAX) {
-            let Some(name) = Name::new(suspect.name) else { continue };
-            parties.push(Party::Suspect(name), []);
-            parties.extend(turn.node.accusers(suspect.id).filter_map(|it| Name::new(it.name)).map(Party::Accuser));
-        }
-    })?;
+    let (mut parties, mut next) = (Vec::new(), Some(0));
+    while let Some(first) = next {
+        let (after, some) = caller.copy(move |turn, parties| {
+            let (members, next) = some_members(turn.node, first);
+            for suspect in members.filter(|member| member.state == State::Suspect) {
+                let Some(name) = Name::new(suspect.name) else { continue };
+                parties.push(Party::Suspect(name), []);
+                parties.extend(turn.node.accusers(suspect.id).filter_map(|it| Name::new(it.name)).map(Party::Accuser));
+            }
+            next
+        })?;
+        parties.extend(some.into_vec());
+        next = after;
+    }
     let mut suspicions = Vec::<Suspicion>::new();
-    for party in parties.into_vec() {
+    for party in parties {
         match party {
             Party::Suspect(suspect) => suspicions.push(Suspicion { suspect, accusers: Vec::new() }),
             Party::Accuser(name) => suspicions.last_mut().expect("a suspect comes first").accusers.push(name),
         }
     }
+    suspicions.truncate(SUSPECTS_MAX);
     Ok(suspicions)
 }

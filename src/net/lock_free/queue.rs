@@ -56,10 +56,6 @@ impl<T> Queue<T> {
         capacity * size_of::<Slot<T>>()
     }
 
-    pub(crate) fn capacity(&self) -> usize {
-        self.slots.len()
-    }
-
     fn slot_at(&self, position: u64) -> (usize, &Slot<T>) {
         let index = (position % self.slots.len() as u64) as usize;
         (index, &self.slots[index])

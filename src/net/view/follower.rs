@@ -49,7 +49,7 @@ impl Follower {
             self.reader.ask_directly();
         }
         loop {
-            self.writer.send(|| now, node);
+            while self.writer.send(|| now, node) {}
             let Some(batch) = self.reader.take_filled() else { return };
             self.mirror.apply(&batch);
             if batch.is_last {

@@ -17,8 +17,8 @@ use crate::types::{Instant, Phase, Span};
 
 /// The number of records for which the first batch has room.
 const FIRST_BATCH: usize = 256;
-/// After this many full batches in a row, the batch gets twice the room. So the copy catches up however fast the node
-/// changes, and the loop copies only a small part of a large store in one round.
+/// After this many full batches in a row, the batch gets twice the room. So one batch comes to hold all that changes
+/// while the thread has it, however fast the node changes.
 const FULL_BATCHES: u32 = 8;
 /// The time between two attempts to write the attributes from before the join, while the store has no room for them.
 const RETRY: Span = Span::secs(1);

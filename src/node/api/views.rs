@@ -1,9 +1,10 @@
-//! The calls with which the event loop keeps a copy of the members and keys for views, and writes attributes for them.
+//! The calls with which the event loop keeps a copy of the members and keys for views, writes attributes for them,
+//! and reads a table in steps.
 
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::MemberView;
 use crate::node::Node;
-use crate::state::{AttributeChange, SlotContent, TappedKeys};
+use crate::state::{AttributeChange, SlotContent, StateView, TappedKeys};
 use crate::types::{Instant, Refusal, Span};
 
 impl Node {
@@ -26,14 +27,24 @@ impl Node {
         &mut self.states.tapped
     }
 
-    /// Begins to mark the slots of the store that change in `marks`. At first, all are marked.
+    /// Begins to mark the slots of the store that change in `marks`.
     pub(crate) fn mark_changes_in(&mut self, marks: Box<SlotSet<EntrySlot>>) {
-        self.states.store.mark_changes_in(marks);
+        self.states.store.changed = Some(marks);
     }
 
-    /// Marks all slots of the store, after [`Node::mark_changes_in`].
-    pub(crate) fn mark_all_changed(&mut self) {
-        self.states.store.mark_all_changed();
+    /// Returns the number of slots of the store that have ever been in use. They are the lowest ones.
+    pub(crate) fn entry_slots_used(&self) -> u32 {
+        self.states.store.used_slots().size_hint().0 as u32
+    }
+
+    /// Returns the number of slots of the member table that have ever been in use. They are the lowest ones.
+    pub(crate) fn member_slots_used(&self) -> u32 {
+        self.members.table.used_slots(MemberSlot::FIRST).size_hint().0 as u32
+    }
+
+    /// Returns the key in a slot of the store, if the program sees it.
+    pub(crate) fn state_in(&self, now: Instant, slot: EntrySlot) -> Option<StateView<'_>> {
+        self.states.reader().view_of(&self.cx, &self.members, now, slot)
     }
 
     /// Returns the slots of the store that have changed, after [`Node::mark_changes_in`].

@@ -1,9 +1,9 @@
 //! Hands out the entries that have changed, so that a driver can keep a copy of all keys.
 
 use super::groups::{COMMIT_KEY, MARKER_KEY};
-use crate::bounded::{EntrySlot, SlotSet};
+use crate::bounded::EntrySlot;
 use crate::state::reader::Reader;
-use crate::state::store::{LogKind, Stamp, Store};
+use crate::state::store::{LogKind, Stamp};
 use crate::types::Instant;
 
 /// The content of a slot of the store.
@@ -28,14 +28,6 @@ pub(crate) struct AttributeEntry {
     /// Whether an earlier write of the same log may be missing.
     pub is_after_gap: bool,
     pub expires: Option<Instant>,
-}
-
-impl Store {
-    /// Begins to mark the slots that change in `marks`. At first, all are marked.
-    pub(crate) fn mark_changes_in(&mut self, marks: Box<SlotSet<EntrySlot>>) {
-        self.changed = Some(marks);
-        self.mark_all_changed();
-    }
 }
 
 impl<'a> Reader<'a> {

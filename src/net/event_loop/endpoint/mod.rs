@@ -84,6 +84,12 @@ pub(crate) struct Endpoint {
     watched_for_room: bool,
     /// Whether the time to write a datagram has been measured in this round. It is measured once in each round.
     pub encode_measured: bool,
+    /// The number of datagrams that the node may still write in this round.
+    pub may_write: u32,
+    /// Whether the node may have datagrams that it was not permitted to write.
+    pub has_output_left: bool,
+    /// A handover that waits for earlier publications: the position after the last of them, and its time limit.
+    pub waiting_handover: Option<(u64, Span)>,
     /// Reports to subscribers of `tracing`.
     pub traces: Traces,
     /// The length of the largest datagram that the node sends, in bytes.
@@ -110,8 +116,8 @@ pub(crate) struct PendingWork {
     pub errors: bool,
     /// Whether the send buffer of the socket has room again after it was full.
     pub room: bool,
-    /// Whether the last round left some work for this one: publications, calls that read or write replicated state, or
-    /// rumors to deliver.
+    /// Whether the last round left some work for this one: calls, publications, datagrams to write, rumors to deliver, or
+    /// changes for views.
     pub work: bool,
 }
 
@@ -280,6 +286,9 @@ impl Endpoint {
             backlog: Backlog::new(options.batch, max_datagram),
             watched_for_room: false,
             encode_measured: false,
+            may_write: 0,
+            has_output_left: false,
+            waiting_handover: None,
             traces: Traces::new(identity.name),
             max_datagram,
             probe_interval,

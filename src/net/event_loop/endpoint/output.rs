@@ -8,6 +8,9 @@ use crate::net::socket::buffers::Buffers;
 use crate::net::values::keys::Change;
 use crate::types::Instant;
 
+/// The highest number of deliveries that have waited in the node, and are queued after one input.
+const WAITING_PER_INPUT: usize = 256;
+
 impl Endpoint {
     /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.
     pub(crate) fn take_output(&mut self, now: Instant, buffers: &mut Buffers) {
@@ -46,7 +49,7 @@ impl Endpoint {
     /// event loop when it has made more.
     pub(super) fn take_waiting_rumors(&mut self, now: Instant) {
         if self.node.events().has_waiting() {
-            self.take_deliveries(now, self.deliveries.room_for_waiting());
+            self.take_deliveries(now, self.deliveries.room_for_waiting().min(WAITING_PER_INPUT));
             self.pending.work |= self.node.events().has_waiting() && self.deliveries.may_reread();
         }
     }

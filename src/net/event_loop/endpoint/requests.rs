@@ -5,23 +5,26 @@ use std::sync::OnceLock;
 use arrayvec::ArrayVec;
 
 use super::Endpoint;
+use super::sending::WRITTEN_PER_INPUT;
 use crate::net::channels::calls::{Call, Turn};
 use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::socket::buffers::Buffers;
 use crate::node::Input;
 use crate::types::{Instant, Phase, Refusal};
 
+/// The highest number of commands that a node carries out in one round of the event loop.
+const COMMANDS_PER_ROUND: usize = 16;
 /// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;
 
 impl Endpoint {
-    /// Carries out the commands of the handles.
+    /// Carries out commands of the handles, up to [`COMMANDS_PER_ROUND`].
     pub(super) fn take_commands(&mut self, now: Instant, buffers: &mut Buffers) {
-        // Take at most as many commands as fit into the queue. A command that comes later wakes the event loop again.
-        for _ in 0..self.commands.waiting.capacity() {
+        for _ in 0..COMMANDS_PER_ROUND {
             let Some(call) = self.commands.waiting.pop() else { return };
             self.carry_out(now, &call, buffers);
         }
+        self.pending.work |= !self.commands.waiting.is_empty();
     }
 
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
@@ -65,6 +68,11 @@ impl Endpoint {
     /// Hands up to [`PUBLICATIONS_PER_ROUND`] publications to the node, and then sends the resulting datagrams. Returns
     /// the time.
     pub(super) fn take_publications(&mut self, now: Instant, buffers: &mut Buffers) -> Instant {
+        if self.has_output_left {
+            // Backpressure: the datagrams for the last publications come first.
+            self.pending.work = true;
+            return now;
+        }
         if !self.publications.begin() {
             return now;
         }
@@ -81,6 +89,7 @@ impl Endpoint {
                 self.follow_first_loop(now);
             }
             let Some((publication, reply)) = self.publications.next() else { break };
+            self.may_write += WRITTEN_PER_INPUT;
             let halt = reply.as_ref().and_then(|reply| reply.halt.as_ref());
             let done = match halt.and_then(OnceLock::get) {
                 Some(refusal) => Err(*refusal),
@@ -123,20 +132,19 @@ impl Endpoint {
 
     /// Makes the node check that another member holds its keys and rumors, if a handle has asked for that.
     pub(crate) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
-        if !self.shared.departure.wants_handover() {
-            return;
+        if self.shared.departure.wants_handover() {
+            // The handover includes the rumors that were queued before it was requested.
+            let within = self.shared.departure.start_handover();
+            self.waiting_handover = Some((self.publications.end(), within));
         }
-        // The handover includes the rumors that were queued before it was requested.
-        let (end, mut now) = (self.publications.end(), now);
-        while !self.publications.has_taken(end) {
-            if !self.publications.begin() {
-                // They wait behind a slot that another thread is filling. That thread then wakes the event loop.
-                return;
-            }
-            now = self.take_publications(now, buffers);
+        let Some((end, within)) = self.waiting_handover else { return };
+        let now = self.take_publications(now, buffers);
+        // Otherwise another round follows, or a thread that is filling a slot wakes the event loop.
+        if self.publications.has_taken(end) {
+            self.waiting_handover = None;
+            self.node.hand_over(now, within);
+            self.take_output(now, buffers);
         }
-        self.node.hand_over(now, self.shared.departure.start_handover());
-        self.take_output(now, buffers);
     }
 
     /// Makes the node leave, if a handle has told it to leave and then to end.

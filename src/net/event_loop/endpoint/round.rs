@@ -2,15 +2,18 @@
 //!
 //! ```text
 //!  errors -> datagrams, a batch at a time -> datagrams that other event loops of the node have passed on -> commands
-//!  -> publications -> tick, when due -> questions -> a part of a snapshot -> send -> members -> counters
+//!  -> publications -> tick, when due -> questions -> a part of a snapshot -> send -> members -> views -> counters
 //!  after each step, the node's datagrams go into the outgoing batch and its events into the queues
 //! ```
 //! The socket is read before timers run. So an ack that has arrived counts even if the event loop is late, and its
-//! sender is not declared dead. But the number of batches and publications that one round reads is limited, so that no
-//! flood delays the timers. All publications of a round are handed to the node before anything is sent, so that they
+//! sender is not declared dead. All publications of a round are handed to the node before anything is sent, so that they
 //! leave together.
+//!
+//! Each step has a limit that does not depend on the size of the store, and leaves the rest to the next round. That
+//! round follows at once, and reads the socket again. So no flood delays the timers, and no long job delays a probe.
 
 use super::Endpoint;
+use super::sending::WRITTEN_PER_ROUND;
 use crate::net::socket::batch::Received;
 use crate::net::socket::buffers::Buffers;
 use crate::net::system::Failure;
@@ -20,6 +23,8 @@ use crate::wire::MAX_MAX_DATAGRAM;
 
 /// The highest number of batches of datagrams that a node reads in one round of the event loop.
 const BATCHES_PER_ROUND: usize = 8;
+/// A round reads no further batch after this many datagrams. The kernel may join dozens of them to one message.
+const DATAGRAMS_PER_ROUND: usize = 256;
 /// The highest number of entries of the socket's error queue that a node reads in one round of the event loop.
 const ERRORS_PER_ROUND: usize = 64;
 /// If a timer is late by more than this, the event loop was held up. Datagrams that have arrived meanwhile are then
@@ -36,7 +41,7 @@ impl Endpoint {
             (self.pending.datagrams, self.pending.errors) = (true, true);
         }
         self.io.rounds += 1;
-        self.encode_measured = false;
+        (self.encode_measured, self.may_write) = (false, WRITTEN_PER_ROUND);
         self.go_on_sending(woken, buffers);
         self.end_wait_for_lead(woken, buffers);
         // If the last round left work undone, read the socket before that work, so that datagrams are not delayed.
@@ -55,6 +60,9 @@ impl Endpoint {
             // Run the timers before the calls of handles: the machine may have been suspended for an hour, and a key of
             // the replicated state that expired meanwhile must not be returned.
             self.tick(now, buffers);
+        }
+        if self.has_output_left {
+            self.take_output(now, buffers);
         }
         self.take_commands(now, buffers);
         self.take_question_calls(now, buffers);
@@ -75,7 +83,7 @@ impl Endpoint {
     fn keep_snapshots(&mut self, now: Instant, buffers: &mut Buffers) {
         let Some(snapshots) = &mut self.snapshots else { return };
         let has_result = snapshots.take_results(now, &mut self.node);
-        snapshots.pass_part(now, &mut self.node);
+        snapshots.copy_some(now, &mut self.node);
         snapshots.publish(&self.node);
         if has_result {
             self.take_output(now, buffers);
@@ -98,6 +106,7 @@ impl Endpoint {
 
     /// Reads the datagrams that wait in the socket, up to a bound. Returns the time at which the last batch was read.
     fn read_datagrams(&mut self, mut now: Instant, buffers: &mut Buffers) -> Instant {
+        let mut count = 0;
         for _ in 0..BATCHES_PER_ROUND {
             let received = buffers.inbound.receive(&self.port.socket, &mut self.calls, &mut self.io);
             // Read the clock after the socket. A datagram may ask this node to vote for a fence, and the vote binds the
@@ -109,6 +118,7 @@ impl Endpoint {
                 debug_assert!(taken.is_ok(), "a datagram is dropped and counted, never refused");
                 self.pass_on(from, bytes);
                 self.take_output(now, buffers);
+                count += 1;
             }
             self.deliveries.wake_readers();
             match received {
@@ -118,6 +128,9 @@ impl Endpoint {
                     break;
                 }
                 Received::Error => self.pending.errors = true,
+            }
+            if count >= DATAGRAMS_PER_ROUND {
+                break;
             }
         }
         now
@@ -161,11 +174,14 @@ impl Endpoint {
             self.tap.report_lost_items(tap);
         }
         self.publish_members();
-        self.views.send(|| self.shared.now(), &mut self.node);
+        self.pending.work |= self.views.send(|| self.shared.now(), &mut self.node) || self.has_output_left;
         let now = self.shared.now();
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);
-        self.shared.departure.note_handover(&self.node);
+        match self.waiting_handover {
+            Some((end, _)) => self.pending.work |= self.publications.has_taken(end),
+            None => self.shared.departure.note_handover(&self.node),
+        }
         self.tell_others();
         self.traces.report_sums(now, &self.node, &self.io);
         self.shared.reports.publish(false, now, &self.node, &mut self.io, &self.histograms);

@@ -8,12 +8,23 @@ use crate::net::socket::buffers::Buffers;
 use crate::net::socket::transport::Transport;
 use crate::types::Instant;
 
+/// A round writes up to this many datagrams, and [`WRITTEN_PER_INPUT`] more for each input and publication. The budgets
+/// of the node do not bound a round: without them, one request could be answered with the whole store.
+pub(super) const WRITTEN_PER_ROUND: u32 = 256;
+/// This is more than an input usually causes, so the node's output does not pile up.
+pub(super) const WRITTEN_PER_INPUT: u32 = 8;
+
 impl Endpoint {
     /// Lets the node write its datagrams straight into the outgoing batch. Returns the number written since the batch
     /// was last flushed.
     pub(super) fn write_datagrams(&mut self, now: Instant, buffers: &mut Buffers) -> u32 {
         let mut written = 0;
+        (self.may_write, self.has_output_left) = (self.may_write + WRITTEN_PER_INPUT, false);
         loop {
+            if self.may_write == 0 {
+                self.has_output_left = true;
+                return written;
+            }
             let Some(buf) = buffers.outbound.next(self.max_datagram) else {
                 self.flush(now, buffers);
                 if !buffers.outbound.has_room() {
@@ -26,7 +37,7 @@ impl Endpoint {
             self.limit_lead();
             let Some(transmit) = self.node.poll_transmit(now, buf) else { return written };
             buffers.outbound.push((transmit.to, self.port.family), transmit.len, &mut self.io);
-            written += 1;
+            (written, self.may_write) = (written + 1, self.may_write - 1);
             if self.node.must_stay_whole() {
                 self.send_whole(now, buffers);
                 written = 0;
