@@ -278,6 +278,25 @@ tests:
               summary: limits.state_keys is used to 90% at a
               runbook: docs/monitoring.md#bruitlimitnearlyreached
 
+  # A few long rounds are no reason for an alert, and the alert ends after the last ones.
+  - interval: 1m
+    input_series:
+      - series: bruit_loop_long_rounds_total{job="bruit", instance="often"}
+        values: 0+2x20 40x20
+      - series: bruit_loop_long_rounds_total{job="bruit", instance="once"}
+        values: 0x9 5x30
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: BruitLongRounds
+        exp_alerts:
+          - exp_labels: { severity: warning, job: bruit, instance: often }
+            exp_annotations:
+              summary: The event loop of the agent at often has rounds of more than 10 ms
+              runbook: docs/monitoring.md#bruitlongrounds
+      - eval_time: 30m
+        alertname: BruitLongRounds
+        exp_alerts: []
+
   # Several counters of one agent count together.
   - interval: 1m
     input_series:

@@ -112,6 +112,15 @@ groups:
           summary: The event loop of the agent at {{ $labels.instance }} stands still
           runbook: docs/monitoring.md#bruitloopstuck
 
+      - alert: BruitLongRounds
+        expr: increase(bruit_loop_long_rounds_total[10m]) >= 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The event loop of the agent at {{ $labels.instance }} has rounds of more than 10 ms
+          runbook: docs/monitoring.md#bruitlongrounds
+
       - alert: BruitNotJoined
         expr: bruit_joined == 0
         for: 5m

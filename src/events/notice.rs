@@ -250,6 +250,17 @@ pub enum Notice {
     Stranded(Stranded),
     /// This node sees a majority of its cluster again, after [`Notice::Stranded`]. This notice is not repeated.
     StrandingEnded,
+    /// Rounds of an event loop have each taken more than 10 ms of processor time, and together 100 ms or more. The loop
+    /// answers no probe during a round. The counter `long_rounds` counts all such rounds.
+    LongRounds {
+        /// The number of such rounds since the last notice.
+        count: u32,
+        /// The processor time of the longest one.
+        longest: Span,
+        /// The job that has taken most of that round: `receiving`, `timers`, `calls`, `publishing`, `snapshot`,
+        /// `sending`, `views` or `statistics`.
+        job: &'static str,
+    },
 }
 
 /// Defines the name of each notice, and the list of all names.
@@ -317,6 +328,7 @@ impl Notice {
             Self::FileDamaged { .. } => "file_damaged",
             Self::Stranded(_) => "stranded",
             Self::StrandingEnded => "stranding_ended",
+            Self::LongRounds { .. } => "long_rounds",
         }
     }
 }

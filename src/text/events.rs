@@ -75,6 +75,7 @@ impl Notice {
             | Self::ZoneDetour { .. }
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
+            | Self::LongRounds { .. }
             | Self::StateIncomplete { .. }
             | Self::FoldWaits { .. }
             | Self::Stranded(_)
@@ -338,6 +339,12 @@ impl fmt::Display for Notice {
                 f,
                 "the file {file} of the data folder is damaged, and is kept as {file}.damaged; this node has started from \
                  the other file, and gets newer keys from the members; check the disk"
+            ),
+            Self::LongRounds { count, longest, job } => write!(
+                f,
+                "a round of the event loop took {} ms of processor time, most of it for the job `{job}`, and delayed \
+                 probes; long rounds since the last notice: {count}; lower the load of that job, or report it as a bug",
+                longest.as_millis()
             ),
             Self::NotPinned { event_loop, os_error: Some(code) } => write!(
                 f,

@@ -276,11 +276,12 @@ add_to_counters() {
     for n in {1..7}; do does "$1" set "hits-$n" --add 1 --wait 100% --timeout 2m; done
 }
 
+# A correct agent has no long rounds, so only bruit-alerts-test.yml makes that alert fire.
 every_alert_has_fired() {
     local alert
     while read -r alert; do
         has "last_over_time(ALERTS{alertname='$alert', alertstate='firing'}[1h])" || { echo "$alert has not"; return 1; }
-    done < <(sed -n 's/.*- alert: //p' bruit-alerts.yml)
+    done < <(sed -n 's/.*- alert: //p' bruit-alerts.yml | grep -vx BruitLongRounds)
 }
 
 # shellcheck disable=SC2048 # The hosts after the targets are not scraped.

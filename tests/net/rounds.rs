@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bruit::net::{Handle, Loop, Options};
 use bruit::wire::Kind;
-use bruit::{BootId, Class, Config, Input, Instant, Limits, Order, Profile, Publication, Span, Topic, Write};
+use bruit::{BootId, Class, Config, Input, Instant, Limits, Notice, Order, Profile, Publication, Span, Topic, Write};
 
 use crate::common::params::{identity, params_with};
-use crate::common::real::defaults;
+use crate::common::real::{defaults, io, joined, local_builder};
 use crate::common::waiting::PATIENCE;
 
 /// The number of pings that a probe sends if its target is the only other member. After the last one, the node
@@ -242,4 +242,33 @@ fn a_round_writes_a_bounded_number_of_datagrams() {
         let sent = a.io(0, "sent") - before;
         assert!((1..400).contains(&sent), "{sent} datagrams after {}", before - first);
     }
+}
+
+/// The rule for admission runs while the loop receives. It keeps the processor busy, or only takes time.
+#[test]
+#[cfg(target_os = "linux")]
+fn only_processor_time_makes_a_round_long() {
+    fn processor_time() -> Duration {
+        nix::time::clock_gettime(nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID).expect("Linux has it").into()
+    }
+    let work = || {
+        let began = processor_time();
+        while processor_time() - began < Duration::from_millis(150) {}
+    };
+    let notices = [work, || std::thread::sleep(Duration::from_millis(150))].map(|delay: fn()| {
+        let once = std::sync::Once::new();
+        let rule = move |_: &bruit::Applicant<'_>| {
+            once.call_once(delay);
+            true
+        };
+        let node = joined(local_builder("a", "long").admit(rule));
+        let _other = joined(local_builder("b", "long").seed(node.local_addr()));
+        // The first answer may come from the long round itself.
+        let counted = [(); 2].map(|()| node.folding().map(|_| io(&node.stats(), "long_rounds")))[1];
+        let mut notices = std::iter::from_fn(|| node.next_notice(Duration::ZERO));
+        let job = notices.find_map(|notice| if let Notice::LongRounds { job, .. } = notice { Some(job) } else { None });
+        assert!(job.is_none() || counted.is_ok_and(|count| count > 0));
+        job
+    });
+    assert_eq!(notices, [Some("receiving"), None]);
 }

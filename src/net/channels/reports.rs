@@ -134,23 +134,33 @@ impl Reports {
         self.figures.memory_bytes() + self.ranges.memory_bytes() + self.last_heard.memory_bytes()
     }
 
-    /// Publishes the statistics that a reader has requested, or with `all` every kind.
-    pub(crate) fn publish(&self, all: bool, now: Instant, node: &Node, io: &mut IoCounters, own: &LoopHistograms) {
-        if all || self.figures.is_requested() {
+    /// Publishes the statistics that a reader has requested, or with `all` every kind. Returns whether there were any.
+    pub(crate) fn publish(
+        &self,
+        all: bool,
+        now: Instant,
+        node: &Node,
+        io: &mut IoCounters,
+        own: &LoopHistograms,
+    ) -> bool {
+        let [figures, last_heard, ranges] =
+            [&self.figures, &self.last_heard, &self.ranges].map(|it| all || it.is_requested());
+        if figures {
             io.publications += 1;
             let usage = node.usage().into_iter().flat_map(|(_, used, max)| [used, max]).map(u64::from);
             let summaries = own.with_those_of(node).map(Histogram::summary);
             let summaries = summaries.flat_map(|s| [s.count, s.min, s.p50, s.p90, s.p99, s.p999, s.max]);
             self.figures.publish([now.as_nanos()].into_iter().chain(usage).chain(counts(node, io)).chain(summaries));
         }
-        if all || self.last_heard.is_requested() {
+        if last_heard {
             let heard = node.members().filter_map(|it| Some([it.id.as_u64(), node.last_heard(it.id)?.as_nanos()]));
             self.last_heard.publish(heard.flatten());
         }
-        if all || self.ranges.is_requested() {
+        if ranges {
             let ranges = own.with_those_of(node).map(Histogram::ranges);
             self.ranges.publish(ranges.flat_map(|(counts, sum)| counts.into_iter().chain([sum])));
         }
+        figures || last_heard || ranges
     }
 
     /// Returns the counters and summaries that were published last, or zeros if there are none.

@@ -94,14 +94,14 @@ impl SnapshotSender {
         debug_assert!(has_room, "the queue has room for all jobs");
     }
 
-    /// Copies a round's share of a snapshot, if one is due, and passes full buffers to the thread. Returns the number of
-    /// bytes, or `None` if nothing was due.
-    pub(crate) fn copy_some(&mut self, now: Instant, node: &mut Node) -> Option<usize> {
-        (0..self.pace.steps()).map_while(|_| self.take_step(now, node)).reduce(|sum, len| sum + len)
+    /// Copies a round's share of a snapshot, if one is due, and passes full buffers to the thread. Returns whether one
+    /// was due.
+    pub(crate) fn copy_some(&mut self, now: Instant, node: &mut Node) -> bool {
+        (0..self.pace.steps()).map_while(|_| self.take_step(now, node)).count() > 0
     }
 
-    /// Appends the next bytes of a snapshot to the present buffer, and returns their number.
-    fn take_step(&mut self, now: Instant, node: &mut Node) -> Option<usize> {
+    /// Appends the next bytes of a snapshot to the present buffer. Returns `None` if none are due.
+    fn take_step(&mut self, now: Instant, node: &mut Node) -> Option<()> {
         self.part_due(node).filter(|at| *at <= now)?;
         if self.filling.is_none() {
             let empty = SnapshotPart { len: 0, is_first: false, is_last: false, is_behind: false };
@@ -126,7 +126,7 @@ impl SnapshotSender {
         if part.is_last {
             self.pace = Pace::default();
         }
-        Some(part.len)
+        Some(())
     }
 
     /// Publishes for the handles whether everything is stored.

@@ -6,6 +6,7 @@
 //! ```
 
 mod endpoint;
+mod long_rounds;
 mod loops;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use mio::{Events, Poll, Token};
 
 use self::endpoint::{Endpoint, EndpointSetup, PendingWork, random};
+use self::long_rounds::{Laps, ProcessorTime};
 use crate::bounded::{Deadlines, SetQueue};
 use crate::config::{Identity, Params};
 use crate::events::Notice;
@@ -93,6 +95,7 @@ pub struct Loop {
     ready: Events,
     waker: Arc<LoopWaker>,
     clock: Clock,
+    processor_time: ProcessorTime,
     buffers: Buffers,
     spin: Span,
     /// The nodes by slot; `None` for a node that has ended.
@@ -168,6 +171,7 @@ impl Loop {
             ready: Events::with_capacity(1),
             waker: Arc::new(waker),
             clock: Clock::of_process(),
+            processor_time: ProcessorTime::default(),
             buffers: Buffers::none(),
             spin: Span::ZERO,
             endpoints: Vec::new(),
@@ -336,8 +340,12 @@ impl Loop {
         work: impl FnOnce(&mut Endpoint, &mut Buffers, Instant),
     ) -> Instant {
         let Some(Some(endpoint)) = self.endpoints.get_mut(slot) else { return began };
+        endpoint.laps = Laps::new(began);
         work(endpoint, &mut self.buffers, began);
         let now = endpoint.finish_round(began, &mut self.buffers);
+        if let Some(took) = self.processor_time.end_round(began, now, system::processor_time) {
+            endpoint.report_long_round(now, took);
+        }
         if endpoint.is_over() {
             self.deadlines.cancel(slot as u32);
             if let Some(endpoint) = self.endpoints[slot].take() {
@@ -403,6 +411,7 @@ impl Loop {
             // If another thread waits for this core, let it run. It may be the thread that reads the rumors of this
             // node, or the event loop of a node that has to answer this one.
             std::thread::yield_now();
+            self.processor_time.refresh(now, system::processor_time);
             now = self.select(Some(Duration::ZERO))?;
         }
         Ok(now)

@@ -105,6 +105,8 @@ counters! {
     changes_unread,
     /// The number of times that the event loop published the node's counters for handles.
     publications,
+    /// Rounds that took more than 10 ms of processor time.
+    long_rounds,
 }
 
 #[cfg(test)]

@@ -88,10 +88,27 @@ pub(crate) const fn refuses_segments(_error: &io::Error) -> bool {
 /// which the clock of the standard library stands still. Not every BSD includes it.
 #[cfg(unix)]
 pub(crate) fn since_boot() -> Duration {
+    read_clock(libc::CLOCK_MONOTONIC)
+}
+
+/// Returns the processor time that this thread has used.
+#[cfg(any(target_os = "macos", target_os = "freebsd"))]
+pub(crate) fn processor_time() -> Duration {
+    read_clock(libc::CLOCK_THREAD_CPUTIME_ID)
+}
+
+/// Returns the time by the clock, in place of the processor time of this thread.
+#[cfg(not(any(target_os = "macos", target_os = "freebsd")))]
+pub(crate) fn processor_time() -> Duration {
+    since_boot()
+}
+
+#[cfg(unix)]
+fn read_clock(clock: libc::clockid_t) -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the pointer is to `time`, which lives until the call returns.
-    let done = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
-    assert_eq!(done, 0, "every POSIX system has this clock: {}", io::Error::last_os_error());
+    let done = unsafe { libc::clock_gettime(clock, &raw mut time) };
+    assert_eq!(done, 0, "the system has this clock: {}", io::Error::last_os_error());
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 

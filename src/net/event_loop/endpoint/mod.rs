@@ -16,6 +16,7 @@ use std::sync::Arc;
 use mio::{Interest, Registry, Token};
 
 use self::rumor_loops::GroupedLoop;
+use super::long_rounds::{Laps, LongRounds};
 use super::traces::Traces;
 use crate::config::{Identity, Limits, Params};
 use crate::events::{Event, Notice};
@@ -63,6 +64,8 @@ pub(crate) struct Endpoint {
     pub calls: Calls,
     pub io: IoCounters,
     pub histograms: LoopHistograms,
+    pub laps: Laps,
+    pub long_rounds: LongRounds,
     pub members: member_snapshot::Writer,
     pub commands: CallQueue,
     pub events: Arc<Sender<Event>>,
@@ -269,6 +272,8 @@ impl Endpoint {
             calls,
             io: IoCounters::default(),
             histograms: LoopHistograms::default(),
+            laps: Laps::new(started),
+            long_rounds: LongRounds::NONE,
             members,
             commands: queues.commands,
             events: queues.events,

@@ -8,6 +8,7 @@ use super::Endpoint;
 use super::sending::WRITTEN_PER_INPUT;
 use crate::net::channels::calls::{Call, Turn};
 use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
+use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::buffers::Buffers;
 use crate::node::Input;
 use crate::types::{Instant, Phase, Refusal};
@@ -47,6 +48,7 @@ impl Endpoint {
         self.publish_members();
         self.take_output(now, buffers);
         call.answer();
+        self.end_lap(Job::Calls);
     }
 
     /// Carries out the calls of handles about questions.
@@ -54,6 +56,7 @@ impl Endpoint {
         if self.questions.has_orders() {
             self.questions.take_orders(now, &mut self.node);
             self.take_output(now, buffers);
+            self.end_lap(Job::Calls);
         }
     }
 
@@ -119,6 +122,7 @@ impl Endpoint {
             let has_room = reply.answers.put(id);
             debug_assert!(has_room, "the publisher has made room for all its answers");
         }
+        self.end_lap(Job::Publishing);
         now
     }
 
@@ -144,6 +148,7 @@ impl Endpoint {
             self.waiting_handover = None;
             self.node.hand_over(now, within);
             self.take_output(now, buffers);
+            self.end_lap(Job::Calls);
         }
     }
 

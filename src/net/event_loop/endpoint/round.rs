@@ -14,6 +14,7 @@
 
 use super::Endpoint;
 use super::sending::WRITTEN_PER_ROUND;
+use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::batch::Received;
 use crate::net::socket::buffers::Buffers;
 use crate::net::system::Failure;
@@ -52,9 +53,13 @@ impl Endpoint {
         }
         // The first datagrams of a new member may wait in the socket, so learn of the member before reading them.
         self.follow_first_loop(woken);
-        let now = if self.pending.datagrams { self.read_datagrams(woken, buffers) } else { woken };
+        let has_read = self.pending.datagrams;
+        let now = if has_read { self.read_datagrams(woken, buffers) } else { woken };
         if self.grouped.is_some() {
             self.learn_from_others(now, buffers);
+        }
+        if has_read || self.grouped.is_some() {
+            self.end_lap(Job::Receiving);
         }
         if self.is_late(now) {
             // Run the timers before the calls of handles: the machine may have been suspended for an hour, and a key of
@@ -63,6 +68,7 @@ impl Endpoint {
         }
         if self.has_output_left {
             self.take_output(now, buffers);
+            self.end_lap(Job::Sending);
         }
         self.take_commands(now, buffers);
         self.take_question_calls(now, buffers);
@@ -83,10 +89,27 @@ impl Endpoint {
     fn keep_snapshots(&mut self, now: Instant, buffers: &mut Buffers) {
         let Some(snapshots) = &mut self.snapshots else { return };
         let has_result = snapshots.take_results(now, &mut self.node);
-        snapshots.copy_some(now, &mut self.node);
+        let has_copied = snapshots.copy_some(now, &mut self.node);
         snapshots.publish(&self.node);
         if has_result {
             self.take_output(now, buffers);
+        }
+        if has_result || has_copied {
+            self.end_lap(Job::Snapshot);
+        }
+    }
+
+    /// Notes that a job has ended, which has had something to do in this round.
+    pub(super) fn end_lap(&mut self, job: Job) {
+        self.laps.end(self.shared.now(), job);
+    }
+
+    /// Counts the round that has just ended as long, and reports that if a notice is due.
+    pub(crate) fn report_long_round(&mut self, now: Instant, took: Span) {
+        self.io.long_rounds += 1;
+        if let Some(notice) = self.long_rounds.note(now, took, self.laps.longest()) {
+            self.queue_notice(now, notice);
+            self.wake_readers();
         }
     }
 
@@ -101,6 +124,7 @@ impl Endpoint {
             let ticked = self.node.handle_input(now, Input::Tick);
             debug_assert!(ticked.is_ok(), "time is never refused");
             self.take_output(now, buffers);
+            self.end_lap(Job::Timers);
         }
     }
 
@@ -174,8 +198,14 @@ impl Endpoint {
             self.tap.report_lost_items(tap);
         }
         self.publish_members();
-        self.pending.work |= self.views.send(|| self.shared.now(), &mut self.node) || self.has_output_left;
-        let now = self.shared.now();
+        let mut last_job = Job::Sending;
+        let begin_views = || {
+            self.laps.end(self.shared.now(), core::mem::replace(&mut last_job, Job::Views));
+            self.laps.ended
+        };
+        self.pending.work |= self.views.send(begin_views, &mut self.node) || self.has_output_left;
+        self.end_lap(last_job);
+        let now = self.laps.ended;
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);
         match self.waiting_handover {
@@ -184,8 +214,10 @@ impl Endpoint {
         }
         self.tell_others();
         self.traces.report_sums(now, &self.node, &self.io);
-        self.shared.reports.publish(false, now, &self.node, &mut self.io, &self.histograms);
+        if self.shared.reports.publish(false, now, &self.node, &mut self.io, &self.histograms) {
+            self.end_lap(Job::Statistics);
+        }
         self.wake_readers();
-        now
+        self.laps.ended
     }
 }

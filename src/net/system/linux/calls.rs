@@ -279,11 +279,20 @@ pub(super) fn receive_error(
 /// Returns the time since the machine was started, including the time for which it was suspended (`CLOCK_BOOTTIME`).
 /// The clock of the standard library stands still during a suspension.
 pub(crate) fn since_boot() -> Duration {
+    read_clock(libc::CLOCK_BOOTTIME)
+}
+
+/// Returns the processor time that this thread has used. Miri has no such clock.
+pub(crate) fn processor_time() -> Duration {
+    if cfg!(miri) { Duration::ZERO } else { read_clock(libc::CLOCK_THREAD_CPUTIME_ID) }
+}
+
+fn read_clock(clock: libc::clockid_t) -> Duration {
     // SAFETY: a plain C struct of two integers, for which all zero bytes are a valid value.
     let mut time: libc::timespec = unsafe { mem::zeroed() };
     // SAFETY: the pointer is to `time`, which lives until the call returns.
-    let done = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut time) };
-    assert_eq!(done, 0, "every Linux since 2.6.39 has this clock: {}", io::Error::last_os_error());
+    let done = unsafe { libc::clock_gettime(clock, &raw mut time) };
+    assert_eq!(done, 0, "every Linux since 2.6.39 has these clocks: {}", io::Error::last_os_error());
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 

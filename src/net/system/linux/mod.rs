@@ -17,7 +17,7 @@ use crate::net::system::address::Family;
 
 #[cfg(test)]
 pub(crate) use calls::sandbox;
-pub(crate) use calls::{Messages, deliver_by, lock_memory, pin, set_realtime_priority, since_boot};
+pub(crate) use calls::{Messages, deliver_by, lock_memory, pin, processor_time, set_realtime_priority, since_boot};
 pub(crate) use error_queue::ErrorQueue;
 
 /// Sets the options that the event loop relies on, before the socket is bound. `joins` says whether the kernel may join

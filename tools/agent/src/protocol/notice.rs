@@ -68,6 +68,9 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         Notice::NotPinned { event_loop, os_error } => {
             vec![("event_loop", (*event_loop).into()), ("os_error", (*os_error).into())]
         }
+        Notice::LongRounds { count, longest, job } => {
+            vec![("count", (*count).into()), ("longest_ms", longest.as_millis().into()), ("job", (*job).into())]
+        }
         Notice::StoreFailed { os_error, failures } => {
             vec![("os_error", (*os_error).into()), ("failures", (*failures).into())]
         }
