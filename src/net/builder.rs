@@ -11,6 +11,7 @@ use crate::config::{AdmitRule, Applicant, Config, FastSuspicion, Identity, Limit
 use crate::folder;
 use crate::members::table::encode_tags;
 use crate::net::chosen_params::ChosenParams;
+use crate::net::dscp::Dscp;
 use crate::net::error::{StartError, os};
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
@@ -60,6 +61,7 @@ pub struct Builder {
     pub(crate) host: Option<Arc<dyn Host>>,
     loops: Loops,
     scheduling: Scheduling,
+    dscp: Dscp,
     leaves: bool,
     views_from_start: bool,
     data_dir: Option<PathBuf>,
@@ -87,6 +89,7 @@ impl Builder {
             host: None,
             loops: Loops::ONE,
             scheduling: Scheduling::default(),
+            dscp: Dscp::default(),
             leaves: true,
             views_from_start: true,
             data_dir: None,
@@ -262,6 +265,13 @@ impl Builder {
         self
     }
 
+    /// Marks all datagrams of the node with a [DSCP class](Dscp). Default: none. If the system refuses it, the node does
+    /// not start.
+    pub fn dscp(mut self, dscp: Dscp) -> Self {
+        self.dscp = dscp;
+        self
+    }
+
     /// Sets the folder in which the node keeps its state, so that the state survives the restart of all members. The
     /// folder is created if it is missing. Default: none.
     ///
@@ -340,6 +350,7 @@ impl Builder {
             }
             None => Loop::divided(self.loops, params, &identity, &seeds, &options)?,
         };
+        all.iter_mut().try_for_each(|event_loop| event_loop.set_dscp(self.dscp))?;
         if let Some(dir) = &self.data_dir {
             all[0].set_data_dir(dir)?;
         }

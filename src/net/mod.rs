@@ -33,11 +33,12 @@
 //   view         the thread that builds views, and their types
 //   channels     queues and memory that threads share
 //   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
-//   lock_free    seqlock and ring;  system: system calls;  error;  options
+//   lock_free    seqlock and ring;  system: system calls;  error;  options;  dscp
 mod builder;
 mod channels;
 mod chosen_params;
 mod data_dir;
+mod dscp;
 mod error;
 mod event_loop;
 mod handle;
@@ -58,6 +59,7 @@ mod wakeups;
 
 pub use builder::Builder;
 pub use channels::storage::Storage;
+pub use dscp::{Dscp, DscpError};
 pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
 pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
 #[doc(hidden)]

@@ -12,6 +12,7 @@ use super::endpoint::rumor_loops::GroupedLoop;
 use crate::config::{Identity, Params};
 use crate::net::channels::deliveries;
 use crate::net::channels::loop_group::LoopGroup;
+use crate::net::dscp::Dscp;
 use crate::net::error::StartError;
 use crate::net::handle::Handle;
 use crate::net::options::Options;
@@ -249,6 +250,18 @@ impl Loop {
         let writers = all.iter_mut().filter_map(Self::first).map(|endpoint| &mut endpoint.deliveries);
         handle.0.add_loops(others, deliveries::reader_of_all(writers));
         Ok((all, handle))
+    }
+
+    /// Marks the datagrams of the node that was added last with a [DSCP class](Dscp). Call this on each of the event loops
+    /// of [`Loop::divided`].
+    ///
+    /// # Errors
+    /// When the system refuses the class.
+    pub fn set_dscp(&mut self, dscp: Dscp) -> Result<(), StartError> {
+        match self.endpoints.last_mut() {
+            Some(Some(endpoint)) => endpoint.port.set_dscp(dscp),
+            Some(None) | None => Ok(()),
+        }
     }
 
     /// Makes a further event loop that handles only rumors for the first node of this one. Its events and notices go to

@@ -13,6 +13,7 @@ use socket2::{Domain, Socket, Type};
 
 use self::transport::{MemorySocket, Transport};
 use crate::net::channels::ending;
+use crate::net::dscp::Dscp;
 use crate::net::error::{StartError, os};
 use crate::net::options::Options;
 use crate::net::system;
@@ -37,6 +38,7 @@ pub(crate) struct BoundSocket {
     pub recv_buffer: usize,
     /// The send buffer that the kernel granted, in bytes.
     pub send_buffer: usize,
+    dscp: Dscp,
 }
 
 impl BoundSocket {
@@ -49,7 +51,8 @@ impl BoundSocket {
     /// Wraps a socket of a network in memory.
     pub(crate) fn in_memory(socket: Box<dyn MemorySocket>, local_addr: SocketAddr, options: &Options) -> Self {
         let Options { recv_buffer, send_buffer, .. } = *options;
-        Self { socket: Transport::Memory(socket), family: Family::of(local_addr), local_addr, recv_buffer, send_buffer }
+        let (family, dscp) = (Family::of(local_addr), Dscp::default());
+        Self { socket: Transport::Memory(socket), family, local_addr, recv_buffer, send_buffer, dscp }
     }
 
     /// Returns the socket whose port several event loops shall share.
@@ -95,7 +98,17 @@ impl BoundSocket {
         let socket = UdpSocket::from_std(socket.into());
         let local_addr = socket.local_addr().map_err(os("asking for the port"))?;
         debug_assert_eq!(Family::of(local_addr), family);
-        Ok(Self { socket: Transport::Udp(socket), family, local_addr, recv_buffer, send_buffer })
+        Ok(Self { socket: Transport::Udp(socket), family, local_addr, recv_buffer, send_buffer, dscp: Dscp::default() })
+    }
+
+    /// Marks all further datagrams with a DSCP class. A network in memory has none.
+    pub(crate) fn set_dscp(&mut self, dscp: Dscp) -> Result<(), StartError> {
+        if let (Some(socket), true) = (self.socket.udp(), dscp != self.dscp) {
+            system::set_traffic_class(socket, self.family, dscp.traffic_class())
+                .map_err(os("setting the DSCP class"))?;
+            self.dscp = dscp;
+        }
+        Ok(())
     }
 
     /// Sets whether fragmentation is forbidden for the next datagrams. The kernel then refuses those that are too long.

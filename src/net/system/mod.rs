@@ -6,6 +6,7 @@
 //! | a peer's closed port | is reported with its address | is not reported |
 //! | a path MTU probe | can be sent | cannot, so datagrams have at most 1,200 bytes |
 //! | several event loops can share a port | yes | no |
+//! | datagrams can have a DSCP class | yes | on macOS and FreeBSD |
 //!
 //! With [`Options::mmsg`](super::Options::mmsg) off, Linux sends and receives by the same code as the other systems, so
 //! that this code is tested.
@@ -29,12 +30,12 @@ pub(crate) use linux::sandbox;
 #[cfg(target_os = "linux")]
 pub(crate) use linux::{
     ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, lock_memory, pin, prepare, processor_time,
-    refuses_segments, set_realtime_priority, share_port, since_boot,
+    refuses_segments, set_realtime_priority, set_traffic_class, share_port, since_boot,
 };
 #[cfg(not(target_os = "linux"))]
 pub(crate) use other::{
     ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, lock_memory, pin, prepare, processor_time,
-    refuses_segments, set_realtime_priority, share_port, since_boot,
+    refuses_segments, set_realtime_priority, set_traffic_class, share_port, since_boot,
 };
 
 /// How datagrams are handed to the operating system.

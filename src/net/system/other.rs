@@ -68,6 +68,20 @@ pub(crate) const fn prepare(_socket: &Socket, _family: Family, _joins: bool) -> 
     Ok(())
 }
 
+/// Sets the traffic class of all further datagrams. These systems have no option for the datagrams of an IPv6 socket to
+/// IPv4 addresses.
+#[cfg(any(target_os = "macos", target_os = "freebsd"))]
+pub(crate) fn set_traffic_class(socket: &UdpSocket, family: Family, class: u8) -> io::Result<()> {
+    let socket = socket2::SockRef::from(socket);
+    if family == Family::V6 { socket.set_tclass_v6(class.into()) } else { socket.set_tos_v4(class.into()) }
+}
+
+/// Refuses a traffic class. Windows would accept the option and ignore it.
+#[cfg(not(any(target_os = "macos", target_os = "freebsd")))]
+pub(crate) fn set_traffic_class(_socket: &UdpSocket, _family: Family, _class: u8) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Refuses to forbid fragments. The node then finds no length above 1,200 bytes that arrives in one piece.
 pub(crate) fn forbid_fragments(_socket: &UdpSocket, _family: Family, forbid: bool) -> io::Result<()> {
     if forbid { Err(io::ErrorKind::Unsupported.into()) } else { Ok(()) }

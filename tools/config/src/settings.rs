@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bruit::net::{Loops, Options, Scheduling};
+use bruit::net::{Dscp, Loops, Options, Scheduling};
 use bruit::{Config, ConfigError, FastSuspicion, Limits, Params, Voters};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -97,6 +97,8 @@ pub struct Settings {
     pub realtime_priority: u32,
     /// Whether the agent locks the memory that it has when its node starts.
     pub lock_memory: bool,
+    /// The DSCP class of the node's datagrams, or 0 for none.
+    pub dscp: Dscp,
     /// The protocol's parameters.
     pub protocol: Config,
     /// The capacities of the node's tables and queues.
@@ -147,6 +149,7 @@ impl Settings {
             fast_silence: fast.silence,
             realtime_priority: 0,
             lock_memory: false,
+            dscp: Dscp::default(),
             protocol: Config::new(profile.base()),
             limits: Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() },
             net: Options::default(),

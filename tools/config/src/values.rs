@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bruit::net::Loops;
+use bruit::net::{Dscp, Loops};
 use bruit::{Mode, Rule, RumorStart, Sends};
 use toml::de::DeValue;
 
@@ -134,6 +134,26 @@ impl Setting for Loops {
     fn from_toml(value: &DeValue<'_>) -> Result<Self, String> {
         let text = value.as_str().filter(|text| *text == "auto").or_else(|| scalar(value));
         text.and_then(|text| text.parse().ok()).ok_or_else(|| in_quotes::<Self>(value))
+    }
+
+    fn show(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Setting for Dscp {
+    const KIND: &'static str = "a number from 0 to 63, or a name such as \"ef\", \"cs6\" or \"af41\"";
+
+    fn from_text(text: &str) -> Result<Self, String> {
+        text.trim().parse().map_err(|_| format!("{} is expected, not `{text}`", Self::KIND))
+    }
+
+    fn from_toml(value: &DeValue<'_>) -> Result<Self, String> {
+        if let Some(text) = value.as_str() {
+            return Self::from_text(text);
+        }
+        let number = value.as_integer().and_then(|integer| u8::from_str_radix(integer.as_str(), integer.radix()).ok());
+        number.and_then(|number| Self::new(number).ok()).ok_or_else(|| expected(Self::KIND, value))
     }
 
     fn show(&self) -> String {

@@ -42,6 +42,16 @@ pub(crate) fn prepare(socket: &Socket, family: Family, joins: bool) -> io::Resul
     discover_mtu(socket, family, false)
 }
 
+/// Sets the traffic class of all further datagrams. An IPv6 socket gets the option for both families, since its
+/// datagrams to IPv4 addresses have the header of IPv4.
+pub(crate) fn set_traffic_class(socket: &UdpSocket, family: Family, class: u8) -> io::Result<()> {
+    calls::set_option(socket.as_fd(), libc::SOL_IP, libc::IP_TOS, class.into())?;
+    if family == Family::V6 {
+        calls::set_option(socket.as_fd(), libc::SOL_IPV6, libc::IPV6_TCLASS, class.into())?;
+    }
+    Ok(())
+}
+
 /// Lets several sockets of this user share the port of a socket (`SO_REUSEPORT`).
 pub(crate) fn share_port(socket: &impl AsFd) -> io::Result<()> {
     calls::set_option(socket.as_fd(), libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)

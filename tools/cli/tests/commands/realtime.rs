@@ -63,6 +63,7 @@ fn wrong_settings_are_named() {
         ("BRUIT_FAST_SILENCE", "2s", "BRUIT_FAST_SILENCE: fast_silence is 2s; it can be 30ms to 1s"),
         ("BRUIT_FAST_INTERVAL", "20ms", "BRUIT_FAST_INTERVAL: 3 * fast_interval (60ms) is above fast_silence (50ms)"),
         ("BRUIT_REALTIME_PRIORITY", "100", "BRUIT_REALTIME_PRIORITY: realtime_priority is 100; it can be 0 to 99"),
+        ("BRUIT_DSCP", "64", "a number from 0 to 63, or a name such as"),
     ];
     for (variable, value, said) in cases {
         let out = check(variable, value);

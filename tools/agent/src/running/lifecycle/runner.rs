@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use bruit::net::{Handle, Loop, Loops, Options, Scheduling, StartError};
+use bruit::net::{Dscp, Handle, Loop, Loops, Options, Scheduling, StartError};
 use bruit::{Identity, Params};
 
 /// Starts a node. `ended` is called on the thread of the node's first event loop when this loop has ended, for whatever
@@ -18,11 +18,12 @@ pub fn start(
     params: Params,
     identity: &Identity<'_>,
     seeds: &[SocketAddr],
-    (options, data_dir): (&Options, Option<&Path>),
+    (options, dscp, data_dir): (&Options, Dscp, Option<&Path>),
     ended: impl FnOnce(io::Result<()>) + Send + 'static,
 ) -> Result<Handle, StartError> {
     scheduling.check()?;
     let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
+    all.iter_mut().try_for_each(|event_loop| event_loop.set_dscp(dscp))?;
     if let (Some(dir), Some(first)) = (data_dir, all.first_mut()) {
         first.set_data_dir(dir)?;
     }

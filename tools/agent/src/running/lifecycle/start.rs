@@ -195,7 +195,7 @@ fn start_node(
         params,
         &identity,
         seeds,
-        (&options, settings.data_dir()),
+        (&options, settings.dscp, settings.data_dir()),
         at_end,
     );
     let handle = started.map_err(not_started)?;
