@@ -199,7 +199,7 @@ fn a_snapshot_ends_under_steady_writes_in_bounded_steps() {
 
 #[test]
 fn a_handover_takes_the_publications_before_it_in_several_rounds() {
-    let (mut a, handle, now) = filled(8, None);
+    let (mut a, handle, now) = filled(16, None);
     for _ in 0..2_000 {
         assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(()));
     }

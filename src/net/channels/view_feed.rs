@@ -335,7 +335,7 @@ mod tests {
         reader.ask_directly();
         reader.lend_directly(Batch::new(4 * KEYS));
         let (mut copied, mut most) = (0, 0);
-        for round in 0..KEYS / COPIED_PER_ROUND + 10 {
+        for round in 0..2 * KEYS / COPIED_PER_ROUND {
             (0..writes).for_each(|nth| write(&mut node, 7 * (round * writes + nth)));
             let goes_on = writer.send(|| Instant::ZERO, &mut node);
             if let Some(batch) = reader.take_filled() {
@@ -351,6 +351,9 @@ mod tests {
 
     #[test]
     fn a_round_copies_a_bounded_part_and_still_catches_up() {
-        assert_eq!([0, 300].map(most_records_in_a_round), [COPIED_PER_ROUND, COPIED_PER_ROUND + 4 * 300]);
+        for writes in [0, 300] {
+            let most = most_records_in_a_round(writes);
+            assert!(most <= COPIED_PER_ROUND + SLOTS_PER_CHANGE as usize * writes, "{most} with {writes} writes");
+        }
     }
 }

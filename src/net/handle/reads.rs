@@ -229,3 +229,17 @@ pub(super) fn suspicions(caller: &Caller) -> Result<Vec<Suspicion>, CommandError
     suspicions.truncate(SUSPECTS_MAX);
     Ok(suspicions)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_cover_each_slot_once() {
+        assert_eq!(
+            [0, 256, 512].map(|first| step(first, 256, 513)),
+            [(0..256, Some(256)), (256..512, Some(512)), (512..513, None)]
+        );
+        assert_eq!([step(0, 256, 256), step(0, 256, 0)], [(0..256, None), (0..0, None)]);
+    }
+}

@@ -94,6 +94,8 @@ impl Handle {
     /// From the first such change on, the node takes two more keys of the store, and sends one more short entry with
     /// each write of an attribute. Calls that read no view, such as [`Handle::values`], see the keys arrive one by one.
     ///
+    /// The event loop writes all changes in one round, so thousands of them delay it by milliseconds.
+    ///
     /// # Errors
     /// As [`Handle::set_attribute`]. If one change is refused, none is made.
     pub fn set_attributes<K: AsRef<[u8]>, V: AsRef<[u8]>>(
@@ -180,7 +182,8 @@ impl Handle {
     /// As [`Handle::insert`].
     pub fn discard(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
         // A removal would create an empty set.
-        if self.is_ready() && self.shared(key.as_ref())?.is_none() {
+        let name = key.as_ref().to_vec();
+        if self.is_ready() && self.0.state.call(move |turn| turn.node.shared(&name).is_none())? {
             return check_visible(key.as_ref()).map_err(CommandError::Refused);
         }
         self.change_shared(key.as_ref(), SharedOp::Remove(element.as_ref()), Class::Urgent)

@@ -27,6 +27,8 @@ counters! {
     rounds,
     /// Rounds that began because a deadline of the node had passed.
     timeouts,
+    /// Rounds that took more than 10 ms of processor time.
+    long_rounds,
     /// Calls of the selector (epoll), whether they slept or not. If several nodes share an event loop, only one of them
     /// counts each call: the first node that has something to do after it.
     polls,
@@ -105,8 +107,6 @@ counters! {
     changes_unread,
     /// The number of times that the event loop published the node's counters for handles.
     publications,
-    /// Rounds that took more than 10 ms of processor time.
-    long_rounds,
 }
 
 #[cfg(test)]

@@ -20,6 +20,8 @@ const FIRST_BATCH: usize = 256;
 /// After this many full batches in a row, the batch gets twice the room. So one batch comes to hold all that changes
 /// while the thread has it, however fast the node changes.
 const FULL_BATCHES: u32 = 8;
+/// The highest number of attributes from before the join that one call writes, unless some were set together.
+const EARLY_PER_CALL: usize = 256;
 /// The time between two attempts to write the attributes from before the join, while the store has no room for them.
 const RETRY: Span = Span::secs(1);
 
@@ -52,11 +54,15 @@ impl Common {
 
     /// Writes the attributes that have waited for the join.
     pub(super) fn write_early(&self, early: &mut Early) -> Result<(), CommandError> {
-        if !early.is_empty() {
-            let changes = early.in_order().map(|(key, value)| (key, Some(value)));
-            self.write_all(changes, early.is_group)?;
-            early.clear();
+        if early.is_empty() {
+            return Ok(());
         }
+        let all: Vec<_> = early.in_order().map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+        for some in all.chunks(if early.is_group { all.len() } else { EARLY_PER_CALL }) {
+            self.write_all(some.iter().map(|(key, value)| (&key[..], Some(&value[..]))), early.is_group)?;
+            some.iter().for_each(|(key, _)| early.forget(key));
+        }
+        early.clear();
         Ok(())
     }
 }

@@ -114,6 +114,17 @@ fn attributes_wait_for_the_join() {
 }
 
 #[test]
+fn many_early_attributes_are_written_in_several_calls() {
+    let network = Network::new();
+    let [a] = with_views(&network, ["a"]);
+    let b = ready((0..600).fold(network.builder("b"), |builder, n| builder.attribute(n.to_string(), "here")));
+    wait(&a, "all have arrived", |view| (0..600).all(|n| attribute(view, "b", &n.to_string()).is_some()));
+    let stats = b.stats();
+    assert_eq!(crate::common::real::counter(&stats, "state_written"), 600);
+    assert!(crate::common::real::io(&stats, "commands") >= 3);
+}
+
+#[test]
 fn early_attributes_wait_for_room() {
     let network = Network::new();
     let a = ready(network.builder("a").params(with_keys(16)));
