@@ -75,12 +75,15 @@ fn some_members(node: &Node, first: u32) -> (impl Iterator<Item = MemberView<'_>
     (slots.filter_map(|slot| node.member_at(MemberSlot::new(slot))), next)
 }
 
-/// Returns what [`Node::aggregate`] does.
+/// Returns the same as [`Node::aggregate`], in steps.
 pub(super) fn aggregate(caller: &Caller, key: &[u8], zone: Option<&str>) -> Result<Aggregate, CommandError> {
-    let (mut aggregate, mut next) = (Aggregate::default(), Some(0));
+    // It has 16 KiB, and a call moves its closure and its result several times on the caller's stack.
+    let (mut aggregate, mut next) = (Box::<Aggregate>::default(), Some(0));
     while let Some(first) = next {
         let (key, zone) = (key.to_vec(), zone.map(str::to_owned));
+        let mut lent = Some(aggregate);
         (aggregate, next) = caller.call(move |turn| {
+            let mut aggregate = lent.take().expect("a call runs only once");
             let (members, next) = some_members(turn.node, first);
             for member in members.filter(|member| zone.as_ref().is_none_or(|zone| zone == member.zone)) {
                 let counts = member.is_self || member.state.is_up() && !turn.node.is_unreachable(member.id);
@@ -88,10 +91,10 @@ pub(super) fn aggregate(caller: &Caller, key: &[u8], zone: Option<&str>) -> Resu
                     aggregate.add_value(view.value);
                 }
             }
-            (core::mem::take(&mut aggregate), next)
+            (aggregate, next)
         })?;
     }
-    Ok(aggregate)
+    Ok(*aggregate)
 }
 
 /// Returns the highest packet counter of each of these members.
