@@ -68,6 +68,20 @@ pub(crate) const fn prepare(_socket: &Socket, _family: Family, _joins: bool) -> 
     Ok(())
 }
 
+/// Sets the traffic class of all further datagrams. These systems have no option for the datagrams of an IPv6 socket to
+/// IPv4 addresses.
+#[cfg(any(target_os = "macos", target_os = "freebsd"))]
+pub(crate) fn set_traffic_class(socket: &UdpSocket, family: Family, class: u8) -> io::Result<()> {
+    let socket = socket2::SockRef::from(socket);
+    if family == Family::V6 { socket.set_tclass_v6(class.into()) } else { socket.set_tos_v4(class.into()) }
+}
+
+/// Refuses a traffic class. Windows would accept the option and ignore it.
+#[cfg(not(any(target_os = "macos", target_os = "freebsd")))]
+pub(crate) fn set_traffic_class(_socket: &UdpSocket, _family: Family, _class: u8) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Refuses to forbid fragments. The node then finds no length above 1,200 bytes that arrives in one piece.
 pub(crate) fn forbid_fragments(_socket: &UdpSocket, _family: Family, forbid: bool) -> io::Result<()> {
     if forbid { Err(io::ErrorKind::Unsupported.into()) } else { Ok(()) }
@@ -88,10 +102,27 @@ pub(crate) const fn refuses_segments(_error: &io::Error) -> bool {
 /// which the clock of the standard library stands still. Not every BSD includes it.
 #[cfg(unix)]
 pub(crate) fn since_boot() -> Duration {
+    read_clock(libc::CLOCK_MONOTONIC)
+}
+
+/// Returns the processor time that this thread has used.
+#[cfg(any(target_os = "macos", target_os = "freebsd"))]
+pub(crate) fn processor_time() -> Duration {
+    read_clock(libc::CLOCK_THREAD_CPUTIME_ID)
+}
+
+/// Returns the time by the clock, in place of the processor time of this thread.
+#[cfg(not(any(target_os = "macos", target_os = "freebsd")))]
+pub(crate) fn processor_time() -> Duration {
+    since_boot()
+}
+
+#[cfg(unix)]
+fn read_clock(clock: libc::clockid_t) -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the pointer is to `time`, which lives until the call returns.
-    let done = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
-    assert_eq!(done, 0, "every POSIX system has this clock: {}", io::Error::last_os_error());
+    let done = unsafe { libc::clock_gettime(clock, &raw mut time) };
+    assert_eq!(done, 0, "the system has this clock: {}", io::Error::last_os_error());
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 

@@ -13,10 +13,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crossbeam_channel::Sender;
 use mio::{Interest, Registry, Token};
 
 use self::rumor_loops::GroupedLoop;
+use super::long_rounds::{Laps, LongRounds};
 use super::traces::Traces;
 use crate::config::{Identity, Limits, Params};
 use crate::events::{Event, Notice};
@@ -49,6 +49,7 @@ use crate::net::values::keys::Change;
 use crate::net::values::setup::Setup;
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
+use crate::net::wakeups::mailbox::{Mailbox, Sender, from_loop};
 use crate::node::Node;
 use crate::snapshot::RestoreError;
 use crate::types::{Instant, Phase, Span};
@@ -63,10 +64,12 @@ pub(crate) struct Endpoint {
     pub calls: Calls,
     pub io: IoCounters,
     pub histograms: LoopHistograms,
+    pub laps: Laps,
+    pub long_rounds: LongRounds,
     pub members: member_snapshot::Writer,
     pub commands: CallQueue,
-    pub events: Sender<Event>,
-    pub notices: Sender<Notice>,
+    pub events: Arc<Sender<Event>>,
+    pub notices: Arc<Sender<Notice>>,
     /// The number of lost events that the program has not been told of yet.
     pub events_lost: u64,
     pub publications: Publications,
@@ -84,6 +87,12 @@ pub(crate) struct Endpoint {
     watched_for_room: bool,
     /// Whether the time to write a datagram has been measured in this round. It is measured once in each round.
     pub encode_measured: bool,
+    /// The number of datagrams that the node may still write in this round.
+    pub may_write: u32,
+    /// Whether the node may have datagrams that it was not permitted to write.
+    pub has_output_left: bool,
+    /// A handover that waits for earlier publications: the position after the last of them, and its time limit.
+    pub waiting_handover: Option<(u64, Span)>,
     /// Reports to subscribers of `tracing`.
     pub traces: Traces,
     /// The length of the largest datagram that the node sends, in bytes.
@@ -110,8 +119,8 @@ pub(crate) struct PendingWork {
     pub errors: bool,
     /// Whether the send buffer of the socket has room again after it was full.
     pub room: bool,
-    /// Whether the last round left some work for this one: publications, calls that read or write replicated state, or
-    /// rumors to deliver.
+    /// Whether the last round left some work for this one: calls, publications, datagrams to write, rumors to deliver, or
+    /// changes for views.
     pub work: bool,
 }
 
@@ -192,8 +201,8 @@ fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> C
 /// The event loop's ends of the queues between a node and its handles.
 struct Queues {
     commands: CallQueue,
-    events: Sender<Event>,
-    notices: Sender<Notice>,
+    events: Arc<Sender<Event>>,
+    notices: Arc<Sender<Notice>>,
     publications: Publications,
     deliveries: Deliveries,
     state: CallQueue,
@@ -206,8 +215,8 @@ struct Queues {
 fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
     let (command_caller, commands) = calls::queue(shared, options.commands);
     let (state_caller, state) = calls::queue(shared, STATE_CALLS);
-    let (events, event_receiver) = crossbeam_channel::bounded(options.events);
-    let (notices, notice_receiver) = crossbeam_channel::bounded(notices_max);
+    let (events, event_receiver) = from_loop(options.events);
+    let (notices, notice_receiver) = from_loop(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
     let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
@@ -220,6 +229,7 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let callers = (command_caller, state_caller);
     let receivers = (event_receiver, notice_receiver, change_receiver);
     let handle = Handle::new(Arc::clone(shared), callers, receivers, (publisher, reader), viewer, handle_ends);
+    let (events, notices) = (Arc::new(events), Arc::new(notices));
     (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
 }
 
@@ -262,6 +272,8 @@ impl Endpoint {
             calls,
             io: IoCounters::default(),
             histograms: LoopHistograms::default(),
+            laps: Laps::new(started),
+            long_rounds: LongRounds::NONE,
             members,
             commands: queues.commands,
             events: queues.events,
@@ -279,6 +291,9 @@ impl Endpoint {
             backlog: Backlog::new(options.batch, max_datagram),
             watched_for_room: false,
             encode_measured: false,
+            may_write: 0,
+            has_output_left: false,
+            waiting_handover: None,
             traces: Traces::new(identity.name),
             max_datagram,
             probe_interval,
@@ -354,10 +369,9 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + Backlog::memory_bytes(options.batch, max_datagram)
         + LoopHistograms::memory_bytes()
         + Queue::<Arc<Call>>::memory_bytes(options.commands + STATE_CALLS)
-        // Each slot of a channel takes one word more than its value.
-        + options.changes * (size_of::<Change>() + size_of::<usize>())
-        + options.events * (size_of::<Event>() + size_of::<usize>())
-        + notices_max * (size_of::<Notice>() + size_of::<usize>())
+        + Mailbox::<Change>::memory_bytes(options.changes)
+        + Mailbox::<Event>::memory_bytes(options.events)
+        + Mailbox::<Notice>::memory_bytes(notices_max)
         + Publications::memory_bytes(options.publications, payload_max)
         + deliveries::memory_bytes(options.rumors, payload_max)
         + LoopEnds::memory_bytes()

@@ -8,6 +8,9 @@ use crate::net::socket::buffers::Buffers;
 use crate::net::values::keys::Change;
 use crate::types::Instant;
 
+/// The highest number of deliveries that have waited in the node, and are queued after one input.
+const WAITING_PER_INPUT: usize = 256;
+
 impl Endpoint {
     /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.
     pub(crate) fn take_output(&mut self, now: Instant, buffers: &mut Buffers) {
@@ -46,7 +49,7 @@ impl Endpoint {
     /// event loop when it has made more.
     pub(super) fn take_waiting_rumors(&mut self, now: Instant) {
         if self.node.events().has_waiting() {
-            self.take_deliveries(now, self.deliveries.room_for_waiting());
+            self.take_deliveries(now, self.deliveries.room_for_waiting().min(WAITING_PER_INPUT));
             self.pending.work |= self.node.events().has_waiting() && self.deliveries.may_reread();
         }
     }
@@ -80,9 +83,9 @@ impl Endpoint {
     /// Reports a notice to the program, and to subscribers of `tracing`.
     pub(crate) fn queue_notice(&mut self, now: Instant, notice: Notice) {
         self.traces.report_notice(now, &notice);
-        // If the queue is full or has no reader, the notice is lost. The node repeats most notices while their cause
+        // If the queue is full, the notice is lost. The node repeats most notices while their cause
         // lasts.
-        let _ = self.notices.try_send(notice);
+        self.notices.put(notice);
         if let Some(tap) = self.shared.open_tap() {
             tap.copy_notice(notice);
         }
@@ -174,8 +177,7 @@ impl Endpoint {
             self.tap.copy_event(tap, event);
         }
         let lost = if let Event::Resync { lost } = event { lost } else { 1 };
-        // A disconnected queue has no reader left, so nothing counts as lost.
-        if !self.report_lost_items() || self.events.try_send(event).is_err_and(|error| error.is_full()) {
+        if !self.report_lost_items() || !self.events.put(event) {
             self.events_lost += lost;
             self.io.events_lost += lost;
         }
@@ -184,7 +186,7 @@ impl Endpoint {
     /// Queues a marker with the number of lost events, if there were any. Returns `false` if the queue has no room for
     /// the marker yet.
     pub(super) fn report_lost_items(&mut self) -> bool {
-        if self.events_lost > 0 && self.events.try_send(Event::Resync { lost: self.events_lost }).is_ok() {
+        if self.events_lost > 0 && self.events.put(Event::Resync { lost: self.events_lost }) {
             self.events_lost = 0;
         }
         self.events_lost == 0

@@ -17,7 +17,7 @@ use crate::net::system::address::Family;
 
 #[cfg(test)]
 pub(crate) use calls::sandbox;
-pub(crate) use calls::{Messages, deliver_by, lock_memory, pin, set_realtime_priority, since_boot};
+pub(crate) use calls::{Messages, deliver_by, lock_memory, pin, processor_time, set_realtime_priority, since_boot};
 pub(crate) use error_queue::ErrorQueue;
 
 /// Sets the options that the event loop relies on, before the socket is bound. `joins` says whether the kernel may join
@@ -40,6 +40,16 @@ pub(crate) fn prepare(socket: &Socket, family: Family, joins: bool) -> io::Resul
         calls::set_option(socket, libc::SOL_IPV6, libc::IPV6_RECVERR, 1)?;
     }
     discover_mtu(socket, family, false)
+}
+
+/// Sets the traffic class of all further datagrams. An IPv6 socket gets the option for both families, since its
+/// datagrams to IPv4 addresses have the header of IPv4.
+pub(crate) fn set_traffic_class(socket: &UdpSocket, family: Family, class: u8) -> io::Result<()> {
+    calls::set_option(socket.as_fd(), libc::SOL_IP, libc::IP_TOS, class.into())?;
+    if family == Family::V6 {
+        calls::set_option(socket.as_fd(), libc::SOL_IPV6, libc::IPV6_TCLASS, class.into())?;
+    }
+    Ok(())
 }
 
 /// Lets several sockets of this user share the port of a socket (`SO_REUSEPORT`).
