@@ -41,7 +41,7 @@ pub struct Step<'a> {
     pub entry: &'a Entry,
     op: Op<'a>,
     /// The write must follow all writes of lower rounds. After round 0, a value stands beside the earlier ones.
-    pub round: usize,
+    round: usize,
     is_new_key: bool,
     /// Whether the agent knows the field `brief` of a request.
     brief: bool,
@@ -117,8 +117,7 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
     }
     mistakes.check()?;
     room::check(info, held.size, needed)?;
-    // A store that is nearly full refuses new keys before it refuses changes.
-    plan.steps.sort_by_key(|step| (step.round, !step.is_new_key));
+    plan.steps.sort_by_key(Step::turn);
     Ok(plan)
 }
 
@@ -267,6 +266,12 @@ impl Planner<'_> {
 }
 
 impl Step<'_> {
+    /// Returns the place of this write in the order of an import. New keys come first in each round, because a store
+    /// that is nearly full refuses them before it refuses changes.
+    pub const fn turn(&self) -> (usize, bool) {
+        (self.round, !self.is_new_key)
+    }
+
     /// Whether this write would count twice if another agent made it too.
     pub const fn is_addition(&self) -> bool {
         matches!(self.op, Op::Total(_) | Op::Add(_))

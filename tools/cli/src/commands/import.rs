@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bruit_agent::protocol::state::asked::WaitHeld;
 use bruit_agent::protocol::state::documents::{Held, Waited};
 use bruit_agent::protocol::state::spelling::spelled;
-use bruit_agent::protocol::{self, Client, Control, Next, Refused, Request};
+use bruit_agent::protocol::{self, Client, Control, Refused, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, count};
 use bruit_terminal::progress::Line;
@@ -20,8 +20,8 @@ use crate::backup::room::Size;
 use crate::backup::{held, now_ms, read};
 use crate::holding::{self, Holding};
 
-/// The most requests that are sent before their answers are read. The answers must fit into the socket's buffer.
-const BATCH: usize = 16;
+/// The most requests that are sent without waiting for an answer.
+const BATCH: usize = 256;
 /// The words with which agents of all versions refuse a write to a full store.
 const NO_ROOM: &str = "no room for another key";
 /// The pause before such a write is sent again.
@@ -114,8 +114,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     args.holding.judge(report.held.as_ref(), "the import", "bruit views")
 }
 
-/// Makes the writes. If the store is full, tries again for the time `patience`: replaced values take room until all
-/// members have the new ones.
+/// Makes the writes. If the store is full, tries again until no write has succeeded for the time `patience`: replaced
+/// values take room until all members have the new ones.
 fn write(
     client: &mut Client,
     file: &str,
@@ -130,15 +130,17 @@ fn write(
             format!("it stopped after {done} of {}; the same import makes only the rest", count(steps.len(), "write"));
         Failure::new(no.code, no.cause).advise(advice + &state)
     };
-    for batch in steps.chunk_by(|a, b| a.round == b.round).flat_map(|round| round.chunks(BATCH)) {
-        let (mut open, began): (Vec<&Step<'_>>, _) = (batch.iter().collect(), Instant::now());
+    for batch in steps.chunk_by(|a, b| a.turn() == b.turn()).flat_map(|turn| turn.chunks(BATCH)) {
+        let (mut open, mut progressed_at): (Vec<&Step<'_>>, _) = (batch.iter().collect(), Instant::now());
         while !open.is_empty() {
             progress.show_text(|| format!("{done} of {} writes", steps.len()));
             let refusals = send(client, &open).map_err(|no| stopped(no, done))?;
-            done += open.len() - refusals.len();
+            if refusals.len() < open.len() {
+                (done, progressed_at) = (done + open.len() - refusals.len(), Instant::now());
+            }
             open.clear();
             for (step, no) in refusals {
-                if !no.error.contains(NO_ROOM) || began.elapsed() >= patience {
+                if !no.error.contains(NO_ROOM) || progressed_at.elapsed() >= patience {
                     let cause =
                         format!("{file}, line {}: `{}`: {}", step.entry.line, spelled(&step.entry.key), no.error);
                     return Err(stopped(Failure { cause, ..no.into() }, done));
@@ -156,16 +158,28 @@ fn write(
 /// Sends writes at once, and returns those that the agent has refused.
 fn send<'a>(client: &mut Client, steps: &[&'a Step<'a>]) -> Result<Vec<(&'a Step<'a>, Refused)>, Failure> {
     let requests: String = steps.iter().map(|step| protocol::line(&Request::Set(step.request(now_ms())))).collect();
-    client.sender()?.send(requests.as_bytes())?;
-    let mut refusals = Vec::new();
-    for step in steps {
-        match client.answer_within(protocol::ANSWER_WITHIN)? {
-            Next::Line(answer) => refusals.extend(serde_json::from_str(&answer).ok().map(|no| (*step, no))),
-            Next::Nothing => return Err(client.silent()),
-            Next::Closed => return Err(client.closed()),
+    let mut sender = client.sender()?;
+    // The agent stops reading while its answers fill the socket, so they are read meanwhile.
+    let answers = std::thread::scope(|scope| {
+        // After a failure to send, an answer is missing, and that is reported.
+        scope.spawn(move || sender.send(requests.as_bytes()));
+        receive_lines(client, steps.len())
+    })?;
+    let answered = steps.iter().zip(answers.split(|byte| *byte == b'\n'));
+    Ok(answered.filter_map(|(step, answer)| Some((*step, serde_json::from_slice(answer).ok()?))).collect())
+}
+
+/// Returns the next `count` lines of the agent.
+fn receive_lines(client: &mut Client, count: usize) -> Result<Vec<u8>, Failure> {
+    let (mut bytes, mut lines) = (Vec::new(), 0);
+    while lines < count {
+        let before = bytes.len();
+        if !client.receive(&mut bytes, Some(protocol::ANSWER_WITHIN))? {
+            return Err(client.silent());
         }
+        lines += bytes[before..].iter().filter(|byte| **byte == b'\n').count();
     }
-    Ok(refusals)
+    Ok(bytes)
 }
 
 fn text(report: &Report) -> String {
