@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::bounded::MemberSlot;
-use crate::config::{Config, Params};
+use crate::config::{Config, Limits, Params};
 use crate::context::{Context, Me, NodeAccess, Outgoing, Sender};
 use crate::members::table::{LOCAL_SLOT, Roster, Table};
 use crate::members::zones::table::Zones;
@@ -37,6 +37,22 @@ pub fn cookie(nonce: u64, status: SeedStatus) -> Cookie {
     Cookie { nonce, cookie: 0, uptime_ms: 0, status, held: None, members: 1, end: 0, observed: addr(0) }
 }
 
+/// Returns the profile of the live node with the number `n`.
+fn profile(n: u32, subject: NodeId) -> Profile<'static> {
+    let (incarnation, state) = (Incarnation::new(1, 0), State::Alive);
+    let claim = Claim { subject, incarnation, state, accuser: 0, boot: boot(n).short() };
+    Profile { claim, boot: boot(n), addr: addr(n), protocol: (1, 4), name: "n", zone: "", tags: &[] }
+}
+
+/// Returns a table of live members whose ids are spread like real ones.
+pub fn table_of(limits: &Limits, members: u32) -> Table {
+    let mut table = Table::new(limits);
+    for n in 0..members {
+        table.insert(&profile(n, NodeId::from_name(&format!("n{n}")))).expect("the table has room");
+    }
+    table
+}
+
 /// The inputs of a mechanism. This node has the number 0, and each member is in the slot with its number.
 pub struct Fixture {
     pub cx: Context,
@@ -53,11 +69,7 @@ impl Fixture {
         let slots = params.limits.members as usize;
         let (mut table, mut roster) = (Table::new(&params.limits), Roster::new(slots));
         for n in 0..=others {
-            let (incarnation, state) = (Incarnation::new(1, 0), State::Alive);
-            let claim = Claim { subject: id(n), incarnation, state, accuser: 0, boot: boot(n).short() };
-            let profile =
-                Profile { claim, boot: boot(n), addr: addr(n), protocol: (1, 4), name: "n", zone: "", tags: &[] };
-            let slot = table.insert(&profile).expect("the table has room");
+            let slot = table.insert(&profile(n, id(n))).expect("the table has room");
             if slot != LOCAL_SLOT {
                 roster.set_up(slot, |_| Instant::ZERO);
             }

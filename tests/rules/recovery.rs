@@ -176,6 +176,17 @@ fn mass_restart_leaves_all_alive() {
     }
 }
 
+/// Otherwise the empty pages of a large cluster would exhaust the budget of its seeds for seconds.
+#[test]
+fn dead_members_cost_a_joiner_no_pages() {
+    let (mut world, hosts) = settled(56, 100, &params(Profile::Lan, 116), Span::secs(2));
+    hosts[4..].iter().for_each(|host| world.crash(*host, Death::Refusing));
+    run_until_all_see(&mut world, 4, Span::secs(60));
+    world.restart(hosts[4], None, &[world.addr(hosts[0])]).expect("a good spec");
+    run_until_all_see(&mut world, 5, Span::secs(1));
+    assert_eq!(world.node(hosts[4]).map(|node| node.counters().pages_received), Some(1));
+}
+
 #[test]
 fn rolling_restart_causes_no_failures() {
     let mut world = World::new(55);

@@ -19,6 +19,8 @@ const CANDIDATES_MAX: usize = 64;
 /// The assumed profile length in bytes, for estimating the id range of a page. A wrong estimate costs a second search,
 /// or leaves some bytes of the datagram unused.
 const USUAL_PROFILE: u64 = 64;
+/// The search for the members of a page ends after this many ranges of ids, even if the page is not full.
+const RANGES_MAX: u32 = 32;
 
 /// A member that may go onto a page. Candidates are sorted in the order in which the pages list them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,9 +91,28 @@ fn page(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
     (found, next)
 }
 
-/// Returns the unsorted candidates for a page of the member list, and the end of their id range. The range begins
-/// at `cursor` (the upper half of an id), and holds about twice as many up members as fit into `room` bytes.
+/// Returns the unsorted candidates for a page that begins at the point `cursor`, and the end of their id range.
+///
+/// They should fill `room` bytes even if most members are down. Otherwise each node would fetch dozens of empty pages
+/// after a restart of the whole cluster, and all together would exhaust the seeds' budget for strangers.
 fn candidates(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
+    let (mut found, mut next) = next_range(table, cursor, room);
+    for _ in 1..RANGES_MAX {
+        if next == MEMBER_LIST_END || found.iter().map(|member| usize::from(member.len)).sum::<usize>() >= room {
+            break;
+        }
+        let (more, end) = next_range(table, next, room);
+        if found.try_extend_from_slice(&more).is_err() {
+            break;
+        }
+        next = end;
+    }
+    (found, next)
+}
+
+/// Returns the members that are up in a range of ids, and its end. The range begins at the point `cursor`, and holds
+/// about twice as many members, up or down, as fit into `room` bytes.
+fn next_range(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
     let wanted = (2 * room as u64 / USUAL_PROFILE).min(CANDIDATES_MAX as u64 * 3 / 4);
     let mut width = (wanted << 32) / u64::from(table.len().max(1));
     loop {
@@ -134,5 +155,33 @@ impl Joining {
         }
         let left = raw.pages.min(PAGES_AT_ONCE);
         cx.answer(sender, Message::Pages { nonce: raw.nonce.get(), cursor: raw.cursor.get(), left })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::members::tests::table_of;
+    use crate::wire::State;
+
+    #[test]
+    fn members_that_are_down_take_no_pages() {
+        const ROOM: usize = 1_100;
+        for up_one_in in [1, 2, 10, 250] {
+            let mut table = table_of(&Limits::default(), 1_000);
+            let (up, down): (Vec<_>, _) = table.slots().partition(|slot| slot.number() % up_one_in == 0);
+            down.into_iter().for_each(|slot| table.get_mut(slot).state = State::Dead);
+            let (mut cursor, mut pages, mut listed) = (0, 0, Vec::new());
+            while cursor < MEMBER_LIST_END {
+                let (members, next) = page(&table, cursor, ROOM);
+                listed.extend(members.iter().map(|member| member.slot));
+                (cursor, pages) = (next, pages + 1);
+            }
+            listed.sort_unstable();
+            assert_eq!(listed, up);
+            let needed = up.len().div_ceil(ROOM / table.own_profile().wire_len());
+            assert!(pages <= needed + needed / 8 + 1, "{pages} pages for one member in {up_one_in}");
+        }
     }
 }
