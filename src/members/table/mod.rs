@@ -59,6 +59,8 @@ const TEXT_HEADER: usize = 2;
 /// The compaction rate of the [`Arena`]: it moves at most this many bytes for each byte written. A higher value saves
 /// memory and slows writes, which are rare. With 64, the arena takes about 3 % more memory than the texts.
 const TEXT_PACE: usize = 64;
+/// [`Table::range`] always reads the index if its part of it has room for at most this many members.
+const SPARSE_FROM: u64 = 1_024;
 
 /// The table of members. Slot 0 is this node. When a member is removed, another one can get its slot. The id and the
 /// boot id show which member is in a slot now.
@@ -237,7 +239,13 @@ impl Table {
 
     /// Returns the slots of the members with ids in `first..=last`, in no particular order.
     pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = MemberSlot> + '_ {
-        self.index.near(first, last).filter(move |slot| (first..=last).contains(&self.members[slot.index()].id))
+        // The index has the size of the limit. If that is far above the need, the used slots are fewer than its cells.
+        let share = last.as_u64().saturating_sub(first.as_u64()) >> 32;
+        let is_sparse = (share * self.members.len() as u64) >> 32 > u64::from(self.end).max(SPARSE_FROM);
+        let (slots, cells) =
+            if is_sparse { (Some(self.slots()), None) } else { (None, Some(self.index.near(first, last))) };
+        let candidates = slots.into_iter().flatten().chain(cells.into_iter().flatten());
+        candidates.filter(move |slot| (first..=last).contains(&self.members[slot.index()].id))
     }
 
     /// Returns the slot of a member whose id has the upper half `tag`. Claims name an accuser by this half of its id.
@@ -420,5 +428,25 @@ impl Table {
         }
         let texts = self.slots().map(|slot| self.texts(slot)).map(|(a, b, c)| a.len() + b.len() + c.len());
         assert_eq!(texts.sum::<usize>(), self.text_used());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::table_of;
+
+    #[test]
+    fn a_range_has_the_same_members_at_any_limit() {
+        for limit in [64, 1_024, 16_384] {
+            let table = table_of(&Limits::for_members(limit), 50);
+            for (first, last) in [(0, u64::MAX), (1 << 62, 3 << 62), (1 << 63, 33 << 58)] {
+                let (first, last) = (NodeId::from_u64(first), NodeId::from_u64(last));
+                let mut found: Vec<_> = table.range(first, last).collect();
+                found.sort_unstable();
+                let expected = table.slots().filter(|slot| (first..=last).contains(&table.get(*slot).id));
+                assert!(expected.eq(found), "a limit of {limit}");
+            }
+        }
     }
 }
