@@ -43,6 +43,7 @@ impl Lane {
             number,
             terms: Terms { topic: Topic::new(question.topic), deadline, is_message: question.is_message },
             payload,
+            ends: (NONE, NONE),
             unsent: NONE,
             undelivered: 1,
             open: 0,
@@ -105,8 +106,23 @@ impl Lane {
             self.first_free = self.at(index).next;
         }
         *self.at(index) = Exchange { number: self.new_number(index), step: Step::Unsent, ..record };
+        let last = self.question_mut(record.question).ends.1;
+        self.link(record.question, (last, index));
+        self.link(record.question, (index, NONE));
         (self.spare, self.open) = (self.spare - 1, self.open + 1);
         index
+    }
+
+    /// Makes two exchanges of a question neighbours. `NONE` stands for an end of the list.
+    fn link(&mut self, nth: u16, (previous, next): (u32, u32)) {
+        match previous {
+            NONE => self.question_mut(nth).ends.0 = next,
+            _ => self.at(previous).siblings.1 = next,
+        }
+        match next {
+            NONE => self.question_mut(nth).ends.1 = previous,
+            _ => self.at(next).siblings.0 = previous,
+        }
     }
 
     fn question_mut(&mut self, nth: u16) -> &mut OwnQuestion {
@@ -194,17 +210,15 @@ impl Lane {
     pub(super) fn end_question(&mut self, env: &mut Env<'_>, nth: u32, is_reported: bool) {
         let question = self.question_mut(nth as u16);
         (question.unsent, question.is_over) = (NONE, true);
+        let mut next = question.ends.0;
         if !is_reported {
             self.end_listing(nth as u16);
         }
         self.timers.cancel(self.deadline_key(nth));
-        for index in self.limits.handled..self.exchanges.len() as u32 {
-            let Exchange { step, question, peer, .. } = *self.at(index);
-            let has_outcome = matches!(step, Step::Complete | Step::Missing(_));
-            if step == Step::Free || u32::from(question) != nth {
-                continue;
-            }
-            if !has_outcome {
+        while next != NONE {
+            let (index, Exchange { step, peer, siblings, .. }) = (next, *self.at(next));
+            next = siblings.1;
+            if !matches!(step, Step::Complete | Step::Missing(_)) {
                 let reason = match step {
                     _ if !peer.is_up(env.members) && env.cx.is_member() => Unanswered::Dead,
                     Step::Offering { is_busy: true } => Unanswered::Busy,
@@ -221,7 +235,8 @@ impl Lane {
     /// Frees an exchange that has an outcome. Returns the id of its question, and how many outcomes are still to come.
     pub(super) fn take_outcome(&mut self, env: &Env<'_>, index: u32) -> (QuestionId, u32) {
         self.enter(index, Step::Free);
-        let nth = self.at(index).question;
+        let Exchange { question: nth, siblings, .. } = *self.at(index);
+        self.link(nth, siblings);
         self.list_members(env, nth, 1);
         let question = self.question_mut(nth);
         question.open -= 1;

@@ -4,7 +4,7 @@ use super::buffer::Extent;
 use super::messages::question_piece::PIECE;
 use super::messages::question_status::Status;
 use super::values::Unanswered;
-use crate::bounded::MemberSlot;
+use crate::bounded::{MemberSlot, NONE};
 use crate::config::Params;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{BootId, NodeId, Span};
@@ -95,6 +95,8 @@ pub(super) struct Exchange {
     pub question: u16,
     /// The next record in the list of free records, or of a question's `Unsent` ones.
     pub next: u32,
+    /// At the asker, the previous and the next record of the same question.
+    pub siblings: (u32, u32),
     /// The time before the first repeat.
     pub repeat_ms: u16,
     /// The number of datagrams sent since the last progress.
@@ -113,6 +115,7 @@ impl Exchange {
         step: Step::Free,
         pieces: 0,
         payload: Extent::of_len(0),
+        siblings: (NONE, NONE),
         question: 0,
         next: crate::bounded::NONE,
         repeat_ms: 1,

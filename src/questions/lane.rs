@@ -62,6 +62,8 @@ pub(super) struct OwnQuestion {
     pub number: u64,
     pub terms: Terms,
     pub payload: Extent,
+    /// The first and the last of its exchanges, which are linked as siblings.
+    pub ends: (u32, u32),
     /// The first exchange that is `Unsent`.
     pub unsent: u32,
     /// The number of exchanges that may still need the payload, plus one while there are `unlisted` members.
@@ -298,6 +300,11 @@ impl Lane {
         assert_eq!(self.exchanges.iter().map(|record| u32::from(record.weight)).sum::<u32>(), self.window_used);
         let askers = used().filter(|(_, index)| !self.answers(*index)).count() as u32;
         assert_eq!(self.questions.iter().flatten().map(|question| question.open).sum::<u32>(), askers);
+        for question in self.questions.iter().flatten() {
+            let linked = |index: u32| Some(index).filter(|index| *index != NONE);
+            let next = |index: &u32| linked(self.exchanges[*index as usize].siblings.1);
+            assert_eq!(core::iter::successors(linked(question.ends.0), next).count(), question.open as usize);
+        }
         assert!(used().all(|(_, index)| !self.answers(index) || self.timers.has(index)), "each has its deadline");
         let buffers = [&self.sent_questions, &self.sent_answers, &self.arriving];
         assert!(self.open > 0 || buffers.iter().all(|buffer| buffer.is_empty()), "no payload is left behind");

@@ -32,7 +32,7 @@ use crate::bounded::Ring;
 use crate::config::{Params, QuestionLimits};
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
-use crate::types::{Phase, Topic};
+use crate::types::{Instant, Phase, Span, Topic};
 use crate::wire::QUESTIONS_VERSION;
 use exchange::{Peer, Step};
 use lane::{Answered, Env, Lane, index_of, lane_of};
@@ -41,6 +41,10 @@ use messages::question_piece::Piece;
 use messages::question_status::{RawStatus, Status};
 
 const LANES: usize = 2;
+/// Long work pauses after it has handled this many exchanges in one call.
+const EXCHANGES_PER_STEP: u32 = 256;
+/// The length of that pause.
+const STEP_PAUSE: Span = Span::micros(100);
 
 /// Whether a topic has the lane that is reserved for bruit's own tools.
 pub(crate) fn is_reserved(topic: &str) -> bool {
@@ -58,6 +62,8 @@ pub(crate) struct Questions {
     may_send: bool,
     /// Whether members have come or gone since the peers of the exchanges were checked.
     have_members_changed: bool,
+    /// The time before which no timer of a lane runs.
+    paused_until: Instant,
 }
 
 /// Returns the limits of the program's lane, unless the node has no questions.
@@ -77,7 +83,14 @@ impl Questions {
             Some(own) => Box::new([Lane::new(0, own, members), Lane::new(1, &QuestionLimits::RESERVED, members)]),
             None => Box::new([]),
         };
-        Self { lanes, statuses: Ring::new(statuses_max(params)), turn: 0, may_send: false, have_members_changed: false }
+        Self {
+            lanes,
+            statuses: Ring::new(statuses_max(params)),
+            turn: 0,
+            may_send: false,
+            have_members_changed: false,
+            paused_until: Instant::EARLIEST,
+        }
     }
 
     /// Returns the number of bytes that [`Questions::new`] allocates.
@@ -283,10 +296,21 @@ impl Questions {
     pub(crate) fn on_timer(&mut self, cx: &mut Context, members: &Members) {
         let env = &mut Env { cx, members, statuses: &mut self.statuses };
         for lane in &mut self.lanes {
+            let mut handled = 0;
             while let Some((_, key)) = lane.timers.pop_due(env.cx.now()) {
                 match key.checked_sub(lane.deadline_key(0)) {
-                    Some(question) => lane.end_question(env, question, true),
-                    None => lane.on_exchange_timer(env, key),
+                    Some(nth) => {
+                        handled += lane.questions[nth as usize].map_or(0, |question| question.open);
+                        lane.end_question(env, nth, true);
+                    }
+                    None => {
+                        handled += 1;
+                        lane.on_exchange_timer(env, key);
+                    }
+                }
+                if handled >= EXCHANGES_PER_STEP {
+                    self.paused_until = env.cx.now() + STEP_PAUSE;
+                    break;
                 }
             }
         }
@@ -308,8 +332,8 @@ impl Questions {
         }
         self.may_send =
             cx.is_member() && (!self.statuses.is_empty() || self.lanes.iter().any(|lane| !lane.to_send.is_empty()));
-        match self.lanes.iter().filter_map(|lane| lane.timers.first()).min() {
-            Some((at, _)) => cx.arm(Timer::Questions, at),
+        match self.lanes.iter().filter_map(|lane| lane.timers.first()).min().filter(|_| cx.is_member()) {
+            Some((at, _)) => cx.arm(Timer::Questions, at.max(self.paused_until)),
             None => cx.disarm(Timer::Questions),
         }
     }
@@ -361,10 +385,13 @@ impl Lane {
         }
     }
 
-    /// Ends all exchanges, because this node is no member any more.
+    /// Ends all exchanges, because this node is no member any more. Very many questions end in steps, as the program
+    /// takes the outcomes of the earlier ones.
     fn end_all(&mut self, env: &mut Env<'_>) {
+        let mut handled = 0;
         for nth in 0..self.questions.len() as u32 {
-            if self.timers.has(self.deadline_key(nth)) {
+            if handled < EXCHANGES_PER_STEP && self.timers.has(self.deadline_key(nth)) {
+                handled += self.questions[nth as usize].map_or(0, |question| question.open);
                 self.end_question(env, nth, true);
             }
         }

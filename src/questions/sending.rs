@@ -4,7 +4,7 @@ use super::exchange::Peer;
 use super::lane::{Env, Lane, lane_of};
 use super::messages::question_piece::{NextPiece, PIECE, Piece};
 use super::transfer::Section;
-use super::{LANES, Questions};
+use super::{EXCHANGES_PER_STEP, LANES, Questions, STEP_PAUSE};
 use crate::context::{Context, Message, Outgoing, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::Span;
@@ -24,7 +24,11 @@ impl Questions {
         if self.may_send && !cx.is_member() {
             self.settle(cx, members);
         }
-        while self.may_send && !cx.is_congested() {
+        // Many queued exchanges may have ended since, or be with this node itself.
+        for _ in 0..EXCHANGES_PER_STEP {
+            if !self.may_send || cx.is_congested() {
+                return None;
+            }
             if !cx.has_spare_budget() {
                 cx.arm_earlier(Timer::Questions, cx.now() + BUDGET_PAUSE);
                 return None;
@@ -35,6 +39,9 @@ impl Questions {
             if outgoing.is_some() {
                 return outgoing;
             }
+        }
+        if self.may_send {
+            cx.arm_earlier(Timer::Questions, cx.now() + STEP_PAUSE);
         }
         None
     }

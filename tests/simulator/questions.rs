@@ -226,3 +226,35 @@ fn questions_stay_within_the_budgets() {
     assert!((5_000..8_000).contains(&millis), "{millis} ms for 8 times 64 KiB at 100 kB/s");
     assert_eq!(cluster.suspicions(), 0);
 }
+
+#[test]
+fn many_questions_end_in_steps() {
+    for leaves in [false, true] {
+        let mut cluster = Cluster::new(8, &room_for(64));
+        cluster.answer = None;
+        let question = || Question::new("t", "?").timeout(Duration::from_secs(1));
+        let asked: Vec<_> = (0..100).map(|_| cluster.ask(0, question())).collect();
+        cluster.run_for(999);
+        let (host, mut remaining) = (cluster.hosts[0], Vec::new());
+        let mut take_outcomes = |node: &mut bruit::Node, now| {
+            while let Some(event) = node.poll_question(now) {
+                if let QuestionEvent::Answered { remaining: left, .. } = event {
+                    remaining.push(left);
+                }
+            }
+            remaining.len()
+        };
+        if leaves {
+            cluster.world.leave(host).expect("it runs");
+        } else {
+            let tick = |node: &mut bruit::Node, now| {
+                node.tick(now + Span::millis(1));
+                take_outcomes(node, now + Span::millis(1))
+            };
+            assert_eq!(cluster.world.call(host, tick), Some(256), "one step");
+        }
+        cluster.world.run_for(Span::millis(if leaves { 500 } else { 10 }));
+        assert_eq!(cluster.world.call(host, take_outcomes), Some(8 * asked.len()));
+        assert_eq!(remaining.iter().filter(|left| **left == 0).count(), asked.len());
+    }
+}
