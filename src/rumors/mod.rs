@@ -35,7 +35,7 @@ use crate::bounded::{Deadlines, MemberSlot, OriginSlot, Ring, TokenBucket, Trans
 use crate::config::{Limits, Params};
 use crate::context::tenth_at_once;
 use crate::members::zones::repair_lottery::RepairLottery;
-use crate::types::{Class, Instant, RumorId};
+use crate::types::{Class, Instant, RumorId, Span};
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
 use delivery::subscriptions::Subscriptions;
 use origins::{ForgottenOrigins, FreshOrigins, Origins};
@@ -56,6 +56,10 @@ const PUSH_QUEUE_MAX: usize = 4_096;
 /// The capacity of the FIFO of origins whose new rumors are still spreading. Further origins wait in the heap
 /// `Rumors::next_checks`.
 const SETTLING_MAX: usize = 256;
+/// The most rumors that one step of a long job looks at, such as the eviction of all expired ones.
+const RUMORS_PER_STEP: usize = 512;
+/// The pause between two such steps.
+const STEP_PAUSE: Span = Span::millis(1);
 /// The maximum number of rumors in one datagram. `gossip_queue` tracks this many for each
 /// [burst](Rumors::begin_rumor_burst).
 const RUMORS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawRumor>();
@@ -95,6 +99,8 @@ pub(crate) struct Rumors {
     /// The last time at which a rumor of any origin was passed over without being stored. That rumor was published
     /// before this time, but possibly after the `last_published` of its origin.
     skipped_at: Instant,
+    /// The time before which no further expired rumors are evicted.
+    evicts_from: Instant,
     before_join: BeforeJoin,
     pub store: RumorStore,
     /// The time of each origin's next check for missing rumors, by origin slot.
@@ -140,6 +146,7 @@ impl Rumors {
             forgotten: ForgottenOrigins::new(origins),
             end_rounds: EndRounds::default(),
             skipped_at: Instant::EARLIEST,
+            evicts_from: Instant::EARLIEST,
             before_join: BeforeJoin::new(origins),
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),

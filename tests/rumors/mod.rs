@@ -12,6 +12,7 @@ mod order;
 mod refused;
 mod restless;
 mod start;
+mod steps;
 mod storm;
 mod stream;
 mod support;

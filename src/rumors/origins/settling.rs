@@ -5,7 +5,7 @@ use super::Origin;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::rumors::Rumors;
+use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase};
 
 impl Rumors {
@@ -83,7 +83,7 @@ impl Rumors {
         }
         self.evict_expired(cx, members);
         if self.origins.get(origin).retained > 0 || self.before_join.defers(origin) {
-            return Some(now + cx.params.rumor_retention);
+            return Some(if now < self.evicts_from { self.evicts_from } else { now + cx.params.rumor_retention });
         }
         self.digest_queue.remove(origin);
         self.origins.remove(origin);
@@ -93,14 +93,19 @@ impl Rumors {
 
     /// Evicts the rumors that are older than twice the retention time. Does nothing while there are unread events: a
     /// rumor that was held back for in-order delivery can be that old, and the program must still be able to read it.
+    /// After [`RUMORS_PER_STEP`] rumors, it pauses until `evicts_from`.
     fn evict_expired(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         let retention = cx.params.rumor_retention * 2;
         let is_old =
             |rumors: &Self| rumors.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
-        while !cx.events.has_new() && is_old(self) {
+        for _ in 0..RUMORS_PER_STEP {
+            if now < self.evicts_from || cx.events.has_new() || !is_old(self) {
+                return;
+            }
             self.evict_rumor(cx, members);
         }
+        self.evicts_from = now + STEP_PAUSE;
     }
 
     /// Removes the hashes of origins from the fingerprint, because new rumors of them have arrived.

@@ -109,15 +109,15 @@ impl SequenceWindow {
         }
         let covered_to = to.min(self.complete + span(bits));
         let mut missing_from = None;
-        for n in self.complete + 1..=covered_to {
-            if get(bits, n) {
-                set(bits, n, false);
-                if let Some(from) = missing_from.take() {
-                    lost(from, n - 1);
-                }
-            } else if missing_from.is_none() {
-                missing_from = Some(n);
+        let mut n = self.complete + 1;
+        while n <= covered_to {
+            let (has_arrived, len) = take_run(bits, n, covered_to);
+            if !has_arrived {
+                missing_from = missing_from.or(Some(n));
+            } else if let Some(from) = missing_from.take() {
+                lost(from, n - 1);
             }
+            n += len;
         }
         // No rumor beyond the bitmap has arrived, so all rumors between the end of the bitmap and `to` are missing.
         let missing_from = missing_from.or((to > covered_to).then_some(covered_to + 1));
@@ -132,8 +132,7 @@ impl SequenceWindow {
     /// Raises the watermark for as long as the rumor with the next number has arrived.
     fn advance(&mut self, bits: &mut [u64]) {
         while self.complete < self.highest && get(bits, self.complete + 1) {
-            self.complete += 1;
-            set(bits, self.complete, false);
+            self.complete += take_run(bits, self.complete + 1, self.highest).1;
         }
         debug_assert!(self.complete <= self.highest, "nothing beyond the highest known number has arrived");
     }
@@ -175,6 +174,17 @@ const fn span(bits: &[u64]) -> u64 {
 
 fn get(bits: &[u64], n: u64) -> bool {
     bits[(n / 64) as usize % bits.len()] >> (n % 64) & 1 == 1
+}
+
+/// Clears the equal bits from that of `first` on, up to that of `last` or the end of the word. Returns their value and
+/// their count.
+fn take_run(bits: &mut [u64], first: u64, last: u64) -> (bool, u64) {
+    let (word, shift) = (&mut bits[(first / 64) as usize % bits.len()], first % 64);
+    let (rest, is_set) = (*word >> shift, *word >> shift & 1 == 1);
+    let len = u64::from(if is_set { rest.trailing_ones() } else { rest.trailing_zeros() });
+    let len = len.min(64 - shift).min(last - first + 1);
+    *word &= !(u64::MAX >> (64 - len) << shift);
+    (is_set, len)
 }
 
 fn set(bits: &mut [u64], n: u64, on: bool) {

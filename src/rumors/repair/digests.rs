@@ -3,9 +3,9 @@
 use crate::bounded::{Offer, OriginSlot};
 use crate::context::Context;
 use crate::members::Members;
-use crate::rumors::Rumors;
 use crate::rumors::origins::{Origin, Origins};
 use crate::rumors::store::RumorStore;
+use crate::rumors::{RUMORS_PER_STEP, Rumors};
 use crate::types::Instant;
 use crate::wire::{Digest, Kind, RawDigest, Writer};
 
@@ -113,23 +113,33 @@ fn renew_digest(
 }
 
 /// Raises `supplied_after` past the rumors of an origin that this node can no longer supply: they are not retained, or
-/// older than the retention time. The number never falls, so all calls together look at each rumor about once. `origin`
-/// is the slot of `record`.
+/// older than the retention time. The number never falls. `origin` is the slot of `record`.
 ///
-/// Returns the publication time of the first rumor that can be supplied, if there is one.
+/// Returns the publication time of the first rumor that can be supplied, if there is one. A search through very many
+/// lost rumors ends early with a time that has expired, so that the next digest continues it.
 fn update_supplied_after(cx: &Context, record: &mut Origin, origin: OriginSlot, store: &RumorStore) -> Option<Instant> {
     // Sequence numbers can jump by billions, so bound the loop to the last `reach` numbers. Rumors from before such a
     // jump are then no longer supplied.
     let reach = u64::from(cx.params.limits.rumors) + u64::from(cx.params.limits.rumor_window);
     record.supplied_after = record.supplied_after.max(record.window.complete().saturating_sub(reach));
-    while record.supplied_after < record.window.complete() {
-        let first = store.find(origin, record.supplied_after + 1).map(|index| store.get(index));
-        if let Some(first) = first.filter(|first| first.age(cx.now()) <= cx.params.rumor_retention) {
-            return Some(first.published_at);
+    // If a rumor has expired, so have all earlier ones. So the steps double while they meet expired rumors.
+    let mut step = 1;
+    for _ in 0..RUMORS_PER_STEP {
+        let sequence = (record.supplied_after + step).min(record.window.complete());
+        if sequence <= record.supplied_after {
+            return None;
         }
-        record.supplied_after += 1;
+        match store.find(origin, sequence).map(|index| store.get(index)) {
+            Some(rumor) if rumor.age(cx.now()) > cx.params.rumor_retention => {
+                (record.supplied_after, step) = (sequence, 2 * step)
+            }
+            Some(_) | None if step > 1 => step /= 2,
+            Some(first) => return Some(first.published_at),
+            None if record.retained == 0 => record.supplied_after = record.window.complete(),
+            None => record.supplied_after = sequence,
+        }
     }
-    None
+    Some(cx.now() - cx.params.rumor_retention)
 }
 
 /// Returns a digest with the watermark `complete`, which must not be above the origin's actual watermark.

@@ -132,7 +132,7 @@ impl Rumors {
         let room = writer.remaining().saturating_sub(SECTION_HEADER + size_of::<RawRumorPage>());
         let digests_max = (room / size_of::<RawDigest>()).min(usize::from(u8::MAX) - 1);
         let mut last = cx.division.part.end_of_range(from);
-        while self.origins.range(from, last).count() > digests_max && from < last {
+        while self.origins.range(from, last).nth(digests_max).is_some() && from < last {
             let (a, b) = (from.as_u64(), last.as_u64());
             last = NodeId::from_u64(a + (b - a) / 2);
         }

@@ -5,17 +5,17 @@
 
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Sends;
-use crate::context::Context;
+use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::updates::queue::ENDLESS;
-use crate::rumors::Rumors;
+use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::Class;
 use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
 
 impl Rumors {
     /// Prepares a gossip round.
     ///
-    /// If no other member is up, empties the gossip queue. Queued rumors would block new publications once a member
+    /// If no other member is up, empties the gossip queue in steps. Queued rumors would block new publications once a member
     /// joins, and that member learns from digests which of them it needs.
     pub(crate) fn begin_round(&mut self, cx: &mut Context, members: &Members) {
         self.push_collected();
@@ -24,9 +24,13 @@ impl Rumors {
         if members.roster.up_len() == 0 && cx.params.rumor_digests {
             self.gossip_queue.begin_burst();
             for class in Class::ALL {
-                while let Some((index, _)) = self.gossip_queue.least_sent(*class as usize) {
+                for _ in 0..RUMORS_PER_STEP {
+                    let Some((index, _)) = self.gossip_queue.least_sent(*class as usize) else { break };
                     self.gossip_queue.remove(index);
                 }
+            }
+            if !self.gossip_queue.is_empty() && cx.is_member() {
+                cx.arm_earlier(Timer::Gossip, cx.now() + STEP_PAUSE);
             }
         }
     }
@@ -93,7 +97,9 @@ impl Rumors {
     ) {
         let now = cx.now();
         let asks = class != Class::Urgent && cx.params.rumor_rule.feedback;
-        while writer.remaining() > reserved {
+        // Most rumors of a long queue may be of no use to this receiver. Those move to the back.
+        let mut skipped = 0;
+        while writer.remaining() > reserved && skipped < RUMORS_PER_STEP {
             let Some((index, times)) = self.gossip_queue.least_sent(class as usize) else { return };
             let entry = self.store.get(index);
             let origin = self.origins.get(entry.origin).id;
@@ -101,6 +107,7 @@ impl Rumors {
                 // The receiver has this rumor already.
                 self.gossip_queue.add_to_burst(index);
                 self.gossip_queue.put(index, class as usize, times);
+                skipped += 1;
                 continue;
             }
             let size = (size_of::<RawRumor>() + usize::from(entry.len())) as u32;
@@ -115,6 +122,7 @@ impl Rumors {
                 // another receiver.
                 self.gossip_queue.add_to_burst(index);
                 self.gossip_queue.put(index, class as usize, times);
+                skipped += 1;
                 continue;
             }
             let paid = self.budgets.bytes.spend(now, size);
