@@ -371,13 +371,16 @@ pub struct Config {
     /// and causes more traffic.
     pub repair_per_second: u32,
     /// The hard limit on datagrams a second: at least 100. It does not hold back probes, their answers, the messages of
-    /// [fences](Params::with_fence), and those by which a node leaves. Default: 10,000 (LAN), 2,000 (WAN),
-    /// 20,000 (local). A core can send about 100,000. With a higher value, storms end sooner and take more of the link.
+    /// [fences](Params::with_fence), and those by which a node leaves. Default: 20,000 (LAN and local),
+    /// 2,000 (WAN). A core can send about 100,000. With a higher value, storms end sooner and take more of the link.
     pub datagrams_per_second: u32,
     /// The hard limit on bytes a second: at least 100,000. It does not hold back probes, their answers, votes for
-    /// [fences](Params::with_fence), and the messages by which a node leaves. Default: 8 MB (LAN), 1 MB (WAN), 16 MB
-    /// (local). This is less than a tenth of a link of 1 Gb/s, of 100 Mb/s and of the loopback interface. With a higher
-    /// value, storms end sooner and take more of the link.
+    /// [fences](Params::with_fence), and the messages by which a node leaves. Default: 16 MB (LAN and local),
+    /// 1 MB (WAN). This is an eighth of a link of 1 Gb/s, and a twelfth of one of 100 Mb/s. With a higher value, storms
+    /// end sooner and take more of the link.
+    ///
+    /// The limit keeps a flood of rumors from filling the link, where it would displace probes and the traffic of other
+    /// programs. So on a LAN of 100 Mb/s, set 8 MB or less.
     pub bytes_per_second: u32,
     /// The time for which a dead or departed member stays in the member table. Default: 10 min (LAN), 1 h (WAN), 1 min
     /// (local). With a higher value, dead members use up the table for longer. Afterwards the node still remembers the
@@ -465,8 +468,8 @@ impl Config {
             eager_per_second: 400,
             strangers_per_second: 4_000,
             repair_per_second: 200,
-            datagrams_per_second: 10_000,
-            bytes_per_second: 8_000_000,
+            datagrams_per_second: 20_000,
+            bytes_per_second: 16_000_000,
             down_retention: Duration::from_secs(600),
             revive_interval: Duration::from_secs(2),
             hello_interval: Duration::from_millis(100),
@@ -517,8 +520,6 @@ impl Config {
             tombstone_retention: Duration::from_secs(60),
             claims_per_second: 10,
             strangers_per_second: 8_000,
-            datagrams_per_second: 20_000,
-            bytes_per_second: 16_000_000,
             down_retention: Duration::from_secs(60),
             revive_interval: Duration::from_secs(1),
             hello_interval: Duration::from_millis(50),
