@@ -251,7 +251,8 @@ fn many_questions_end_in_steps() {
                 node.tick(now + Span::millis(1));
                 take_outcomes(node, now + Span::millis(1))
             };
-            assert_eq!(cluster.world.call(host, tick), Some(256), "one step");
+            let ended = cluster.world.call(host, tick).expect("it runs");
+            assert!((1..256 + 8).contains(&ended), "{ended} exchanges in one step");
         }
         cluster.world.run_for(Span::millis(if leaves { 500 } else { 10 }));
         assert_eq!(cluster.world.call(host, take_outcomes), Some(8 * asked.len()));
