@@ -7,8 +7,8 @@ use bruit::{Profile, Span};
 fn rumor_storm_is_delivered_within_limits() {
     let mut setup = Setup { rumors: 20, retained: 4_096, watch: Span::secs(4), ..Setup::new(Profile::Lan) };
     setup.base.nodes = 60;
-    // With this cap on bytes per second and a fanout of 4, the rumors of all nodes take more than a second.
-    setup.base.config.bytes_per_second = 600_000;
+    // With these caps and a fanout of 4, the rumors of all nodes take more than a second.
+    (setup.base.config.bytes_per_second, setup.base.config.datagrams_per_second) = (600_000, 10_000);
     let report = run(&setup, &|_| ()).expect("a good setup");
     let [storm, churn, both] = &report.rows[..] else { panic!("three parts") };
     for row in [storm, both] {
