@@ -25,6 +25,8 @@ use nix::sched::{CloneFlags, setns};
 
 use crate::delay::Switch;
 
+/// The addresses of the hosts.
+const SUBNET: &str = "10.77.0.0/24";
 /// The port of every node.
 const PORT: u16 = 4_100;
 /// The highest number of hosts. The subnet has an address for each of them.
@@ -146,6 +148,18 @@ impl Network {
     pub fn set_loss(&self, share: f64) -> Result<(), Failure> {
         let rules = format!("flush chain inet lab in\n{}", drop_rules(share));
         (0..self.hosts()).try_for_each(|host| nft(&self.namespace(host), &rules))
+    }
+
+    /// Sets the least retransmission timeout of TCP on the route between the hosts. With `None` it is the
+    /// kernel's default of 200 ms. An open connection follows a lower value within some round trips, but not a higher one.
+    ///
+    /// # Errors
+    /// If `ip` fails.
+    pub fn set_rto_min(&self, rto_min: Option<Duration>) -> Result<(), Failure> {
+        let metric = rto_min.map(|time| format!(" rto_min {}ms", time.as_millis())).unwrap_or_default();
+        let route = format!("route replace {SUBNET} dev eth0{metric}\n");
+        (0..self.hosts())
+            .try_for_each(|host| run("ip", &["-n", &self.namespace(host), "-batch", "-"], &route).map(drop))
     }
 
     /// Tells each host the hardware addresses of all others. The kernel's table of learned addresses is shared by all

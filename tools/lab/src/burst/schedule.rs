@@ -1,7 +1,7 @@
 //! When the messages of a burst are due, and how a subscriber counts them.
 //!
-//! The program in `benches/zenoh` includes this file, so that all systems are measured by the same code. It can therefore use
-//! only the standard library. Times are nanoseconds of the wall clock, which all processes share.
+//! `bruit-client` and the program in `benches/zenoh` include this file, so that all systems are measured by the same code. It can
+//! therefore use only the standard library. Times are nanoseconds of the wall clock, which all processes share.
 
 use std::time::{Duration, Instant, SystemTime};
 

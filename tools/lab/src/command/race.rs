@@ -14,15 +14,26 @@ use crate::network::Network;
 use crate::race::pages::Pages;
 use crate::race::systems::System;
 use crate::race::table::Table;
-use crate::race::{Race, bursts, libraries, membership, messages};
+use crate::race::{Race, bursts, embedded, libraries, membership, messages};
 use crate::report::Report;
+
+/// The defaults of `--runs` and `--seconds`. The streams have lower ones, since there are more than a hundred of them.
+const RUNS: usize = 5;
+const SECONDS: u64 = 10;
+const STREAM_RUNS: usize = 3;
+const STREAM_SECONDS: u64 = 4;
 
 /// The arguments of `bruit-lab race`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub struct Args {
     /// The parts to run, separated by commas
-    #[arg(long, value_name = "PARTS", value_delimiter = ',', default_value = "membership,burst,messages,libraries")]
+    #[arg(
+        long,
+        value_name = "PARTS",
+        value_delimiter = ',',
+        default_value = "membership,burst,libraries,messages,embedded"
+    )]
     only: Vec<Part>,
     /// Write the tables and the plot into README.md and docs/ of the checkout in this folder
     #[arg(long, value_name = "FOLDER")]
@@ -37,15 +48,18 @@ pub struct Args {
     #[arg(long, value_delimiter = ',', default_value = "1,8,32")]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=64))]
     receivers: Vec<usize>,
-    /// The number of runs of membership, of the burst and of the libraries
-    #[arg(long, default_value_t = 5, value_parser = runs())]
-    runs: usize,
-    /// The length of a steady stream. The other measurements are longer or shorter in proportion
-    #[arg(long, default_value_t = 10, value_parser = RangedU64ValueParser::<u64>::new().range(1..=60))]
-    seconds: u64,
+    /// The number of runs of each measurement [default: 5, and 3 for messages and embedded]
+    #[arg(long, value_parser = runs())]
+    runs: Option<usize>,
+    /// The length of a steady stream. The other measurements are longer or shorter in proportion [default: 10, and 4 for messages and embedded]
+    #[arg(long, value_parser = RangedU64ValueParser::<u64>::new().range(1..=60))]
+    seconds: Option<u64>,
     /// The program `bruit` [default: the one beside this program]
     #[arg(long, value_name = "PATH")]
     bin: Option<PathBuf>,
+    /// The program `bruit-client`, which embeds bruit [default: the one beside this program]
+    #[arg(long, value_name = "PATH")]
+    client: Option<PathBuf>,
     /// The program `serf` [default: the one in PATH]
     #[arg(long, value_name = "PATH")]
     serf: Option<PathBuf>,
@@ -70,14 +84,28 @@ enum Part {
     Messages,
     /// Beside foca and chitchat: single calls of the libraries
     Libraries,
+    /// Beside Zenoh, both as libraries: ages and rates, with and without encryption (needs root)
+    Embedded,
 }
 
 impl Part {
     const fn systems(self) -> &'static [System] {
         match self {
             Self::Membership => &[System::Bruit, System::Serf],
-            Self::Burst | Self::Messages => &[System::Bruit, System::Nats, System::Zenoh],
+            Self::Burst | Self::Messages => messages::SYSTEMS,
             Self::Libraries => &[System::Libraries],
+            Self::Embedded => embedded::SYSTEMS,
+        }
+    }
+
+    /// Returns the names of its tables in the documents.
+    const fn blocks(self) -> &'static [&'static str] {
+        match self {
+            Self::Membership => &[membership::BLOCK],
+            Self::Burst => &[bursts::BLOCK],
+            Self::Messages => &[messages::BLOCK],
+            Self::Libraries => &["foca", "chitchat"],
+            Self::Embedded => &[embedded::BLOCK],
         }
     }
 }
@@ -113,10 +141,12 @@ impl Results {
 }
 
 pub(super) fn run(args: &Args) -> Result<Report, Failure> {
-    let (machine, pages) = (Machine::describe(), args.write.as_deref().map(Pages::open).transpose()?);
+    let blocks: Vec<_> = args.only.iter().flat_map(|part| part.blocks()).copied().collect();
+    let (machine, pages) =
+        (Machine::describe(), args.write.as_deref().map(|root| Pages::open(root, &blocks)).transpose()?);
     let report = Report::new("race", "bruit beside other systems", &machine);
     let mut results = Results { report, machine, pages, tables: Map::new(), not_run: BTreeMap::new() };
-    let (runs, seconds) = (args.runs, args.seconds);
+    let (runs, seconds) = (args.runs.unwrap_or(RUNS), args.seconds.unwrap_or(SECONDS));
     let mut race = Race { programs: BTreeMap::new(), runs, seconds, progress: Line::direct(), broken: Vec::new() };
     find_programs(args, &mut race, &mut results)?;
     if args.only.contains(&Part::Membership) {
@@ -125,13 +155,11 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
     if args.only.contains(&Part::Burst) {
         results.add(&bursts::run(&mut race, args.nodes, args.messages)?)?;
     }
-    if args.only.contains(&Part::Messages) {
-        run_messages(args, &mut race, &mut results)?;
-    }
     if let Some(program) = race.programs.get(&System::Libraries) {
         let tables = libraries::run(&race, program);
         race.survive("libraries", tables)?.iter().flatten().try_for_each(|table| results.add(table))?;
     }
+    run_streams(args, &mut race, &mut results)?;
     Ok(results.finish(&race))
 }
 
@@ -139,6 +167,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 fn find_programs(args: &Args, race: &mut Race, results: &mut Results) -> Result<(), Failure> {
     let given = [
         (System::Bruit, &args.bin),
+        (System::Embedded, &args.client),
         (System::Serf, &args.serf),
         (System::Nats, &args.nats),
         (System::Zenoh, &args.zenoh),
@@ -150,7 +179,7 @@ fn find_programs(args: &Args, race: &mut Race, results: &mut Results) -> Result<
         }
         if let Some(program) = system.find(path.as_deref())? {
             race.programs.insert(system, program);
-        } else if system == System::Bruit {
+        } else if system.is_bruit() {
             return Err(Failure::because(system.absence()));
         } else {
             results.not_run.insert(system.name(), system.absence());
@@ -159,16 +188,31 @@ fn find_programs(args: &Args, race: &mut Race, results: &mut Results) -> Result<
     Ok(())
 }
 
-fn run_messages(args: &Args, race: &mut Race, results: &mut Results) -> Result<(), Failure> {
-    if let Some(why) = Network::unavailable_because() {
-        results.not_run.insert("messages", why);
+/// Runs the parts in network namespaces.
+fn run_streams(args: &Args, race: &mut Race, results: &mut Results) -> Result<(), Failure> {
+    let parts = [(Part::Messages, messages::BLOCK), (Part::Embedded, embedded::BLOCK)];
+    let chosen: Vec<_> = parts.into_iter().filter(|(part, _)| args.only.contains(part)).collect();
+    if chosen.is_empty() {
         return Ok(());
     }
+    if let Some(why) = Network::unavailable_because() {
+        results.not_run.extend(chosen.into_iter().map(|(_, name)| (name, why.clone())));
+        return Ok(());
+    }
+    (race.runs, race.seconds) = (args.runs.unwrap_or(STREAM_RUNS), args.seconds.unwrap_or(STREAM_SECONDS));
     let mut receivers = args.receivers.clone();
     receivers.sort_unstable();
     receivers.dedup();
-    let measured = messages::run(race, &receivers)?;
-    results.add(&measured.table)?;
-    results.report.key("streams", measured.streams);
-    results.pages.iter().try_for_each(|pages| pages.write_plot(&measured.plot))
+    if args.only.contains(&Part::Messages) {
+        let (measured, plot) = messages::run(race, &receivers)?;
+        results.add(&measured.table)?;
+        results.report.key("streams", measured.streams);
+        results.pages.iter().try_for_each(|pages| pages.write_plot(&plot))?;
+    }
+    if args.only.contains(&Part::Embedded) {
+        let measured = embedded::run(race, &receivers)?;
+        results.add(&measured.table)?;
+        results.report.key("embedded_streams", measured.streams);
+    }
+    Ok(())
 }

@@ -9,7 +9,7 @@ use super::table::{Table, Unit, number};
 use super::{Race, SIZE};
 use crate::burst::Burst;
 
-pub(super) const BLOCK: &str = "burst";
+pub(crate) const BLOCK: &str = "burst";
 pub(super) const FRAMES: &str = "deliveries a second";
 pub(super) const LINES: &str = "the same if bruit's clients use lines of JSON";
 pub(super) const BUDGETS: &str = "the same with frames and bruit's default budgets";

@@ -1,9 +1,8 @@
 //! Makes the table of the README from cells of the measured tables, so that the two cannot differ.
 
-use bruit_terminal::failure::Failure;
-
+use super::streams::{HIGHEST, MEDIAN, TAIL, title};
 use super::table::{NOT_RUN, markdown};
-use super::{bursts, libraries, membership, messages};
+use super::{bursts, embedded, libraries, membership, messages};
 
 /// A row of the README: its words, in which `{}` stands for the corner of the table; the block; the title of the row
 /// there; and the group of columns.
@@ -12,9 +11,10 @@ type Choice = (&'static str, &'static str, String, &'static str);
 fn choices() -> Vec<Choice> {
     let agents = |words, title: &str| (words, membership::BLOCK, title.to_owned(), "");
     let burst = |words, title: &str| (words, bursts::BLOCK, title.to_owned(), "");
-    let stream = |words, figure, loss| (words, messages::BLOCK, messages::title(8, figure), loss);
+    let stream = |words, figure, loss| (words, messages::BLOCK, title(8, figure), loss);
+    let encrypted = |words, figure| (words, embedded::BLOCK, title(8, figure), embedded::ENCRYPTED.name);
     let library = |words, block, title: &str| (words, block, title.to_owned(), "1,000 members");
-    let [clean, lossy] = messages::LOSSES.map(|(words, _)| words);
+    let [clean, lossy, short_rto] = [messages::CLEAN, messages::LOSSY, messages::SHORT_RTO].map(|one| one.name);
     vec![
         agents("{} are started and join", membership::JOINING),
         agents("one of them is killed: all others know", membership::KILLED),
@@ -23,14 +23,19 @@ fn choices() -> Vec<Choice> {
         agents("a question to all is answered", membership::QUESTION),
         agents("a quiet agent: processor time in a second", membership::PROCESSOR),
         agents("the same: resident memory", membership::RESIDENT),
-        stream("a steady stream to 8 receivers: median age", messages::MEDIAN, clean),
-        stream("the same: p99.9", messages::TAIL, clean),
-        stream("the same at 1 % loss: p99.9", messages::TAIL, lossy),
-        stream("the most messages a second to 8 receivers", messages::HIGHEST, clean),
-        stream("the same at 1 % loss", messages::HIGHEST, lossy),
+        stream("a steady stream to 8 receivers: median age", MEDIAN, clean),
+        stream("the same: p99.9", TAIL, clean),
+        stream("the same at 1 % loss: p99.9", TAIL, lossy),
+        stream("the same if TCP may retransmit after 5 ms, and not 200", TAIL, short_rto),
+        stream("the most messages a second to 8 receivers", HIGHEST, clean),
+        stream("the same at 1 % loss", HIGHEST, lossy),
+        stream("the same if TCP may retransmit after 5 ms", HIGHEST, short_rto),
         burst("{}: deliveries a second", bursts::FRAMES),
         burst(bursts::LINES, bursts::LINES),
         burst(bursts::BUDGETS, bursts::BUDGETS),
+        encrypted("library against library, both encrypted, 8 receivers: median age", MEDIAN),
+        encrypted("the same: p99.9", TAIL),
+        encrypted("the same: the most messages a second", HIGHEST),
         library("the library, 1,000 members: a ping in and its ack out", "foca", libraries::PING),
         library("bytes of a ping and its ack", "foca", libraries::PING_BYTES),
         library("a new message in, and all sending that it causes", "foca", libraries::WHOLE_RUMOR),
@@ -41,12 +46,12 @@ fn choices() -> Vec<Choice> {
 }
 
 /// Returns the rows that have been measured. `block` returns the text of a measured table.
-pub(super) fn table(block: impl Fn(&str) -> Result<String, Failure>) -> Result<String, Failure> {
+pub(super) fn table(block: impl Fn(&str) -> Option<String>) -> String {
     let mut lines = vec![["", "bruit", "the others"].map(str::to_owned).to_vec()];
     for (words, name, title, group) in choices() {
-        lines.extend(row(&block(name)?, words, &title, group));
+        lines.extend(block(name).and_then(|block| row(&block, words, &title, group)));
     }
-    Ok(markdown(&lines))
+    markdown(&lines)
 }
 
 fn row(block: &str, words: &str, title: &str, group: &str) -> Option<Vec<String>> {

@@ -15,7 +15,7 @@ use crate::interrupt;
 use crate::usage::{self, Status};
 use crate::views::Views;
 
-pub(super) const BLOCK: &str = "agents";
+pub(crate) const BLOCK: &str = "agents";
 pub(super) const JOINING: &str = "all are started and join: all see all";
 pub(super) const KILLED: &str = "a process is killed: all others know";
 pub(super) const SILENT: &str = "a host falls silent: all others know";

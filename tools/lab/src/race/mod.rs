@@ -1,18 +1,22 @@
 //! Runs bruit beside other systems, on the same machine in the same minutes.
 //!
 //! ```text
-//! membership, bursts, messages, libraries   the parts of the race; each returns tables
+//! membership, bursts, messages, embedded,   the parts of the race; each returns tables
+//! libraries
+//! streams                                   the measurements that `messages` and `embedded` share
 //! systems/                                  starts bruit, Serf, NATS and Zenoh, and acts as their clients
 //! table                                     figures of several systems, and which one leads
 //! pages, headlines                          the measured blocks of the documents, and the one in the README
 //! ```
 
 pub(crate) mod bursts;
+pub(crate) mod embedded;
 mod headlines;
 pub(crate) mod libraries;
 pub(crate) mod membership;
 pub(crate) mod messages;
 pub(crate) mod pages;
+pub(crate) mod streams;
 pub(crate) mod systems;
 pub(crate) mod table;
 
@@ -33,7 +37,7 @@ const SIZE: usize = 64;
 pub(crate) struct Race {
     /// The systems that are installed.
     pub programs: BTreeMap<System, Program>,
-    /// How often a short measurement is repeated.
+    /// How often a measurement is repeated.
     pub runs: usize,
     /// The length of a long measurement.
     pub seconds: u64,
@@ -75,7 +79,7 @@ impl Race {
     /// Notes if bruit has not delivered each message exactly once. The losses of other systems are only results.
     fn judge(&mut self, system: System, what: impl Display, outcome: &crate::burst::Outcome) {
         let (missing, unexpected) = (outcome.missing(), outcome.unexpected);
-        if system == System::Bruit && missing + unexpected > 0 {
+        if system.is_bruit() && missing + unexpected > 0 {
             self.broken.push(format!("{what}: {missing} deliveries are missing, and {unexpected} were not expected"));
         }
     }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::plot::Plot;
 
+use super::headlines;
 use super::table::Table;
-use super::{bursts, headlines, membership, messages};
 
 const README: &str = "README.md";
 const BENCHMARKS: &str = "docs/benchmarks.md";
@@ -19,11 +19,10 @@ const HEADLINES: &str = "headlines";
 pub(crate) struct Pages(PathBuf);
 
 impl Pages {
-    /// Checks that the documents below this folder have all blocks, and can be written.
-    pub(crate) fn open(root: &Path) -> Result<Self, Failure> {
+    /// Checks that the documents below this folder have the blocks of these tables, and can be written.
+    pub(crate) fn open(root: &Path, tables: &[&str]) -> Result<Self, Failure> {
         let pages = Self(root.to_owned());
-        let tables = [membership::BLOCK, bursts::BLOCK, messages::BLOCK, "foca", "chitchat"];
-        for (file, name) in tables.map(|name| (BENCHMARKS, name)).into_iter().chain([(README, HEADLINES)]) {
+        for (file, name) in tables.iter().map(|name| (BENCHMARKS, *name)).chain([(README, HEADLINES)]) {
             let checked = pages.find(file, name).and_then(|_| {
                 let path = root.join(file);
                 fs::OpenOptions::new().append(true).open(&path).map_err(Failure::doing(path.display()))
@@ -36,8 +35,8 @@ impl Pages {
     /// Writes a table, and makes the one in the README again.
     pub(crate) fn write_table(&self, table: &Table, machine: &str) -> Result<(), Failure> {
         self.write(BENCHMARKS, table.name, &format!("{}\nMachine: {machine}.", table.markdown()))?;
-        let block = |name: &str| self.find(BENCHMARKS, name).map(|(text, block)| text[block].to_owned());
-        self.write(README, HEADLINES, &headlines::table(block)?)
+        let block = |name: &str| self.find(BENCHMARKS, name).ok().map(|(text, block)| text[block].to_owned());
+        self.write(README, HEADLINES, &headlines::table(block))
     }
 
     pub(crate) fn write_plot(&self, plot: &Plot) -> Result<(), Failure> {

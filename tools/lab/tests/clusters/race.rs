@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use bruit_lab::folder::Folder;
+use bruit_lab::network::Network;
 use serde_json::Value;
 
 const LAB: &str = env!("CARGO_BIN_EXE_bruit-lab");
@@ -41,6 +42,28 @@ fn bruit_races_alone_and_the_others_are_named_as_not_run() {
     assert!(benchmarks.contains("| not delivered | 0 | not run | "), "{benchmarks}");
     let headline = readme.lines().find(|line| line.starts_with("| 4 agents are started and join | "));
     assert!(headline.is_some_and(|line| line.ends_with("s | Serf not run |")), "{readme}");
+}
+
+#[test]
+fn programs_that_embed_bruit_deliver_each_stream() {
+    if let Some(why) = Network::unavailable_because() {
+        return crate::not_run::not_run(&why);
+    }
+    // A copy has no program of Zenoh beside it.
+    let alone = Folder::make("race-alone").expect("a folder");
+    let lab = alone.path().join("bruit-lab");
+    assert!(Command::new("cp").arg(LAB).arg(&lab).status().is_ok_and(|status| status.success()));
+    let small = "race --only embedded --receivers 2 --runs 1 --seconds 1 --json --client";
+    let out =
+        Command::new(lab).args(small.split(' ')).arg(env!("CARGO_BIN_EXE_bruit-client")).output().expect("it runs");
+    let printed = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success(), "{printed}{}", String::from_utf8_lossy(&out.stderr));
+    let document: Value = serde_json::from_str(&printed).expect("one document");
+    let streams = document["embedded_streams"].as_array().expect("a list").iter();
+    let steady = streams.filter(|stream| stream["steady"] == true);
+    let counts: Vec<_> = steady.map(|stream| (stream["condition"].as_str(), stream["delivered"].as_u64())).collect();
+    assert_eq!(counts, [(Some("encrypted"), Some(2_000)), (Some("not encrypted"), Some(2_000))]);
+    assert_eq!(document["tables"]["embedded"]["rows"].as_array().map(Vec::len), Some(8), "{document}");
 }
 
 #[test]

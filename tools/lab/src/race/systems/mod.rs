@@ -1,11 +1,11 @@
 //! The systems of the race: where their programs are, and what the parts of the race can do with their clusters.
 
 mod agents;
+mod embedded;
 mod hosts;
 mod nats;
 mod process;
 mod serf;
-mod zenoh;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,8 @@ use std::time::Duration;
 
 pub(crate) use agents::{Bruit, Options};
 use bruit_terminal::failure::Failure;
+pub(crate) use embedded::Goal;
+use embedded::{Embedded, Setup};
 pub(crate) use hosts::Hosts;
 pub(crate) use process::Process;
 pub(crate) use serf::Serf;
@@ -30,7 +32,10 @@ pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// A program that takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum System {
+    /// The agent.
     Bruit,
+    /// The program `bruit-client`, which embeds the library.
+    Embedded,
     Serf,
     Nats,
     Zenoh,
@@ -48,7 +53,7 @@ pub(crate) struct Program {
 impl System {
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::Bruit => "bruit",
+            Self::Bruit | Self::Embedded => "bruit",
             Self::Serf => "Serf",
             Self::Nats => "NATS",
             Self::Zenoh => "Zenoh",
@@ -56,10 +61,15 @@ impl System {
         }
     }
 
+    pub(crate) const fn is_bruit(self) -> bool {
+        matches!(self, Self::Bruit | Self::Embedded)
+    }
+
     /// Returns the name of the file, its flag in `bruit-lab race`, and how to get it.
     const fn source(self) -> [&'static str; 3] {
         match self {
             Self::Bruit => ["bruit", "--bin", "build it with `cargo build --release -p bruit-cli`"],
+            Self::Embedded => ["bruit-client", "--client", "build it with `cargo build --release -p bruit-lab`"],
             Self::Serf => ["serf", "--serf", "install Debian's package `serf`"],
             Self::Nats => ["nats-server", "--nats", "install Debian's package `nats-server`"],
             Self::Zenoh => [
@@ -88,7 +98,7 @@ impl System {
             (None, Self::Serf | Self::Nats) => std::env::var_os("PATH").and_then(|all| {
                 std::env::split_paths(&all).map(|folder| folder.join(file)).find(|path| path.is_file())
             }),
-            (None, Self::Bruit | Self::Zenoh | Self::Libraries) => {
+            (None, Self::Bruit | Self::Embedded | Self::Zenoh | Self::Libraries) => {
                 std::env::current_exe().ok().map(|own| own.with_file_name(file)).filter(|path| path.is_file())
             }
         };
@@ -141,14 +151,29 @@ pub(crate) struct Lane<'a> {
     pub system: System,
     program: Program,
     options: Options,
+    library: Setup,
     hosts: Hosts<'a>,
     cluster: Option<Box<dyn Carrier + 'a>>,
 }
 
 impl<'a> Lane<'a> {
-    /// The options apply only to bruit.
+    /// The options apply only to agents. A library is set up for throughput, without encryption.
     pub(crate) const fn new(system: System, program: Program, options: Options, hosts: Hosts<'a>) -> Self {
-        Self { system, program, options, hosts, cluster: None }
+        let library = Setup { goal: Goal::Throughput, is_encrypted: false };
+        Self { system, program, options, library, hosts, cluster: None }
+    }
+
+    /// Ends the cluster if its programs embed a library with other settings.
+    pub(crate) fn set_up_library(&mut self, goal: Goal, is_encrypted: bool) {
+        let setup = Setup { goal, is_encrypted };
+        if matches!(self.system, System::Embedded | System::Zenoh) && setup != self.library {
+            (self.library, self.cluster) = (setup, None);
+        }
+    }
+
+    /// Ends the cluster. The next burst gets a new one.
+    pub(crate) fn stop(&mut self) {
+        self.cluster = None;
     }
 
     pub(crate) const fn is_running(&self) -> bool {
@@ -164,7 +189,7 @@ impl<'a> Lane<'a> {
         let mut cluster: Box<dyn Carrier> = match self.system {
             System::Bruit => Box::new(Bruit::start(path, hosts, self.options)?.joined()?),
             System::Nats => Box::new(nats::Nats::start(path, hosts)?),
-            System::Zenoh => Box::new(zenoh::Zenoh::start(path, hosts)?),
+            System::Embedded | System::Zenoh => Box::new(Embedded::start(self.system, path, hosts, self.library)?),
             System::Serf | System::Libraries => return Err(Failure::because("this system takes no bursts")),
         };
         interrupt::sleep(Duration::from_secs(1), |_| {})?;
