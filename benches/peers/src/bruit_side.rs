@@ -4,9 +4,10 @@
 use std::hint::black_box;
 
 use bruit::wire::{OVERHEAD, RawAck, RawClaim, SECTION_HEADER};
-use bruit::{Config, Limits, Node, Params, Rng, Span};
+use bruit::{Config, Input, Limits, Node, Params, Rng, Span};
 
-use crate::side::{Engine, Sent, Side};
+use crate::calls::Calls;
+use crate::side::{Engine, STORM_PINGS, Sent, Side};
 use crate::support::cluster::{Batch, Cluster, DATAGRAM};
 
 /// A bruit node and its simulated peers.
@@ -20,6 +21,17 @@ pub fn hear(cluster: &mut Cluster, batch: &Batch) {
     for input in batch.inputs() {
         cluster.node.handle_input(cluster.now, black_box(input)).expect("a datagram is never an error");
     }
+}
+
+/// Hands a node an input, takes all its output, and lets its peers answer. Times each call of the node.
+fn take_timed(cluster: &mut Cluster, input: Input<'_>, calls: &mut Calls) {
+    let (now, mut buf, mut answers) = (cluster.now, [0; DATAGRAM], Batch::default());
+    calls.time(|| cluster.node.handle_input(now, input)).expect("a datagram or a tick is never an error");
+    while let Some(transmit) = calls.time(|| cluster.node.poll_transmit(now, &mut buf)) {
+        cluster.answer_later(transmit.to, &buf[..transmit.len], &mut answers);
+    }
+    while calls.time(|| cluster.node.poll_event()).is_some() {}
+    answers.inputs().for_each(|answer| take_timed(cluster, answer, calls));
 }
 
 impl Engine for BruitSide {
@@ -72,6 +84,17 @@ impl Side for BruitSide {
         let others = self.cluster.members() - 1;
         let news = self.cluster.news_of_first(others, &mut self.dice);
         self.serve(&news, &mut Sent::default());
+    }
+
+    fn storm(&mut self, calls: &mut Calls) {
+        let Self { cluster, dice } = self;
+        let news = cluster.news_of_first(cluster.members() - 1, dice);
+        news.inputs().for_each(|input| take_timed(cluster, input, calls));
+        for _ in 0..STORM_PINGS {
+            cluster.pings(1, dice).inputs().for_each(|input| take_timed(cluster, input, calls));
+            cluster.now += Span::secs(1) / STORM_PINGS as u32;
+            take_timed(cluster, Input::Tick, calls);
+        }
     }
 
     fn updates_in(&self) -> usize {

@@ -10,6 +10,7 @@ use std::hint::black_box;
 use bruit::wire::{Kind, OVERHEAD};
 use bruit::{Config, Input, Limits, Params, Rng, Span};
 
+use crate::calls::Calls;
 use crate::side::{Cost, Sent, measured};
 use crate::states::{KEYS, States, VALUE, value_of};
 use crate::support::cluster::{Batch, Cluster, DATAGRAM};
@@ -36,9 +37,9 @@ pub struct BruitStates {
 }
 
 impl BruitStates {
-    /// Hands entries of one owner to one or both nodes. The entries count as old, so the nodes do not gossip them.
-    fn tell(&mut self, to: &[usize], owner: usize, keys: &[usize], round: u64) {
-        let value = value_of(round);
+    /// Hands an entry to one or both nodes. The entry counts as old, so the nodes do not gossip it.
+    fn tell(&mut self, to: &[usize], owner: usize, key: usize, round: u64) {
+        let (keys, value) = (&[key], value_of(owner, key, round));
         let page =
             Page { owner, base: self.versions[owner], keys, value: value.as_bytes(), age_ms: None, shared: false };
         for to in to {
@@ -46,7 +47,7 @@ impl BruitStates {
             self.nodes[*to].page(&mut batch, (owner + 1) % self.versions.len(), &page);
             batch.inputs().for_each(|input| self.nodes[*to].input(input));
         }
-        self.versions[owner] += keys.len() as u64;
+        self.versions[owner] += 1;
     }
 
     fn rest(&mut self) {
@@ -60,19 +61,19 @@ impl BruitStates {
     }
 
     /// Makes the first node ping the second. Then both send everything that they have for each other.
-    fn meet(&mut self, request: &Batch, sent: &mut Sent) {
-        request.inputs().for_each(|input| self.nodes[0].input(input));
-        while self.carry(0, sent) | self.carry(1, sent) {}
+    fn meet(&mut self, request: &Batch, sent: &mut Sent, calls: &mut Calls) {
+        request.inputs().for_each(|input| calls.time(|| self.nodes[0].input(input)));
+        while self.carry(0, sent, calls) | self.carry(1, sent, calls) {}
     }
 
     /// Hands the datagrams of one node to the other. Returns whether there were any.
-    fn carry(&mut self, from: usize, sent: &mut Sent) -> bool {
+    fn carry(&mut self, from: usize, sent: &mut Sent, calls: &mut Calls) -> bool {
         let [a, b] = &mut self.nodes;
         let (from, to) = if from == 0 { (a, b) } else { (b, a) };
         let (own, other) = (from.own_addr(), to.own_addr());
         let mut buf = [0; DATAGRAM];
         let mut any = false;
-        while let Some(transmit) = black_box(from.node.poll_transmit(from.now, &mut buf)) {
+        while let Some(transmit) = black_box(calls.time(|| from.node.poll_transmit(from.now, &mut buf))) {
             any = true;
             if transmit.to != other {
                 continue;
@@ -83,9 +84,9 @@ impl BruitStates {
                 sent.count(bytes.len());
             }
             let input = Input::Datagram { from: own, bytes };
-            to.node.handle_input(to.now, input).expect("a datagram is never an error");
+            calls.time(|| to.node.handle_input(to.now, input)).expect("a datagram is never an error");
         }
-        while black_box(from.node.poll_event()).is_some() {}
+        while black_box(calls.time(|| from.node.poll_event())).is_some() {}
         any
     }
 }
@@ -103,19 +104,18 @@ impl States for BruitStates {
         // same number of owners.
         let nodes = Cluster::pair(members + 2, &params);
         let mut states = Self { nodes, dice: Rng::from_seed(8), round: 0, next: 0, versions: vec![0; members] };
-        let keys: Vec<usize> = (0..KEYS).collect();
-        (0..members).for_each(|owner| states.tell(&[0, 1], owner, &keys, 0));
+        (0..members * KEYS).for_each(|nth| states.tell(&[0, 1], nth / KEYS, nth % KEYS, 0));
         (0..5).for_each(|_| states.rest());
         assert!(states.agree() && states.nodes[0].entries() == members * KEYS, "both hold everything");
         states
     }
 
-    fn exchange(&mut self) -> Cost {
+    fn exchange(&mut self, calls: &mut Calls) -> Cost {
         let request = self.request();
-        self.meet(&request, &mut Sent::default());
+        self.meet(&request, &mut Sent::default(), calls);
         self.nodes.iter_mut().for_each(|node| node.now += PATIENCE);
         let request = self.request();
-        let mut cost = measured(|sent| self.meet(&request, sent));
+        let mut cost = measured(|sent| self.meet(&request, sent, calls));
         // One exchange may not repair all differences. Then the next one continues the repair.
         for _ in 0..MEETINGS {
             if self.agree() {
@@ -124,10 +124,10 @@ impl States for BruitStates {
             for node in &mut self.nodes {
                 node.now += REST;
                 // Without its timers, a node would wait for ever for an answer that has not come.
-                node.input(Input::Tick);
+                calls.time(|| node.input(Input::Tick));
             }
             let request = self.request();
-            cost = cost.and(measured(|sent| self.meet(&request, sent)));
+            cost = cost.and(measured(|sent| self.meet(&request, sent, calls)));
         }
         self.rest();
         cost
@@ -138,7 +138,7 @@ impl States for BruitStates {
         for nth in 0..owners {
             let owner = self.next;
             self.next = (owner + 1) % self.versions.len();
-            self.tell(&[nth % 2], owner, &[KEYS - 1], self.round);
+            self.tell(&[nth % 2], owner, KEYS - 1, self.round);
         }
         self.rest();
     }

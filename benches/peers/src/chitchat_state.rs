@@ -16,6 +16,7 @@ use chitchat::{
 };
 use tokio::runtime::{Builder, Runtime};
 
+use crate::calls::Calls;
 use crate::side::{Cost, Sent, measured};
 use crate::states::{KEYS, States, value_of};
 use crate::support::state::key_of;
@@ -30,6 +31,8 @@ struct Post {
     received: u64,
     /// Whether each server waits for a message, and does not handle an earlier one.
     is_waiting: [bool; 2],
+    /// A call of a server handles one message and makes the next. The work of the transport does not count.
+    calls: Calls,
 }
 
 /// A transport or a socket of one of the two servers, which notes the progress.
@@ -63,6 +66,7 @@ impl Socket for Counted<Box<dyn Socket>> {
         if to != addr_of(1 - self.own) {
             return Ok(SendOutcome { num_bytes_sent: 0 });
         }
+        self.post().calls.end();
         let outcome = self.inner.send(to, envelope).await?;
         self.post().sent.count(outcome.num_bytes_sent);
         Ok(outcome)
@@ -74,6 +78,7 @@ impl Socket for Counted<Box<dyn Socket>> {
         let mut post = self.post();
         post.is_waiting[self.own] = false;
         post.received += 1;
+        post.calls.begin();
         outcome
     }
 }
@@ -107,7 +112,10 @@ impl ChitchatStates {
         let last = keys.iter().map(|(_, version)| *version).max().unwrap_or(0);
         let values = || {
             keys.into_iter().enumerate().map(|(key, (round, version))| {
-                (key_of(key), VersionedValue { value: value_of(round), version, status: DeletionStatus::Set })
+                (
+                    key_of(key),
+                    VersionedValue { value: value_of(member, key, round), version, status: DeletionStatus::Set },
+                )
             })
         };
         let (handle, id) = (&self.handles[to], id_of(member));
@@ -147,7 +155,7 @@ impl States for ChitchatStates {
                 // This version compresses digests.
                 protocol_version: ProtocolVersion::V1,
             };
-            let keys = (0..KEYS).map(|key| (key_of(key), value_of(0))).collect();
+            let keys = (0..KEYS).map(|key| (key_of(key), value_of(own, key, 0))).collect();
             let end = Counted { inner: channels.clone(), post: Arc::clone(&post), own };
             runtime.block_on(spawn_chitchat(config, keys, &end)).expect("a server")
         });
@@ -158,13 +166,13 @@ impl States for ChitchatStates {
         }
         // Let the two servers learn of each other, and of each other's keys, before anything is measured.
         for _ in 0..20 {
-            states.exchange();
+            states.exchange(&mut Calls::default());
         }
         assert!(states.agree() && states.held(0).len() == members * KEYS, "both hold everything");
         states
     }
 
-    fn exchange(&mut self) -> Cost {
+    fn exchange(&mut self, calls: &mut Calls) -> Cost {
         let Self { runtime, handles, post, .. } = self;
         let post = || post.lock().expect("one thread");
         let idle = || {
@@ -179,11 +187,14 @@ impl States for ChitchatStates {
             });
         };
         until(&idle);
-        *post() = Post { is_waiting: [true; 2], ..Post::default() };
+        *post() = Post { is_waiting: [true; 2], calls: std::mem::take(calls), ..Post::default() };
+        post().calls.begin();
         let mut cost = measured(|_| {
             handles[0].gossip(addr_of(1)).expect("it runs");
             until(&|| post().sent.datagrams >= MESSAGES && idle());
         });
+        *calls = std::mem::take(&mut post().calls);
+        calls.end();
         cost.sent = post().sent;
         cost
     }

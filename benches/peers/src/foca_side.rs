@@ -15,8 +15,9 @@ use foca::{Codec, Config, Foca, Header, Member, Message, NoCustomBroadcast, Noti
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64;
 
+use crate::calls::Calls;
 use crate::codec::{Fixed, HEADER, Id, UPDATE};
-use crate::side::{Engine, Sent, Side, sends};
+use crate::side::{Engine, STORM_PINGS, Sent, Side, sends};
 use crate::support::allocations::counted;
 use crate::support::cluster::DATAGRAM;
 
@@ -148,6 +149,17 @@ impl FocaSide {
         });
     }
 
+    /// Writes a new update about every other member.
+    fn news_of_all(&mut self) -> Datagrams {
+        let mut batch = Datagrams::default();
+        let all: Vec<usize> = (0..self.incarnations.len()).collect();
+        all.iter().for_each(|s| self.incarnations[*s] += 1);
+        for part in all.chunks(UPDATES_IN_FULL) {
+            self.write(&mut batch, Message::Gossip, part);
+        }
+        batch
+    }
+
     fn updates(&mut self, count: usize, raise: bool) -> Datagrams {
         let mut batch = Datagrams::default();
         for _ in 0..count {
@@ -205,14 +217,20 @@ impl Side for FocaSide {
     }
 
     fn load(&mut self) {
-        let mut batch = Datagrams::default();
-        let all: Vec<usize> = (0..self.incarnations.len()).collect();
-        all.iter().for_each(|s| self.incarnations[*s] += 1);
-        for part in all.chunks(UPDATES_IN_FULL) {
-            self.write(&mut batch, Message::Gossip, part);
-        }
+        let batch = self.news_of_all();
         self.hear(&batch);
-        assert_eq!(self.foca.updates_backlog(), all.len(), "all wait");
+        assert_eq!(self.foca.updates_backlog(), self.incarnations.len(), "all wait");
+    }
+
+    fn storm(&mut self, calls: &mut Calls) {
+        let mut sent = Sent::default();
+        let mut sink = Sink::new(&mut sent);
+        for batch in [self.news_of_all(), self.pings(STORM_PINGS)] {
+            batch.each(|datagram| {
+                calls.time(|| self.foca.handle_data(datagram, &mut sink)).expect("a datagram that makes sense");
+            });
+        }
+        assert_eq!(sent.datagrams as usize, STORM_PINGS, "an ack for each ping");
     }
 
     fn updates_in(&self) -> usize {

@@ -10,6 +10,7 @@
 mod bruit_rumors;
 mod bruit_side;
 mod bruit_state;
+mod calls;
 mod chitchat_state;
 mod codec;
 mod foca_rumors;
@@ -152,9 +153,14 @@ fn rows(members: usize, bruit: &Pair<BruitSide>, foca: &Pair<FocaSide>) -> Vec<R
         allocations("ping in, full ack out", &bruit.fill, &foca.fill),
         Row::cost("the same, per update out", "ns", per_update[0], per_update[1]),
         Row::gain("updates in a full ack", "updates", told, told_by_foca),
+        Row::cost("the longest call", "us", longest_call::<BruitSide>(members), longest_call::<FocaSide>(members)),
         memory("a member, nothing to tell", false),
         memory("a member, all to be told", true),
     ]
+}
+
+fn longest_call<S: Side>(members: usize) -> f64 {
+    calls::longest(|calls| S::quiet(members).storm(calls))
 }
 
 fn main() -> std::process::ExitCode {

@@ -2,7 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use crate::calls::Calls;
 use crate::support::allocations::{Tally, counted};
+
+/// The number of pings in [`Side::storm`].
+pub const STORM_PINGS: usize = 100;
 
 /// A node of one library, in a cluster whose other members exist only as the datagrams that they send.
 pub trait Engine {
@@ -38,6 +42,9 @@ pub trait Side: Engine {
 
     /// Receives a new update about every other member. The engine queues each update, to send it [`sends`] times.
     fn load(&mut self);
+
+    /// Does the same as [`Side::load`], and then answers [`STORM_PINGS`] pings within a second. Times each call.
+    fn storm(&mut self, calls: &mut Calls);
 
     /// Returns the number of updates in one datagram of [`Side::redundant`] and [`Side::news`].
     fn updates_in(&self) -> usize;

@@ -7,7 +7,10 @@
 
 use std::hint::black_box;
 
+use bruit::Rng;
+
 use crate::bruit_state::BruitStates;
+use crate::calls::{self, Calls};
 use crate::chitchat_state::ChitchatStates;
 use crate::report::{Row, Table};
 use crate::series::Series;
@@ -26,7 +29,7 @@ pub trait States {
     fn in_step(members: usize) -> Self;
 
     /// Makes one node compare its state with that of the other, and repair the differences.
-    fn exchange(&mut self) -> Cost;
+    fn exchange(&mut self, calls: &mut Calls) -> Cost;
 
     /// Writes a new value to the last key of some owners, at only one of the two nodes: at the first for half of the
     /// owners, at the second for the others.
@@ -36,9 +39,22 @@ pub trait States {
     fn agree(&self) -> bool;
 }
 
-/// Returns the value of a key after `round` changes.
-pub fn value_of(round: u64) -> String {
-    format!("{round:0VALUE$}")
+/// Returns the value that an owner writes to a key in a round. Values are random letters and digits, since chitchat
+/// compresses them.
+pub fn value_of(owner: usize, key: usize, round: u64) -> String {
+    const SIGNS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let mut dice = Rng::from_seed(round << 32 | (owner * KEYS + key) as u64);
+    (0..VALUE).map(|_| char::from(SIGNS[dice.below(SIGNS.len() as u32) as usize])).collect()
+}
+
+/// Returns the longest call in an exchange that repairs 1 % of the keys.
+fn longest_call<S: States>(members: usize) -> f64 {
+    calls::longest(|calls| {
+        let mut states = S::in_step(members);
+        states.differ(members * KEYS / 100);
+        states.exchange(calls);
+        assert!(states.agree(), "they do not differ any more");
+    })
 }
 
 struct Exchanges<S: States> {
@@ -54,11 +70,12 @@ impl<S: States> Exchanges<S> {
 
     fn repetition(&mut self, members: usize) {
         // Run once without measuring, to fill the caches after the other engine has used them.
-        black_box(self.states.exchange());
-        self.in_step.add(self.states.exchange(), 1);
+        let untimed = &mut Calls::default();
+        black_box(self.states.exchange(untimed));
+        self.in_step.add(self.states.exchange(untimed), 1);
         self.states.differ(members * KEYS / 100);
         assert!(!self.states.agree(), "they differ");
-        self.different.add(self.states.exchange(), 1);
+        self.different.add(self.states.exchange(untimed), 1);
         assert!(self.states.agree(), "they do not differ any more");
     }
 }
@@ -81,5 +98,7 @@ pub fn compare(members: usize, repetitions: usize) -> Table {
         rows.push(Row::cost(task, "longest, bytes", bruit.longest(), chitchat.longest()));
         rows.push(Row::cost(task, "allocations", bruit.allocations(), chitchat.allocations()));
     }
+    let longest = [longest_call::<BruitStates>(members), longest_call::<ChitchatStates>(members)];
+    rows.push(Row::cost("the longest call", "us", longest[0], longest[1]));
     Table { peer: "chitchat", members, rows }
 }

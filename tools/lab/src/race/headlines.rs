@@ -38,8 +38,12 @@ fn choices() -> Vec<Choice> {
         encrypted("the same: the most messages a second", HIGHEST),
         library("the library, 1,000 members: a ping in and its ack out", "foca", libraries::PING),
         library("bytes of a ping and its ack", "foca", libraries::PING_BYTES),
+        library(libraries::LONGEST_OF_STORM, "foca", libraries::LONGEST_OF_STORM),
         library("a new message in, and all sending that it causes", "foca", libraries::WHOLE_RUMOR),
+        library("two nodes compare 10,000 keys that are equal: time", "chitchat", libraries::EQUAL_TIME),
+        library("the same: bytes", "chitchat", libraries::EQUAL_BYTES),
         library("two nodes compare 10,000 keys, 1 % differ: time", "chitchat", libraries::REPAIR_TIME),
+        library("the same: the longest call", "chitchat", libraries::LONGEST_OF_REPAIR),
         library("the same: bytes", "chitchat", libraries::REPAIR_BYTES),
         library("the same: datagrams", "chitchat", libraries::REPAIR_DATAGRAMS),
     ]

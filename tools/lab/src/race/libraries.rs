@@ -15,12 +15,16 @@ pub(super) const PING_BYTES: &str = "length of a ping and its ack";
 const UPDATES: &str = "updates in a full ack";
 const NEW_RUMOR: &str = "a new rumor in";
 pub(super) const WHOLE_RUMOR: &str = "a new rumor in, and all sending";
+pub(super) const LONGEST_OF_STORM: &str = "the longest call, while all members change";
+pub(super) const EQUAL_TIME: &str = "equal: time";
+pub(super) const EQUAL_BYTES: &str = "equal: sent";
+pub(super) const LONGEST_OF_REPAIR: &str = "1 % different: the longest call";
 pub(super) const REPAIR_TIME: &str = "1 % different: time";
 pub(super) const REPAIR_BYTES: &str = "1 % different: sent";
 pub(super) const REPAIR_DATAGRAMS: &str = "1 % different: datagrams";
 
 /// The title of each row, and the task and unit by which the program names it.
-const FOCA: [[&str; 3]; 20] = [
+const FOCA: [[&str; 3]; 21] = [
     [PING, "ping in, ack out", "ns"],
     [PING_BYTES, "ping and ack", "bytes"],
     ["a known update in", "a known update in", "ns"],
@@ -29,6 +33,7 @@ const FOCA: [[&str; 3]; 20] = [
     ["a ping in, a full ack out, all others waiting", "ping in, full ack out", "ns"],
     ["the same for each update sent", "the same, per update out", "ns"],
     [UPDATES, "updates in a full ack", "updates"],
+    [LONGEST_OF_STORM, "the longest call", "us"],
     ["memory of a member, in the bare state machine", "a member, nothing to tell", "bytes"],
     ["the same while an update about it waits", "a member, all to be told", "bytes"],
     ["a known rumor in", "a known rumor in", "ns"],
@@ -42,12 +47,13 @@ const FOCA: [[&str; 3]; 20] = [
     ["sent for a rumor in all", "the same, sent", "bytes"],
     ["rumors in a full datagram", "rumors in a full datagram", "rumors"],
 ];
-const CHITCHAT: [[&str; 3]; 9] = [
-    ["equal: time", "in step", "us"],
-    ["equal: sent", "in step", "bytes"],
+const CHITCHAT: [[&str; 3]; 10] = [
+    [EQUAL_TIME, "in step", "us"],
+    [EQUAL_BYTES, "in step", "bytes"],
     ["equal: datagrams", "in step", "datagrams"],
     ["equal: allocations", "in step", "allocations"],
     [REPAIR_TIME, "1 % different", "us"],
+    [LONGEST_OF_REPAIR, "the longest call", "us"],
     [REPAIR_BYTES, "1 % different", "bytes"],
     [REPAIR_DATAGRAMS, "1 % different", "datagrams"],
     ["1 % different: the longest datagram", "1 % different", "longest, bytes"],
