@@ -62,12 +62,12 @@ pub use channels::storage::Storage;
 pub use dscp::{Dscp, DscpError};
 pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
 pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
-#[doc(hidden)]
-pub use handle::Tap;
 pub use handle::{
     Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
     RumorReader, Shutdown, Waiter,
 };
+#[doc(hidden)]
+pub use handle::{KeyOp, KeyWrite, Tap};
 pub use options::{BATCH_MAX, Options};
 pub use scheduling::Scheduling;
 pub use system::address::{default_bind, reaches, source_towards};

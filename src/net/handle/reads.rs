@@ -50,6 +50,17 @@ pub(super) fn values(caller: &Caller, prefix: &[u8]) -> Result<Vec<Value>, Comma
     Ok(values)
 }
 
+/// Returns the writes to a shared key, in no particular order.
+pub(super) fn writes_to_shared(caller: &Caller, key: &[u8]) -> Result<Vec<Value>, CommandError> {
+    let key = key.to_vec();
+    let ((), copies) = caller.copy(move |turn, copies| {
+        for view in turn.node.writes_to_shared(turn.now, &key) {
+            push_value(copies, &view);
+        }
+    })?;
+    Ok(into_values(copies).collect())
+}
+
 /// Copies the values whose keys begin with `prefix`, from `slot` on. Returns the slot at which the next call has to
 /// continue, or `None` when no values are left.
 fn scan(turn: &Turn<'_>, first: u32, prefix: &[u8], copies: &mut Copies<Value, 2>) -> Option<u32> {

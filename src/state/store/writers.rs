@@ -65,7 +65,11 @@ impl Store {
     /// Returns the id under which the program sees a write. For a log of shared keys, it has the member's id and
     /// generation instead of the log's. The version is then one less, because the log's first entry is hidden.
     pub fn shown_stamp(&self, slot: EntrySlot) -> Stamp {
-        let stamp = self.stamp_of(slot);
+        self.shown(self.stamp_of(slot))
+    }
+
+    /// Like [`Store::shown_stamp`], for the internal id of a write.
+    pub fn shown(&self, stamp: Stamp) -> Stamp {
         let version = stamp.version - 1;
         self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.generation, version })
     }

@@ -23,6 +23,7 @@ mod hosts;
 mod http;
 mod inputs;
 mod journal;
+mod key_costs;
 mod keyring;
 mod load;
 mod load_agents;

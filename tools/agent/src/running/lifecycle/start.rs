@@ -125,7 +125,6 @@ pub(super) fn assemble(
         watchers: Watchers::new(&cx, settings.limits.watches),
         unread: Unread::default(),
         bindings: Default::default(),
-        totaling: Mutex::default(),
     };
     Shared {
         profile: settings.profile,

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::gate::{Gate, Waiting};
 use super::holder::Holder;
 use super::publishing::Publisher;
-use super::{answering, answers, asking, attached, subscribing, views};
+use super::{answering, answers, asking, attached, setting, subscribing, views};
 use crate::protocol::framing::{self, Line, parse, refusal};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked;
@@ -97,6 +97,9 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             Ok(Request::Answer(asked)) => answer_topic(&mut reader, shared, &asked).map(|()| false),
             Ok(Request::Publish(first)) => publisher.lines(&mut reader, shared, &first).map(|()| true),
             Ok(Request::PublishFrames {}) => publisher.frames(&mut reader, shared).map(|()| false),
+            Ok(Request::Set(first)) if setting::is_plain(&first) => {
+                setting::answer_all(&mut reader, &shared.replica, first).map(|()| true)
+            }
             Ok(Request::Load(asked)) => load::publish(stream, &shared.cx.handle, &asked).map(|()| true),
             Ok(Request::LoadStep(step)) => load::lead(stream, &shared.loads, &step).map(|()| true),
             Ok(Request::Leave { timeout_ms, delay_ms }) => {

@@ -10,6 +10,7 @@ pub mod gate;
 mod holder;
 pub mod http;
 mod publishing;
+mod setting;
 pub mod socket;
 mod subscribing;
 mod views;

@@ -21,4 +21,4 @@ pub use comparing::{reset, trace, views};
 pub use holding::{require_ready, wait_held};
 pub use reading::{conflicts, get, keys};
 pub use watching::Watcher;
-pub use writing::{set, set_attributes, unset};
+pub use writing::{set, set_all, set_attributes, unset};

@@ -30,8 +30,7 @@ pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
             value.filter(|value| !value.shared).map(|value| attribute(&roster, value))
         }
         None => {
-            let mut writes = replica.handle.values(&name).map_err(convert::refused)?;
-            writes.retain(|value| value.shared && value.key == name);
+            let writes = replica.handle.writes_to_shared(&name).map_err(convert::refused)?;
             of_next_name(&replica.handle, &roster, &mut writes.into_iter().peekable())?.pop()
         }
     };

@@ -1,6 +1,6 @@
 //! The data that all requests about replicated state share.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bruit::net::Handle;
 
@@ -22,6 +22,4 @@ pub struct Replica {
     /// The memory of listings that clients have not read yet.
     pub unread: Unread,
     pub bindings: Bindings,
-    /// Held while a counter is set to a total, so that two clients do not both add the difference.
-    pub totaling: Mutex<()>,
 }

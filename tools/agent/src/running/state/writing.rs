@@ -1,11 +1,10 @@
 //! Writes and removes keys. This module checks a request only for mistakes that a person can make. The node checks the
 //! rest.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
 
-use bruit::net::{CommandError, Merged};
+use bruit::net::{CommandError, KeyOp, KeyWrite};
 use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
-use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 
 use super::holding::Waiting;
@@ -17,7 +16,6 @@ use crate::protocol::state::documents::{AttributesSet, Unset, Written};
 use crate::protocol::state::{asked, spelling};
 use crate::running::clients::asker::Asker;
 use crate::running::convert;
-use crate::running::threads::locked;
 
 const TTL_ADVICE: &str =
     "only keys with the merge rule conflict or latest expire; unset this key when its time is over";
@@ -26,18 +24,49 @@ const TTL_MAX_MS: u64 = u32::MAX as u64;
 
 /// Writes a key. If the request asks for it, waits until enough members hold the write.
 pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Written, Failure> {
+    let op = operation(asked)?;
+    let waiting = asked.waits()?.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
+    let written = if asked.mine {
+        set_own(replica, asker, asked, &op)
+    } else {
+        set_all(replica, std::slice::from_ref(asked)).remove(0)
+    }?;
+    Ok(Written { held: waiting.map(|waiting| waiting.finish(replica)).transpose()?, ..written })
+}
+
+/// Writes shared keys in their order, without waiting for other members. Returns the answer to each request.
+pub fn set_all(replica: &Replica, requests: &[asked::Set]) -> Vec<Result<Written, Failure>> {
+    let mut writes = Vec::with_capacity(requests.len());
+    let checks: Vec<_> = requests.iter().map(|asked| checked(replica, asked).map(|write| writes.push(write))).collect();
+    let writes = Arc::from(writes);
+    let mut outcomes = replica.handle.write_all_shared(&writes).into_iter().zip(writes.iter());
+    let answer = |(asked, check): (&asked::Set, Result<(), Failure>)| {
+        check?;
+        let (outcome, write) = outcomes.next().expect("each write has an outcome");
+        let outcome = outcome.map_err(|error| refused(replica, error, write.ttl.is_some()))?;
+        let (rule, (generation, version)) = if asked.brief { (None, (0, 0)) } else { outcome };
+        let rule = rule.map(|rule| rule.name().to_owned());
+        Ok(Written { shared: true, rule, ..written(replica, &write.key, generation, version) })
+    };
+    requests.iter().zip(checks).map(answer).collect()
+}
+
+/// Returns the operation of a request, after the checks that concern attributes too.
+fn operation(asked: &asked::Set) -> Result<KeyOp, Failure> {
     let value = from_hex("value_hex", asked.value_hex.as_deref())?;
     let insert = from_hex("insert_hex", asked.insert_hex.as_deref())?;
     let remove = from_hex("remove_hex", asked.remove_hex.as_deref())?;
+    let bytes = |text: &Option<String>| text.clone().map(String::into_bytes);
+    let set = if asked.beside { KeyOp::SetBeside } else { KeyOp::Set };
     let mut ops = [
-        asked.value.as_deref().map(|text| SharedOp::Set(text.as_bytes())),
-        value.as_deref().map(SharedOp::Set),
-        asked.add.map(SharedOp::Add),
-        asked.total.map(SharedOp::Add),
-        asked.insert.as_deref().map(|text| SharedOp::Insert(text.as_bytes())),
-        insert.as_deref().map(SharedOp::Insert),
-        asked.remove.as_deref().map(|text| SharedOp::Remove(text.as_bytes())),
-        remove.as_deref().map(SharedOp::Remove),
+        bytes(&asked.value).map(set),
+        value.map(set),
+        asked.add.map(KeyOp::Add),
+        asked.total.map(KeyOp::BringTo),
+        bytes(&asked.insert).map(KeyOp::Insert),
+        insert.map(KeyOp::Insert),
+        bytes(&asked.remove).map(KeyOp::Remove),
+        remove.map(KeyOp::Remove),
     ]
     .into_iter()
     .flatten();
@@ -51,9 +80,7 @@ pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Wr
         return Err(Failure::new(Code::Usage, "only an attribute that is not durable can be bound to a connection")
             .advise("give mine, and leave out durable"));
     }
-    let waiting = asked.waits()?.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
-    let written = if asked.mine { set_own(replica, asker, asked, op) } else { set_shared(replica, asked, op) }?;
-    Ok(Written { held: waiting.map(|waiting| waiting.finish(replica)).transpose()?, ..written })
+    Ok(op)
 }
 
 fn from_hex(field: &str, hex: Option<&str>) -> Result<Option<Vec<u8>>, Failure> {
@@ -61,14 +88,14 @@ fn from_hex(field: &str, hex: Option<&str>) -> Result<Option<Vec<u8>>, Failure> 
     hex.map(|hex| hex::from_hex(hex).ok_or_else(no_pairs)).transpose()
 }
 
-fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
-    let (SharedOp::Set(value), None) = (op, asked.rule) else {
+fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: &KeyOp) -> Result<Written, Failure> {
+    let (KeyOp::Set(value) | KeyOp::SetBeside(value), None) = (op, asked.rule) else {
         return Err(Failure::new(
             Code::Usage,
             "an attribute takes a value and no merge rule, because only its owner writes it",
         ));
     };
-    let (key, class) = (&asked.key()?[..], Class::from(asked.class));
+    let (key, value, class) = (&asked.key()?[..], &value[..], Class::from(asked.class));
     let ttl = asked.ttl_ms.map(Span::millis);
     let write = || replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
     let client = asked.bound.then(|| asker.id());
@@ -98,7 +125,9 @@ pub fn set_attributes(
     Ok(AttributesSet { schema: 1, set: set.keys().cloned().collect(), unset: unset.clone(), bound: *bound })
 }
 
-fn set_shared(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result<Written, Failure> {
+/// Checks a request to write a shared key, and returns the write.
+fn checked(replica: &Replica, asked: &asked::Set) -> Result<KeyWrite, Failure> {
+    let op = operation(asked)?;
     if asked.durable {
         return Err(Failure::new(
             Code::Usage,
@@ -112,79 +141,13 @@ fn set_shared(replica: &Replica, asked: &asked::Set, op: SharedOp<'_>) -> Result
             .advise("give at most 49 days, or none, and the key stays until it is unset"));
     }
     let ttl = asked.ttl_ms.map(Span::millis);
-    if ttl.is_some() && !matches!(op, SharedOp::Set(_)) {
-        let kind = if matches!(op, SharedOp::Add(_)) { "a counter" } else { "a set" };
+    if ttl.is_some() && !matches!(op, KeyOp::Set(_) | KeyOp::SetBeside(_)) {
+        let kind = if matches!(op, KeyOp::Add(_) | KeyOp::BringTo(_)) { "a counter" } else { "a set" };
         return Err(Failure::new(Code::Usage, format!("{kind} cannot have a time to live")).advise(TTL_ADVICE));
     }
     let key = asked.key()?;
-    match asked.total {
-        Some(total) => bring_to(replica, &key, total, asked)?,
-        None => {
-            let write = permitted(replica, &key, op, (asked.class, asked.rule))?;
-            carry_out(replica, &write, ttl, asked.beside).map_err(|error| refused(replica, error, ttl.is_some()))?;
-        }
-    }
-    // An error must not hide that the write counts.
-    let found = if asked.brief { None } else { replica.handle.shared(&key).ok().flatten() };
-    let own = |found: &bruit::net::SharedKey| {
-        let own = found.contributions.iter().filter(|held| held.stamp.owner == replica.handle.id());
-        own.map(|held| (held.stamp.life, held.stamp.version)).max()
-    };
-    let (generation, version) = found.as_ref().and_then(own).unwrap_or_default();
-    let rule = found.map(|found| found.rule.name().to_owned());
-    Ok(Written { shared: true, rule, ..written(replica, &key, generation, version) })
-}
-
-/// Sets a counter to `total`, by adding the difference.
-fn bring_to(replica: &Replica, key: &[u8], total: i64, asked: &asked::Set) -> Result<(), Failure> {
-    // The mutex protects no data, so a panic cannot have left it inconsistent.
-    let _alone = locked(&replica.totaling);
-    let write = permitted(replica, key, SharedOp::Unset, (asked.class, asked.rule))?;
-    let write = |op| replica.handle.write_shared(&SharedWrite { op, ..write });
-    let anew = || write(SharedOp::Unset).and_then(|()| write(SharedOp::Add(total)));
-    let done = match replica.handle.shared(key).map_err(convert::refused)?.map(|found| found.value) {
-        Some(Merged::Number(present)) if present == total => Ok(()),
-        // A saturated counter does not show its true sum, so the difference is unknown.
-        Some(Merged::Number(i64::MIN | i64::MAX)) => anew(),
-        Some(Merged::Number(present)) => match total.checked_sub(present).map(|rest| write(SharedOp::Add(rest))) {
-            None | Some(Err(CommandError::Refused(Refusal::CounterOverflow))) => anew(),
-            Some(done) => done,
-        },
-        _ => write(SharedOp::Add(total)),
-    };
-    done.map_err(|error| refused(replica, error, false))
-}
-
-/// Writes a shared key, unless the agent refuses such writes in a minority.
-fn write_shared(
-    replica: &Replica,
-    key: &[u8],
-    op: SharedOp<'_>,
-    how: (RumorClass, Option<asked::Rule>),
-    ttl: Option<Span>,
-) -> Result<(), Failure> {
-    let write = permitted(replica, key, op, how)?;
-    carry_out(replica, &write, ttl, false).map_err(|error| refused(replica, error, ttl.is_some()))
-}
-
-/// Prepares a write with the current wall-clock time, unless the agent refuses such writes in a minority.
-fn permitted<'a>(
-    replica: &Replica,
-    key: &'a [u8],
-    op: SharedOp<'a>,
-    (class, rule): (RumorClass, Option<asked::Rule>),
-) -> Result<SharedWrite<'a>, Failure> {
     replica.standings.permit_write(&replica.handle)?;
-    let wall_ms = convert::millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-    Ok(SharedWrite { key, op, rule: rule.map(Into::into), class: class.into(), wall_ms })
-}
-
-fn carry_out(replica: &Replica, write: &SharedWrite<'_>, ttl: Option<Span>, beside: bool) -> Result<(), CommandError> {
-    match ttl {
-        _ if beside => replica.handle.write_shared_beside(write, ttl),
-        Some(ttl) => replica.handle.write_shared_with_ttl(write, ttl),
-        None => replica.handle.write_shared(write),
-    }
+    Ok(KeyWrite { key, op, rule: asked.rule.map(Into::into), class: asked.class.into(), ttl })
 }
 
 /// Explains why the node has refused a write. If it lacks room, says why no fold makes any.
@@ -236,7 +199,9 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
             other => convert::refused(other),
         })?;
     } else {
-        write_shared(replica, &key, SharedOp::Unset, (RumorClass::Normal, None), None)?;
+        replica.standings.permit_write(&replica.handle)?;
+        let write = SharedWrite { key: &key, op: SharedOp::Unset, rule: None, class: Class::Normal, wall_ms: 0 };
+        replica.handle.write_shared(&write).map_err(|error| refused(replica, error, false))?;
     }
     let (unset, unset_hex) = spelling::said(&key);
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;

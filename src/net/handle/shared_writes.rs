@@ -1,0 +1,134 @@
+//! The agent's calls for shared keys. It writes many in one call of the event loop, and shows the ages of writes.
+
+use std::sync::Arc;
+
+use super::{Handle, reads};
+use crate::net::channels::calls::Turn;
+use crate::net::channels::view_feed::is_control;
+use crate::net::error::CommandError;
+use crate::net::values::keys::Value;
+use crate::node::{Input, Node};
+use crate::state::{SharedOp, SharedValue, SharedWrite};
+use crate::types::{Class, MergeRule, Refusal, Span};
+
+/// The most writes in one call of the event loop. Each takes a few microseconds.
+const WRITES_PER_CALL: usize = 16;
+
+/// A write to a shared key that owns its bytes. See [`SharedWrite`].
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct KeyWrite {
+    pub key: Vec<u8>,
+    pub op: KeyOp,
+    pub rule: Option<MergeRule>,
+    pub class: Class,
+    pub ttl: Option<Span>,
+}
+
+/// The operation of a [`KeyWrite`]. See [`SharedOp`].
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub enum KeyOp {
+    Set(Vec<u8>),
+    /// See [`Node::write_shared_beside`].
+    SetBeside(Vec<u8>),
+    Add(i64),
+    /// Adds the amount that a counter lacks of this total.
+    BringTo(i64),
+    Insert(Vec<u8>),
+    Remove(Vec<u8>),
+}
+
+/// The rule of a key after a write, and the generation and version of this node's contribution.
+type Outcome = (Option<MergeRule>, (u32, u64));
+
+impl Handle {
+    /// Makes the writes in their order, and returns the outcome of each. A refused write does not stop the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn write_all_shared(&self, writes: &Arc<[KeyWrite]>) -> Vec<Result<Outcome, CommandError>> {
+        let mut outcomes = Vec::with_capacity(writes.len());
+        while outcomes.len() < writes.len() {
+            let part = outcomes.len()..writes.len().min(outcomes.len() + WRITES_PER_CALL);
+            let (writes, end, mut done) = (Arc::clone(writes), part.end, Vec::with_capacity(part.len()));
+            let wall_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+            let called = self.0.state.call(move |turn| {
+                turn.node.set_wall_clock(wall_ms);
+                for write in &writes[part.clone()] {
+                    done.push(write.carry_out(turn, wall_ms).map(|()| write.outcome(turn.node)));
+                }
+                core::mem::take(&mut done)
+            });
+            match called {
+                Ok(done) => outcomes.extend(done.into_iter().map(|one| one.map_err(CommandError::Refused))),
+                Err(error) => outcomes.resize(end, Err(error)),
+            }
+        }
+        let written = writes.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
+        if let Some(key) = written.map(|(write, _)| &write.key).max_by_key(|key| is_control(key)) {
+            self.0.viewer.catch_up_with(key);
+        }
+        outcomes
+    }
+
+    /// Returns the writes to one shared key as [`Handle::values`] does, but without a pass over the store.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
+    pub fn writes_to_shared(&self, key: &[u8]) -> Result<Vec<Value>, CommandError> {
+        reads::writes_to_shared(&self.0.state, key)
+    }
+}
+
+impl KeyWrite {
+    fn carry_out(&self, turn: &mut Turn<'_>, wall_ms: u64) -> Result<(), Refusal> {
+        let write = |op| SharedWrite { key: &self.key, op, rule: self.rule, class: self.class, wall_ms };
+        let op = match &self.op {
+            KeyOp::Set(value) => SharedOp::Set(value),
+            KeyOp::Add(amount) => SharedOp::Add(*amount),
+            KeyOp::Insert(element) => SharedOp::Insert(element),
+            KeyOp::Remove(element) => SharedOp::Remove(element),
+            KeyOp::SetBeside(value) => {
+                return turn.node.write_shared_beside(turn.now, &write(SharedOp::Set(value)), self.ttl);
+            }
+            KeyOp::BringTo(total) => return bring_to(turn, &write(SharedOp::Unset), *total),
+        };
+        match self.ttl {
+            Some(ttl) => turn.node.write_shared_with_ttl(turn.now, &write(op), ttl),
+            None => turn.input(Input::WriteShared(write(op))),
+        }
+    }
+
+    fn outcome(&self, node: &Node) -> Outcome {
+        // The contributions to a set are as many as its elements fill.
+        if matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_)) {
+            let stamp = node.last_shown_write();
+            return (Some(MergeRule::Set), (stamp.life, stamp.version));
+        }
+        let Some((rule, _)) = node.shared(&self.key) else { return Outcome::default() };
+        let me = node.me().id;
+        let own = node.shared_contributions(&self.key).filter(|held| held.stamp.owner == me);
+        (Some(rule), own.map(|held| (held.stamp.life, held.stamp.version)).max().unwrap_or_default())
+    }
+}
+
+/// Sets the counter that `unset` names to `total`, by adding the difference.
+fn bring_to(turn: &mut Turn<'_>, unset: &SharedWrite<'_>, total: i64) -> Result<(), Refusal> {
+    let present = match turn.node.shared(unset.key) {
+        Some((_, SharedValue::Number(present))) => Some(present),
+        Some(_) | None => None,
+    };
+    let mut write = |op| turn.input(Input::WriteShared(SharedWrite { op, ..*unset }));
+    let added = match present {
+        None => return write(SharedOp::Add(total)),
+        Some(present) if present == total => return Ok(()),
+        // A saturated counter does not show its true sum, so the difference is unknown.
+        Some(i64::MIN | i64::MAX) => None,
+        Some(present) => total.checked_sub(present).map(|rest| write(SharedOp::Add(rest))),
+    };
+    match added {
+        None | Some(Err(Refusal::CounterOverflow)) => write(SharedOp::Unset).and_then(|()| write(SharedOp::Add(total))),
+        Some(done) => done,
+    }
+}
