@@ -131,7 +131,7 @@ impl Node {
     /// This takes time in proportion to the number of retained rumors.
     #[must_use]
     pub fn unsent_rumors(&self) -> u32 {
-        self.rumors.unsent_up_to(&self.cx, &self.members, self.rumors.last_own())
+        self.rumors.unsent_up_to(&self.cx, &self.members, self.rumors.last_own(), usize::MAX)
     }
 
     /// Begins to leave the cluster. Unsent rumors get a last gossip round, ahead of the farewell.
@@ -141,7 +141,8 @@ impl Node {
     }
 
     fn send_unsent_rumors(&mut self) {
-        if self.cx.phase() == Phase::Joined && self.unsent_rumors() > 0 {
+        let last = self.rumors.last_own();
+        if self.cx.phase() == Phase::Joined && self.rumors.unsent_up_to(&self.cx, &self.members, last, 1) > 0 {
             self.on_gossip_timer();
         }
     }
@@ -150,7 +151,7 @@ impl Node {
     pub(in crate::node) fn continue_rumor_handover(&mut self) {
         let Self { cx, members, rumors, access, .. } = self;
         let Some(mut handover) = cx.life.handover.as_ref().map(|handing| handing.rumors) else { return };
-        let is_unsent = |last| rumors.unsent_up_to(cx, members, last) > 0;
+        let is_unsent = |last| rumors.unsent_up_to(cx, members, last, 1) > 0;
         let is_unconfirmed = |last, sent_at| rumors.awaits_confirmation(cx, members, last, sent_at);
         match handover.next(cx.now(), cx.is_member(), is_unsent, is_unconfirmed) {
             Some(until) => cx.arm(Timer::RumorHandover, until.min(cx.now() + CHECK_EVERY)),

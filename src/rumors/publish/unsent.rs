@@ -39,18 +39,21 @@ impl Rumors {
     }
 
     /// Returns how many of this node's rumors up to the sequence number `last` wait for their eager push or their first
-    /// gossip round. Those that another member has confirmed do not count, and none does if no other member is up.
-    pub(crate) fn unsent_up_to(&self, cx: &Context, members: &Members, last: u64) -> u32 {
+    /// gossip round, but at most `max`. Those that another member has confirmed do not count, and none does if no other
+    /// member is up.
+    pub(crate) fn unsent_up_to(&self, cx: &Context, members: &Members, last: u64, max: usize) -> u32 {
         let own = self.origins.find(cx.me.id, cx.me.boot.tag());
         let (Some(own), 1..) = (own, members.roster.up_len()) else { return 0 };
         let after = self.confirmed.sequence.max(self.last_own().saturating_sub(self.store.len().into()));
         let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
-        let for_rounds = (after + 1..=last).filter_map(|sequence| self.store.find(own, sequence)).filter(awaits_round);
+        // The newest rumors are sent last, so the search begins with them.
+        let for_rounds =
+            (after + 1..=last).rev().filter_map(|sequence| self.store.find(own, sequence)).filter(awaits_round);
         let for_push = self.push_queue.all().iter().filter(|index| {
             let rumor = self.store.get(**index);
             rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_round(index)
         });
-        (for_rounds.count() + for_push.count()) as u32
+        for_push.copied().chain(for_rounds).take(max).count() as u32
     }
 
     /// Whether a member may yet confirm this node's rumors up to the sequence number `last`, or request some again.
