@@ -4,8 +4,7 @@
 //! same core. But if the core is busy, the reader waits for the time slices of other threads, and a new item cannot wake
 //! it, because it does not sleep. So if slow yields delay items often, the thread does not yield for a while.
 //!
-//! A thread always yields in two cases: while it waits for the answer to a command, and in `Handle::next_rumor` if the
-//! event loop spins.
+//! A thread always yields in `Handle::next_rumor` if the event loop spins.
 
 use core::cell::Cell;
 use core::time::Duration;
@@ -182,8 +181,9 @@ mod tests {
             yields_in(|| node.next_rumor(SHORT)),
             yields_in(|| node.next_change(SHORT)),
             yields_in(|| node.waiter().wait(SHORT)),
+            yields_in(|| node.publish(crate::Topic::new("t"), crate::Class::Urgent, b"x")),
         ];
-        assert_eq!(yields, [0; 6]);
+        assert_eq!(yields, [0; 7]);
     }
 
     #[test]
