@@ -293,6 +293,12 @@ impl Node {
         if self.has_nothing_to_send() { None } else { self.next_transmit(buf) }
     }
 
+    /// Whether a message waits in the outbox.
+    #[cfg(feature = "net")]
+    pub(crate) fn has_messages(&self) -> bool {
+        !self.cx.outbox.is_empty()
+    }
+
     /// Returns the next unread event.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {

@@ -57,6 +57,28 @@ fn two() -> ([(Loop, Handle); 2], Instant) {
 }
 
 #[test]
+fn rumors_of_one_batch_are_forwarded_together() {
+    let ([(mut a, publisher), (mut b, _handle)], mut now) = two();
+    let (mut c, _third) = looped("ccc", &[publisher.local_addr()]);
+    now = now.max(c.begin());
+    let settled = now + Span::secs(5);
+    while now < settled {
+        now = now.max(next(&mut a).min(next(&mut b)).min(next(&mut c)));
+        for _ in 0..3 {
+            [&mut a, &mut b, &mut c].into_iter().for_each(|looped| round(looped, now));
+        }
+    }
+    for _ in 0..3 {
+        assert_eq!(publisher.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(()));
+        round(&mut a, now);
+    }
+    let (received, sent) = (b.io(0, "received"), b.io(0, "sent"));
+    round(&mut b, now);
+    assert_eq!((b.io(0, "received") - received, b.node(0).counters().rumors_pushed), (3, 3));
+    assert_eq!(b.io(0, "sent") - sent, 1);
+}
+
+#[test]
 fn publications_of_one_round_share_datagrams() {
     let ([(mut a, publisher), (mut b, reader)], now) = two();
     let subscription = Input::Subscribe { topic: None, order: Order::Arrival };

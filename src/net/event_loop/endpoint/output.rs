@@ -22,6 +22,11 @@ impl Endpoint {
         if let (Some(began), 1..) = (began, written) {
             self.histograms.encode.record(self.shared.now().since(began) / written);
         }
+        self.take_reports(now);
+    }
+
+    /// Takes the notices, changes, events and deliveries of the node, but leaves its datagrams for later.
+    pub(super) fn take_reports(&mut self, now: Instant) {
         while let Some(notice) = self.next_notice() {
             // Publish the ids of the encryption keys first: the reader of a notice about them may ask the handle at
             // once.

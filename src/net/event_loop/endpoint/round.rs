@@ -13,6 +13,7 @@
 //! round follows at once, and reads the socket again. So no flood delays the timers, and no long job delays a probe.
 
 use super::Endpoint;
+use super::sending::WRITTEN_PER_INPUT;
 use super::sending::WRITTEN_PER_ROUND;
 use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::batch::Received;
@@ -26,6 +27,9 @@ use crate::wire::MAX_MAX_DATAGRAM;
 const BATCHES_PER_ROUND: usize = 8;
 /// A round reads no further batch after this many datagrams. The kernel may join dozens of them to one message.
 const DATAGRAMS_PER_ROUND: usize = 256;
+/// The rumors of up to this many datagrams of one batch are forwarded together. So they fill datagrams, and those to one
+/// peer follow each other, which segmentation offload needs.
+const FORWARDED_TOGETHER: usize = 16;
 /// The highest number of entries of the socket's error queue that a node reads in one round of the event loop.
 const ERRORS_PER_ROUND: usize = 64;
 /// If a timer is late by more than this, the event loop was held up. Datagrams that have arrived meanwhile are then
@@ -137,12 +141,23 @@ impl Endpoint {
             // node for a certain time from `now` on. If the process was paused, the datagram may have been sent after
             // the old `now`. The vote would then end too early.
             now = now.max(self.shared.now());
+            let mut is_deferred = false;
             while let Some((from, bytes)) = buffers.inbound.next(MAX_MAX_DATAGRAM, &mut self.io) {
                 let taken = self.node.handle_input(now, Input::Datagram { from, bytes });
                 debug_assert!(taken.is_ok(), "a datagram is dropped and counted, never refused");
                 self.pass_on(from, bytes);
-                self.take_output(now, buffers);
                 count += 1;
+                // The outbox has little room, so its messages do not wait.
+                is_deferred = count % FORWARDED_TOGETHER != 0 && !self.node.has_messages();
+                if is_deferred {
+                    self.may_write += WRITTEN_PER_INPUT;
+                    self.take_reports(now);
+                } else {
+                    self.take_output(now, buffers);
+                }
+            }
+            if is_deferred {
+                self.take_output(now, buffers);
             }
             self.deliveries.wake_readers();
             match received {
