@@ -128,7 +128,7 @@ pub(crate) struct States {
     writes_groups: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
     /// fingerprint, or an entry of a shared key is checked for being obsolete.
-    deadlines: CompactTimers<EntrySlot>,
+    pub deadlines: CompactTimers<EntrySlot>,
     gaps: Gaps,
     gap_search: GapSearch,
     fetching: Fetching,

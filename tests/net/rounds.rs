@@ -104,18 +104,21 @@ fn keys_expire_during_suspend() {
     let (mut a, handle) = looped("a", &[]);
     let now = a.begin();
     let ttl = Some(Span::secs(15));
-    let lease = Write { key: b"lease", value: Some(b"held"), class: Class::Normal, durable: false, ttl };
-    assert_eq!(a.node(0).handle_input(now, Input::Write(lease)), Ok(()));
-    for (at, expected) in [(now + Span::secs(1), true), (now + Span::secs(3_600), false)] {
+    // These are more than one round removes.
+    for key in (0..1_000).map(|nth| format!("lease/{nth}")) {
+        let lease = Write { key: key.as_bytes(), value: Some(b"held"), class: Class::Normal, durable: false, ttl };
+        assert_eq!(a.node(0).handle_input(now, Input::Write(lease)), Ok(()));
+    }
+    for (at, expected) in [(now + Span::millis(1), 1_000), (now + Span::secs(3_600), 0)] {
         let read = std::thread::scope(|scope| {
-            let reader = scope.spawn(|| handle.value(handle.id(), b"lease"));
+            let reader = scope.spawn(|| handle.values(b"lease/"));
             while !reader.is_finished() {
                 round(&mut a, at);
                 std::thread::sleep(Duration::from_millis(1));
             }
             reader.join().expect("no panic")
         });
-        assert_eq!(read.map(|value| value.is_some()), Ok(expected), "{at:?}");
+        assert_eq!(read.map(|values| values.len()), Ok(expected), "{at:?}");
     }
 }
 

@@ -43,13 +43,15 @@ impl<T> MemberRecord<T> {
     }
 }
 
-/// The merged value of a shared key. The [parts](Record::Part) of a set or a conflict precede it.
+/// The merged value of a shared key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SharedRecord {
     Absent,
     Bytes(Text),
     Number(i64),
+    /// The union of the contributions that are parts of a set. Absent if there are none.
     Set,
+    /// The [values](Record::Part) precede it.
     Conflict,
 }
 
@@ -64,9 +66,11 @@ pub(crate) enum Record {
     Attribute(EntrySlot, AttributeEntry, Text, Text),
     /// A slot that holds a contribution to the shared key with this name.
     Contribution(EntrySlot, Text),
-    /// An element of the next set, or a value of the next conflict.
+    /// Like [`Record::Contribution`], for one that is a part of a set. Its [elements](Record::Part) precede it.
+    SetPart(EntrySlot, Text),
+    /// An element of the next part of a set, or a value of the next conflict.
     Part(Text),
-    /// A shared key. The records of all its contributions precede it.
+    /// A shared key. The records of its changed contributions precede it.
     Shared(Text, SharedRecord),
 }
 
@@ -140,14 +144,19 @@ impl Batch {
         })
     }
 
-    /// Adds the content of a slot of the store, and for a contribution its whole key. Returns `false` if that does not
-    /// fit.
+    /// Adds the content of a slot of the store, and for a contribution its whole key, unless that
+    /// [has only sets](Node::has_only_sets). Returns `false` if that does not fit.
     pub(super) fn put_slot(&mut self, node: &Node, slot: EntrySlot) -> bool {
         self.whole(|batch| match node.slot_content(slot) {
             SlotContent::Vacant => batch.push(Record::Vacant(slot)),
             SlotContent::Attribute(entry, key, value) => {
                 let (key, value) = (batch.push_text(key), batch.push_text(value));
                 batch.push(Record::Attribute(slot, entry, key, value));
+            }
+            SlotContent::Contribution(key) if node.has_only_sets(key) => {
+                let name = batch.push_text(key);
+                batch.push_contribution(node, slot, name);
+                batch.push(Record::Shared(name, SharedRecord::Set));
             }
             SlotContent::Contribution(key) => batch.push_shared(node, key),
         })
@@ -158,17 +167,20 @@ impl Batch {
         self.whole(|batch| batch.push(Record::Vacant(slot)))
     }
 
+    fn push_contribution(&mut self, node: &Node, slot: EntrySlot, name: Text) {
+        let Some(elements) = node.elements_in(slot) else { return self.push(Record::Contribution(slot, name)) };
+        elements.for_each(|element| self.push_part(element));
+        self.push(Record::SetPart(slot, name));
+    }
+
     fn push_shared(&mut self, node: &Node, key: &[u8]) {
         let name = self.push_text(key);
-        node.contribution_slots(key).for_each(|slot| self.push(Record::Contribution(slot, name)));
+        node.contribution_slots(key).for_each(|slot| self.push_contribution(node, slot, name));
         let value = match node.shared(key).map_or(SharedValue::Absent, |(_, value)| value) {
             SharedValue::Absent => SharedRecord::Absent,
             SharedValue::Bytes(bytes) => SharedRecord::Bytes(self.push_text(bytes)),
             SharedValue::Number(number) => SharedRecord::Number(number),
-            SharedValue::Set => {
-                node.shared_elements(key).for_each(|element| self.push_part(element));
-                SharedRecord::Set
-            }
+            SharedValue::Set => SharedRecord::Set,
             SharedValue::Conflict => {
                 let standing = node.shared_contributions(key).filter(|held| !held.dominated && !held.absent);
                 let values = standing.filter(|held| !matches!(held.rule, MergeRule::Counter | MergeRule::Set));

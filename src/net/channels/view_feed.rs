@@ -28,11 +28,9 @@ use crate::state::SlotContent;
 use crate::state::store::Store;
 use crate::types::Instant;
 
-/// The [weight](Batch::weight) that a round copies, apart from the slots for its own changes.
+/// The [weight](Batch::weight) that a round copies. It also copies as many slots as it has marked. So the copy catches up
+/// under any load, and its work is in proportion to that of the round.
 const COPIED_PER_ROUND: usize = 256;
-/// A round copies this many further slots for each entry that it has stored, which is more than an entry marks in its
-/// life. So the copy catches up under any load, and its work is in proportion to that of the round.
-const SLOTS_PER_CHANGE: u64 = 4;
 /// The number of slots that a round marks, while the copy begins.
 const MARKED_PER_ROUND: usize = 4_096;
 
@@ -118,8 +116,6 @@ pub(crate) struct FeedWriter {
     unfilled: Option<Batch>,
     /// The slots of the store that have to be marked before the copy goes on.
     unmarked: Range<u32>,
-    /// The number of entries that the node had stored at the end of the last round.
-    stored: u64,
     /// Whether the last batch has left no marks.
     was_last: bool,
     /// Whether the copy includes the program's shared keys.
@@ -147,7 +143,6 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
         filled,
         unfilled: None,
         unmarked: 0..0,
-        stored: 0,
         was_last: true,
         copies_all: false,
         copied: SlotSet::new(Store::entry_slots(limits)),
@@ -186,8 +181,7 @@ impl FeedWriter {
     /// Copies some changes into the batch, if the thread has lent one, and returns it if it is full or complete. Call this
     /// once in each round. Returns whether work is left for which the thread will not wake the loop.
     pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) -> bool {
-        let stored = node.counters().state_written + node.counters().state_new;
-        let changes = stored - core::mem::replace(&mut self.stored, stored);
+        let marked = node.take_mark_count();
         let request = self.requests.last.load(SeqCst);
         if request == 0 || node.is_renewing() {
             return false;
@@ -202,7 +196,7 @@ impl FeedWriter {
         fence(SeqCst);
         let Some(mut batch) = self.take_batch() else { return false };
         batch.note_moment(now(), node, request);
-        let has_room = self.copy_some(node, &mut batch, changes);
+        let has_room = self.copy_some(node, &mut batch, marked);
         batch.is_last = !self.has_marks(node);
         if has_room && !batch.is_last {
             self.unfilled = Some(batch);
@@ -248,9 +242,9 @@ impl FeedWriter {
         })
     }
 
-    /// Copies the marked slots for a round that has stored `changes` entries. Returns `false` if one does not fit.
-    fn copy_some(&mut self, node: &mut Node, batch: &mut Batch, changes: u64) -> bool {
-        let (mut owed, mut weight) = (SLOTS_PER_CHANGE * changes, 0);
+    /// Copies the slots for a round that has marked `owed` of them. Returns `false` if one does not fit.
+    fn copy_some(&mut self, node: &mut Node, batch: &mut Batch, mut owed: u64) -> bool {
+        let mut weight = 0;
         while weight < COPIED_PER_ROUND && self.has_marks(node) {
             let before = batch.weight();
             if !self.copy_next(node, batch) {
@@ -278,20 +272,25 @@ impl FeedWriter {
         let fits = if self.copies_all { batch.put_slot(node, slot) } else { self.copy_if_needed(node, slot, batch) };
         if !fits {
             node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
-        } else if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_all || is_control(key))
-        {
+        } else if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_whole(node, key)) {
             node.unmark_contributions(slot);
         }
         fits
+    }
+
+    /// Whether all contributions to a shared key are copied together.
+    fn copies_whole(&self, node: &Node, key: &[u8]) -> bool {
+        (self.copies_all || is_control(key)) && !node.has_only_sets(key)
     }
 
     /// Copies a slot, but treats the program's shared keys as vacant. Returns `false` if it does not fit.
     fn copy_if_needed(&mut self, node: &Node, slot: EntrySlot, batch: &mut Batch) -> bool {
         match node.slot_content(slot) {
             SlotContent::Attribute(..) => self.copied.insert(slot),
-            SlotContent::Contribution(key) if is_control(key) => {
+            SlotContent::Contribution(key) if self.copies_whole(node, key) => {
                 node.contribution_slots(key).for_each(|slot| self.copied.insert(slot));
             }
+            SlotContent::Contribution(key) if is_control(key) => self.copied.insert(slot),
             SlotContent::Vacant | SlotContent::Contribution(_) => {
                 let fits = !self.copied.contains(slot) || batch.put_vacant(slot);
                 if fits {
@@ -309,7 +308,7 @@ mod tests {
     use super::*;
     use crate::config::{Config, Identity, Params, Profile};
     use crate::node::Input;
-    use crate::state::Write;
+    use crate::state::{SharedOp, SharedWrite, Write};
     use crate::types::{BootId, Class, Name};
 
     const KEYS: usize = 10_000;
@@ -320,10 +319,17 @@ mod tests {
         assert_eq!(node.handle_input(Instant::ZERO, Input::Write(write)), Ok(()));
     }
 
+    fn insert(node: &mut Node, nth: usize) {
+        let element = format!("element-{nth}");
+        let op = SharedOp::Insert(element.as_bytes());
+        let write = SharedWrite { key: b"set", op, rule: None, class: Class::Bulk, wall_ms: 0 };
+        assert_eq!(node.handle_input(Instant::ZERO, Input::WriteShared(write)), Ok(()));
+    }
+
     /// Copies a full store into one large batch, with this many writes in each round. Returns the most records of a
     /// round.
-    fn most_records_in_a_round(writes: usize) -> usize {
-        let limits = Limits { state_keys: KEYS as u32, ..Limits::for_members(4) };
+    fn most_records_in_a_round(write: fn(&mut Node, usize), writes: usize) -> usize {
+        let limits = Limits { state_keys: KEYS as u32, state_bytes: 2 << 20, ..Limits::for_members(4) };
         let (name, addr) = (Name::new("a").expect("short"), ([127, 0, 0, 1], 9).into());
         let identity = Identity { name, cluster: "views", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
         let params = Params::new(&Config::new(Profile::Local), &limits).expect("consistent");
@@ -332,6 +338,7 @@ mod tests {
         (0..KEYS).for_each(|nth| write(&mut node, nth));
         let (reader, mut writer) = feed(&limits);
         assert!(!writer.send(|| Instant::ZERO, &mut node), "nobody has asked");
+        reader.requests.want_all();
         reader.ask_directly();
         reader.lend_directly(Batch::new(4 * KEYS));
         let (mut copied, mut most) = (0, 0);
@@ -352,8 +359,14 @@ mod tests {
     #[test]
     fn a_round_copies_a_bounded_part_and_still_catches_up() {
         for writes in [0, 300] {
-            let most = most_records_in_a_round(writes);
-            assert!(most <= COPIED_PER_ROUND + SLOTS_PER_CHANGE as usize * writes, "{most} with {writes} writes");
+            let most = most_records_in_a_round(write, writes);
+            assert!(most <= COPIED_PER_ROUND + 2 * writes, "{most} with {writes} writes");
         }
+    }
+
+    #[test]
+    fn a_large_set_is_copied_part_by_part() {
+        let most = most_records_in_a_round(insert, 1);
+        assert!(most <= 3 * COPIED_PER_ROUND, "{most}");
     }
 }

@@ -15,6 +15,7 @@ mod reads;
 mod rumor_reader;
 mod rumors;
 mod settings;
+mod shared_reads;
 mod shared_writes;
 mod stats;
 mod survey_turns;

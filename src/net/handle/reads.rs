@@ -10,11 +10,11 @@ use crate::members::MemberView;
 use crate::net::channels::calls::{Caller, Turn};
 use crate::net::channels::copies::{Copies, ROOM};
 use crate::net::error::CommandError;
-use crate::net::values::keys::{Contributed, Merged, SharedKey, Value};
+use crate::net::values::keys::Value;
 use crate::net::values::stats::{Suspicion, Zone};
 use crate::node::Node;
-use crate::state::{SharedContribution, SharedValue, StateView};
-use crate::types::{Instant, MergeRule, Name, NodeId};
+use crate::state::StateView;
+use crate::types::{Instant, Name, NodeId};
 use crate::wire::State;
 
 /// The highest number of slots of the store that one call visits.
@@ -48,17 +48,6 @@ pub(super) fn values(caller: &Caller, prefix: &[u8]) -> Result<Vec<Value>, Comma
         next = after;
     }
     Ok(values)
-}
-
-/// Returns the writes to a shared key, in no particular order.
-pub(super) fn writes_to_shared(caller: &Caller, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-    let key = key.to_vec();
-    let ((), copies) = caller.copy(move |turn, copies| {
-        for view in turn.node.writes_to_shared(turn.now, &key) {
-            push_value(copies, &view);
-        }
-    })?;
-    Ok(into_values(copies).collect())
 }
 
 /// Copies the values whose keys begin with `prefix`, from `slot` on. Returns the slot at which the next call has to
@@ -121,67 +110,15 @@ pub(super) fn packet_counters(caller: &Caller, members: &[NodeId]) -> Result<Vec
     Ok(all)
 }
 
-fn push_value(copies: &mut Copies<Value, 2>, view: &StateView<'_>) -> bool {
+pub(super) fn push_value(copies: &mut Copies<Value, 2>, view: &StateView<'_>) -> bool {
     let StateView { owner, life, version, key, value, class, durable, shared, age, ttl } = *view;
     let (age, ttl) = (age.into(), ttl.map(Into::into));
     let row = Value { owner, life, version, key: Vec::new(), value: Vec::new(), class, durable, shared, age, ttl };
     copies.push(row, [key, value])
 }
 
-fn into_values(copies: Copies<Value, 2>) -> impl Iterator<Item = Value> {
+pub(super) fn into_values(copies: Copies<Value, 2>) -> impl Iterator<Item = Value> {
     copies.into_rows().map(|(row, [key, value])| Value { key, value, ..row })
-}
-
-/// The meaning of a byte string of a shared key.
-enum Part {
-    Value,
-    Element,
-    Contribution(Contributed),
-}
-
-/// Returns the merged value of a shared key, and its contributions.
-pub(super) fn shared(caller: &Caller, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
-    let key = key.to_vec();
-    let (found, parts) = caller.copy(move |turn, parts| copy_shared(turn.node, &key, parts))?;
-    let Some((rule, mut value)) = found else { return Ok(None) };
-    let (mut elements, mut contributions) = (Vec::new(), Vec::new());
-    for (part, [bytes]) in parts.into_rows() {
-        match part {
-            Part::Value => value = Merged::Bytes(bytes),
-            Part::Element => elements.push(bytes),
-            Part::Contribution(row) => contributions.push(Contributed { said: bytes, ..row }),
-        }
-    }
-    if let Merged::Set(set) = &mut value {
-        elements.sort_unstable();
-        elements.dedup();
-        *set = elements;
-    }
-    contributions.sort_unstable_by_key(|held| held.stamp);
-    Ok(Some(SharedKey { rule, value, contributions }))
-}
-
-fn copy_shared(node: &Node, key: &[u8], parts: &mut Copies<Part, 1>) -> Option<(MergeRule, Merged)> {
-    let (rule, value) = node.shared(key)?;
-    for SharedContribution { stamp, absent, dominated, wall_ms, said, .. } in node.shared_contributions(key) {
-        parts.push(Part::Contribution(Contributed { stamp, absent, dominated, wall_ms, said: Vec::new() }), [said]);
-    }
-    let merged = match value {
-        SharedValue::Absent => Merged::Absent,
-        SharedValue::Number(number) => Merged::Number(number),
-        SharedValue::Conflict => Merged::Conflict,
-        SharedValue::Bytes(bytes) => {
-            parts.push(Part::Value, [bytes]);
-            Merged::Bytes(Vec::new())
-        }
-        SharedValue::Set => {
-            for element in node.shared_elements(key) {
-                parts.push(Part::Element, [element]);
-            }
-            Merged::Set(Vec::new())
-        }
-    };
-    Some((rule, merged))
 }
 
 /// Returns what the node knows about each zone.

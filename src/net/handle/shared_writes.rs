@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Handle, reads};
+use super::{Handle, shared_reads};
 use crate::net::channels::calls::Turn;
 use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
@@ -77,7 +77,7 @@ impl Handle {
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
     pub fn writes_to_shared(&self, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-        reads::writes_to_shared(&self.0.state, key)
+        shared_reads::writes(&self.0.state, key)
     }
 }
 

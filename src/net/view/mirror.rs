@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use super::attributes::Attributes;
 use super::map::{Key, Map};
 use super::member::ViewMember;
+use super::sets::Sets;
 use super::snapshot::{Roster, View};
 use super::value::ViewValue;
 use super::{is_control, is_reserved};
@@ -17,7 +18,8 @@ use crate::wire::State;
 /// The key that a slot of the store holds.
 enum SlotKey {
     Attribute(NodeId, Key),
-    Contribution(Key),
+    /// With its elements, if it is a part of a set.
+    Contribution(Key, Option<Vec<Key>>),
 }
 
 /// A member, or a former member of which the node still holds attributes.
@@ -39,6 +41,7 @@ pub(super) struct Mirror {
     owners: HashMap<NodeId, Owner>,
     /// The number of slots with a contribution, for each shared key.
     contributions: HashMap<Key, u32>,
+    sets: Sets,
     /// The owners that have changed since the last view.
     touched: BTreeSet<NodeId>,
     deadlines: BTreeSet<(Instant, NodeId)>,
@@ -66,6 +69,7 @@ impl Mirror {
             entry_slots: HashMap::new(),
             owners: HashMap::new(),
             contributions: HashMap::new(),
+            sets: Sets::default(),
             touched: BTreeSet::new(),
             deadlines: BTreeSet::new(),
             early: Vec::new(),
@@ -102,7 +106,10 @@ impl Mirror {
                     self.touch(owner).attributes.insert(&key, slot, entry, batch.text(value));
                     self.entry_slots.insert(slot.number(), SlotKey::Attribute(owner, key));
                 }
-                Record::Contribution(slot, key) => self.put_contribution(slot, batch.text(key)),
+                Record::Contribution(slot, key) => self.put_contribution(slot, batch.text(key), None),
+                Record::SetPart(slot, key) => {
+                    self.put_contribution(slot, batch.text(key), Some(core::mem::take(&mut parts)));
+                }
                 Record::Part(part) => parts.push(batch.text(part).into()),
                 Record::Shared(key, value) => {
                     let parts = core::mem::take(&mut parts);
@@ -110,8 +117,8 @@ impl Mirror {
                         SharedRecord::Absent => None,
                         SharedRecord::Bytes(bytes) => Some(ViewValue::new(batch.text(bytes))),
                         SharedRecord::Number(number) => Some(ViewValue::new(number.to_string().as_bytes())),
-                        SharedRecord::Set => Some(ViewValue::of_parts(true, parts)),
-                        SharedRecord::Conflict => Some(ViewValue::of_parts(false, parts)),
+                        SharedRecord::Set => self.sets.value(batch.text(key)),
+                        SharedRecord::Conflict => Some(ViewValue::of_conflict(&parts)),
                     };
                     self.put_shared(&batch.text(key).into(), value);
                 }
@@ -169,27 +176,38 @@ impl Mirror {
         }
     }
 
-    fn put_contribution(&mut self, slot: EntrySlot, key: &[u8]) {
-        if matches!(self.entry_slots.get(&slot.number()), Some(SlotKey::Contribution(held)) if **held == *key) {
-            return;
-        }
-        self.vacate(slot);
+    fn put_contribution(&mut self, slot: EntrySlot, key: &[u8], elements: Option<Vec<Key>>) {
         let entry = self.contributions.entry(key.into());
-        self.entry_slots.insert(slot.number(), SlotKey::Contribution(Key::clone(entry.key())));
+        let key = Key::clone(entry.key());
         *entry.or_default() += 1;
+        // Add before removing, so that the elements that stay are not touched.
+        elements.iter().for_each(|elements| self.sets.add_part(&key, elements));
+        self.vacate(slot);
+        self.entry_slots.insert(slot.number(), SlotKey::Contribution(key, elements));
     }
 
     fn vacate(&mut self, slot: EntrySlot) {
         match self.entry_slots.remove(&slot.number()) {
             None => {}
             Some(SlotKey::Attribute(owner, key)) => self.touch(owner).attributes.vacate(&key, slot),
-            Some(SlotKey::Contribution(key)) => match self.contributions.get_mut(&key) {
-                Some(count) if *count > 1 => *count -= 1,
-                Some(_) | None => {
-                    self.contributions.remove(&key);
-                    self.put_shared(&key, None);
+            Some(SlotKey::Contribution(key, elements)) => {
+                elements.into_iter().for_each(|elements| self.remove_part(&key, elements));
+                match self.contributions.get_mut(&key) {
+                    Some(count) if *count > 1 => *count -= 1,
+                    Some(_) | None => {
+                        self.contributions.remove(&key);
+                        self.put_shared(&key, None);
+                    }
                 }
-            },
+            }
+        }
+    }
+
+    fn remove_part(&mut self, key: &Key, elements: Vec<Key>) {
+        self.sets.remove_part(key, elements);
+        // The record with the value of the key may have come before the one of this slot.
+        if self.shared.get(key).or_else(|| self.control.get(key)).is_some_and(ViewValue::is_set) {
+            self.put_shared(key, self.sets.value(key));
         }
     }
 

@@ -18,6 +18,7 @@ mod mirror;
 mod published;
 pub(crate) mod readers;
 pub(crate) mod selection;
+mod sets;
 pub(crate) mod snapshot;
 mod thread;
 pub(crate) mod value;

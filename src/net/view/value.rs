@@ -1,9 +1,11 @@
 //! The value of an attribute or a shared key, as a view shows it.
 
 use core::fmt;
+use core::hash::{Hash, Hasher};
 use core::str::FromStr;
 use std::sync::Arc;
 
+use super::map::{Key, Map};
 use crate::types::Excerpt;
 
 /// The value of an attribute or a shared key in a [`View`](crate::net::View). It is cheap to clone, and compares with
@@ -21,11 +23,26 @@ pub struct ViewValue {
     parts: Option<Arc<Parts>>,
 }
 
-/// The elements of a set or the values of a conflict: sorted, without duplicates.
-#[derive(PartialEq, Eq, Hash)]
+/// The elements of a set or the values of a conflict.
+#[derive(PartialEq)]
 struct Parts {
     is_set: bool,
-    list: Vec<Box<[u8]>>,
+    all: Map<()>,
+}
+
+impl Parts {
+    fn sorted(&self) -> impl Iterator<Item = &[u8]> {
+        self.all.with_prefix(&[]).map(|(part, ())| part)
+    }
+}
+
+impl Eq for Parts {}
+
+impl Hash for Parts {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.is_set.hash(state);
+        self.sorted().for_each(|part| part.hash(state));
+    }
 }
 
 impl ViewValue {
@@ -33,12 +50,19 @@ impl ViewValue {
         Self { bytes: bytes.into(), parts: None }
     }
 
-    /// Makes a set, or else a conflict.
-    pub(super) fn of_parts(is_set: bool, mut list: Vec<Box<[u8]>>) -> Self {
-        list.sort_unstable();
-        list.dedup();
-        let bytes = if is_set { &[][..] } else { list.last().map_or(&[][..], |last| last) }.into();
-        Self { bytes, parts: Some(Arc::new(Parts { is_set, list })) }
+    pub(super) fn of_set(elements: Map<()>) -> Self {
+        Self { bytes: Arc::default(), parts: Some(Arc::new(Parts { is_set: true, all: elements })) }
+    }
+
+    pub(super) fn of_conflict(values: &[Key]) -> Self {
+        let mut all = Map::default();
+        values.iter().for_each(|value| all.put(value, Some(())));
+        let bytes = values.iter().max().cloned().unwrap_or_default();
+        Self { bytes, parts: Some(Arc::new(Parts { is_set: false, all })) }
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        self.parts.as_deref().is_some_and(|parts| parts.is_set)
     }
 
     /// Returns the value as bytes.
@@ -68,7 +92,7 @@ impl ViewValue {
     #[must_use]
     pub fn contains(&self, element: impl AsRef<[u8]>) -> bool {
         let set = self.parts.as_deref().filter(|parts| parts.is_set);
-        set.is_some_and(|set| set.list.binary_search_by(|other| (**other).cmp(element.as_ref())).is_ok())
+        set.is_some_and(|set| set.all.get(element.as_ref()).is_some())
     }
 
     /// Returns the values that members have set concurrently, sorted, or `None` if there is no conflict. There is only
@@ -80,7 +104,7 @@ impl ViewValue {
 
     fn parts(&self, of_set: bool) -> impl Iterator<Item = &[u8]> {
         let parts = self.parts.as_deref().filter(|parts| parts.is_set == of_set);
-        parts.into_iter().flat_map(|parts| &parts.list).map(|part| &**part)
+        parts.into_iter().flat_map(Parts::sorted)
     }
 }
 
@@ -105,7 +129,7 @@ impl PartialEq<&str> for ViewValue {
 /// Prints the value as text, or the elements of a set.
 impl fmt::Display for ViewValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.parts.as_deref().is_some_and(|parts| parts.is_set) {
+        if self.is_set() {
             f.debug_set().entries(self.elements().map(String::from_utf8_lossy)).finish()
         } else {
             fmt::Display::fmt(&String::from_utf8_lossy(&self.bytes), f)
@@ -117,6 +141,6 @@ impl fmt::Debug for ViewValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(parts) = &self.parts else { return fmt::Debug::fmt(&Excerpt(&self.bytes), f) };
         f.write_str(if parts.is_set { "Set" } else { "Conflict" })?;
-        f.debug_set().entries(parts.list.iter().map(|part| Excerpt(part))).finish()
+        f.debug_set().entries(parts.sorted().map(Excerpt)).finish()
     }
 }

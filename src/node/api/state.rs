@@ -129,13 +129,6 @@ impl Node {
         self.states.store.shown(crate::Stamp { owner, life, version })
     }
 
-    /// Returns the entries of a shared key as [`Node::next_state_from`] shows them, with their ages.
-    #[cfg(feature = "net")]
-    pub(crate) fn writes_to_shared<'a>(&'a self, now: Instant, key: &'a [u8]) -> impl Iterator<Item = StateView<'a>> {
-        let slots = self.states.store.contributions(key);
-        slots.filter_map(move |slot| self.states.reader().view_of(&self.cx, &self.members, now, slot))
-    }
-
     /// Returns the contributions of all writers to a shared key, in no particular order. Contributions that do not
     /// count any more are included until they are removed.
     pub fn shared_contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {

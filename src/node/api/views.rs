@@ -4,8 +4,9 @@
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::MemberView;
 use crate::node::Node;
-use crate::state::{AttributeChange, SlotContent, StateView, TappedKeys};
-use crate::types::{Instant, Refusal, Span};
+use crate::state::store::Rules;
+use crate::state::{AttributeChange, SharedContribution, SlotContent, Stamp, StateView, TappedKeys};
+use crate::types::{Instant, MergeRule, Refusal, Span};
 
 impl Node {
     /// Writes ephemeral attributes, whose keys must differ from each other: all of them, or none. With `is_group`, no
@@ -34,7 +35,7 @@ impl Node {
 
     /// Returns the number of slots of the store that have ever been in use. They are the lowest ones.
     pub(crate) fn entry_slots_used(&self) -> u32 {
-        self.states.store.used_slots().size_hint().0 as u32
+        self.states.store.slots_used()
     }
 
     /// Returns the number of slots of the member table that have ever been in use. They are the lowest ones.
@@ -44,12 +45,17 @@ impl Node {
 
     /// Returns the key in a slot of the store, if the program sees it.
     pub(crate) fn state_in(&self, now: Instant, slot: EntrySlot) -> Option<StateView<'_>> {
-        self.states.reader().view_of(&self.cx, &self.members, now, slot)
+        self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, slot)
     }
 
     /// Returns the slots of the store that have changed, after [`Node::mark_changes_in`].
     pub(crate) fn changed_slots(&mut self) -> Option<&mut SlotSet<EntrySlot>> {
         self.states.store.changed.as_deref_mut()
+    }
+
+    /// Returns how often a slot has got a mark of its own since the last call.
+    pub(crate) fn take_mark_count(&mut self) -> u64 {
+        core::mem::take(&mut self.states.store.mark_count)
     }
 
     /// Removes the marks of all contributions to the shared key that has one in `slot`.
@@ -75,6 +81,32 @@ impl Node {
         self.states.store.contributions(key)
     }
 
+    /// Whether all values of a shared key are sets. Its contributions can then be read one by one.
+    pub(crate) fn has_only_sets(&self, key: &[u8]) -> bool {
+        self.states.store.rules_of(key) == Rules::Only(MergeRule::Set)
+    }
+
+    /// Returns the elements that the contribution in a slot gives to a set, or `None` if it is no part of a set.
+    pub(crate) fn elements_in(&self, slot: EntrySlot) -> Option<impl Iterator<Item = &[u8]>> {
+        self.states.reader().part_of_set(slot)
+    }
+
+    /// Returns the stamp of the contribution in a slot, if it has one that [`Node::shared_contributions`] lists.
+    pub(crate) fn contribution_stamp(&self, slot: EntrySlot) -> Option<Stamp> {
+        self.states.reader().listed(slot).then(|| self.states.store.shown_stamp(slot))
+    }
+
+    /// Returns the contribution in a slot, if it is one to this key.
+    pub(crate) fn contribution_in(&self, slot: EntrySlot, key: &[u8]) -> Option<SharedContribution<'_>> {
+        let is_of_key = matches!(self.slot_content(slot), SlotContent::Contribution(other) if other == key);
+        is_of_key.then(|| self.states.reader().shown_contribution(slot))?
+    }
+
+    /// Returns the slots of the parts of a set from which the contribution in `slot` may take elements away.
+    pub(crate) fn dependent_slots(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
+        self.states.store.dependents(slot)
+    }
+
     /// Returns the slots of the member table that hold a member.
     pub(crate) fn member_slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.members.table.slots()
@@ -88,6 +120,11 @@ impl Node {
     /// Returns the last time at which a member had the same fingerprint of the state as this node.
     pub(crate) const fn state_agreed_at(&self) -> Instant {
         self.states.sync.agreed_at()
+    }
+
+    /// Returns the next time at which a key settles or expires.
+    pub(crate) fn next_key_deadline(&self) -> Option<Instant> {
+        self.states.deadlines.first()
     }
 
     /// Returns the time in which an update reaches all members.

@@ -10,6 +10,7 @@ use arrayvec::ArrayVec;
 
 use super::values::{Bits, Held, is_set};
 use super::{SharedOp, SharedWrite};
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
@@ -67,6 +68,12 @@ impl<'a> Reader<'a> {
     /// Like [`Self::elements_in`], for any entry.
     fn elements_left(self, held: Held<'a>) -> impl Iterator<Item = Element<'a>> + 'a {
         self.counted(held).filter(is_set).into_iter().flat_map(move |holder| self.elements_in(holder, true))
+    }
+
+    /// Returns the elements that the entry in a slot gives to its set, or `None` if it has no part in a set.
+    pub(crate) fn part_of_set(self, slot: EntrySlot) -> Option<impl Iterator<Item = &'a [u8]> + 'a> {
+        let holder = self.counted(self.held_at(slot).filter(is_set)?)?;
+        Some(self.elements_in(holder, true).map(|found| found.element))
     }
 
     /// Whether an entry of a set counts, but has no element left.

@@ -235,6 +235,13 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
+        // One part is enough for a set, which may have thousands.
+        let mut parts = self.store.contributions_with(key, |shape| shape.rule.is_some());
+        if self.store.rules_of(key) == Rules::Only(MergeRule::Set)
+            && parts.any(|slot| self.held_at(slot).and_then(|held| self.counted(held)).is_some())
+        {
+            return Some((MergeRule::Set, SharedValue::Set));
+        }
         let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
         let (mut latest_at, mut latest) = (None, SharedValue::Absent);
         // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
@@ -273,7 +280,22 @@ impl<'a> Reader<'a> {
 
     /// Returns all contributions to a shared key in their public form.
     pub(crate) fn shown_contributions(self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.judged(key).map(move |(held, is_superseded)| SharedContribution {
+        self.judged(key).map(move |(held, is_superseded)| self.shown(&held, is_superseded))
+    }
+
+    /// Whether [`Self::shown_contributions`] lists the entry in a slot.
+    pub(crate) fn listed(self, slot: EntrySlot) -> bool {
+        self.held_at(slot).is_some() && !self.estimates.has_lapsed(slot)
+    }
+
+    /// Returns the entry in a slot as [`Self::shown_contributions`] does.
+    pub(crate) fn shown_contribution(self, slot: EntrySlot) -> Option<SharedContribution<'a>> {
+        let held = self.held_at(slot).filter(|held| !self.estimates.has_lapsed(held.slot))?;
+        Some(self.shown(&held, self.is_superseded(&held)))
+    }
+
+    fn shown(self, held: &Held<'a>, is_superseded: bool) -> SharedContribution<'a> {
+        SharedContribution {
             stamp: self.store.shown_stamp(held.slot),
             rule: held.head.rule,
             absent: held.head.absent,
@@ -286,7 +308,7 @@ impl<'a> Reader<'a> {
             } else {
                 held.content
             },
-        })
+        }
     }
 }
 

@@ -26,11 +26,21 @@ impl Store {
         sum
     }
 
-    /// Marks a slot as changed, if a copy follows the store.
+    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store.
     pub fn mark_changed(&mut self, slot: EntrySlot) {
-        if let Some(changed) = &mut self.changed {
+        let Some(mut changed) = self.changed.take() else { return };
+        let mut count = 0;
+        for slot in core::iter::once(slot).chain(self.dependents(slot)) {
+            count += u64::from(!changed.contains(slot));
             changed.insert(slot);
         }
+        self.changed = Some(changed);
+        self.mark_count += count;
+    }
+
+    /// Returns the number of slots that have ever been in use. They are the lowest ones.
+    pub fn slots_used(&self) -> u32 {
+        self.records.entries.len() as u32
     }
 
     /// Marks all slots as changed.

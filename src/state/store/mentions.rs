@@ -81,6 +81,24 @@ impl Store {
             .chain(self.contributions_with(key, move |shape| !shape.is_indexed && mention.fits(shape)))
     }
 
+    /// Returns the entries of a set from which the entry in `slot` may take elements away, some of them repeatedly.
+    pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
+        let is_set = |shape: Shape| shape.rule == Some(MergeRule::Set);
+        let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
+        let of_set = entry.map(|_| self.key_value(slot)).filter(|(key, _)| self.siblings(key, is_set).next().is_some());
+        of_set.into_iter().flat_map(move |(key, value)| {
+            let logs = Contribution::read(value).into_iter().flat_map(|contribution| {
+                let content = (contribution.head.rule == MergeRule::Set).then_some(contribution.content);
+                let removed = content.into_iter().flat_map(Removals::of).map(|dot| dot.log());
+                contribution.named_stamps().map(|stamp| stamp.log()).chain(removed)
+            });
+            // The entries of protocol versions below 4 may have the elements of other logs. They are not indexed.
+            let takers = self.contributions_with(key, move |shape| is_set(shape) && !shape.is_indexed);
+            logs.flat_map(move |log| self.contributions_by(log.owner, key))
+                .chain(takers.filter(move |slot| self.stamp_of(*slot).log().kind() == LogKind::Named))
+        })
+    }
+
     /// Adds an entry of a shared key that has just been stored to the indexes of its key.
     pub(super) fn index_contribution(&mut self, slot: EntrySlot, draft: &Draft<'_>, key_hash: NodeId) {
         let contribution = if draft.nature.removed { None } else { Contribution::read(draft.value) };

@@ -156,6 +156,8 @@ pub struct Store {
     pub tracker: Option<Box<tracking::Tracker>>,
     /// The slots whose entries have changed. `None` unless a copy outside of the node follows the store.
     pub changed: Option<Box<SlotSet<EntrySlot>>>,
+    /// Counts the slots that are added to `changed` one by one.
+    pub mark_count: u64,
     /// The log for which [`Store::plain_sum`] was called last, and its present sum.
     summed: Option<(LogSlot, u64)>,
     /// The log whose sums a [`SumCheck`] is computing, until they change.
@@ -206,6 +208,7 @@ impl Store {
             root: 0,
             tracker: None,
             changed: None,
+            mark_count: 0,
             summed: None,
             checked: None,
             #[cfg(feature = "sim")]

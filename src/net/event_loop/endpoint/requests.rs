@@ -11,12 +11,14 @@ use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::buffers::Buffers;
 use crate::node::Input;
-use crate::types::{Instant, Phase, Refusal};
+use crate::types::{Instant, Phase, Refusal, Span};
 
 /// The highest number of commands that a node carries out in one round of the event loop.
 const COMMANDS_PER_ROUND: usize = 16;
 /// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;
+/// Calls about keys wait while the node is later than this with the expiry of keys.
+const OVERDUE: Span = Span::secs(1);
 
 impl Endpoint {
     /// Carries out commands of the handles, up to [`COMMANDS_PER_ROUND`].
@@ -30,7 +32,9 @@ impl Endpoint {
 
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
     pub(super) fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
-        for _ in 0..STATE_CALLS_PER_ROUND {
+        // After a suspension of the machine, keys expire in steps. None of them must be returned meanwhile.
+        let is_behind = self.node.next_key_deadline().is_some_and(|at| now.since(at) > OVERDUE);
+        for _ in 0..if is_behind { 0 } else { STATE_CALLS_PER_ROUND } {
             let Some(call) = self.state.waiting.pop() else { return };
             self.carry_out(now, &call, buffers);
         }
