@@ -16,8 +16,8 @@
 //! the protocol read them.
 //!
 //! Keys are not divided. The value of a shared key is computed from the entries of all its writers, so each read and
-//! write would have to ask all loops. Nor do keys keep one core busy: the budget of the profile `lan`, 8 MB a second,
-//! lets a node send fewer than 125,000 values of 64 bytes a second, and each takes about a microsecond.
+//! write would have to ask all loops. Nor do keys keep one core busy: the budget of the profile `lan`, 16 MB a second,
+//! lets a node send fewer than 250,000 values of 64 bytes a second, and each takes about a microsecond.
 
 use core::net::SocketAddr;
 use core::sync::atomic::AtomicU64;
