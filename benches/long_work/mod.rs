@@ -2,7 +2,7 @@
 //! `instructions.rs` the instructions of the worst ones, and `tests/state/long_work.rs` the entries that they touch.
 //!
 //! Each history is deterministic, and checks that its work was done.
-#![allow(dead_code, reason = "every program that includes this uses another part of it")]
+#![allow(dead_code, unused_imports, reason = "every program that includes this uses another part of it")]
 
 mod network;
 

@@ -7,6 +7,8 @@ mod histories;
 use histories::{Entries, HISTORIES, UNSET};
 
 const SMALL: u32 = 1_024;
+/// The entries that one step of a job may touch.
+const STEP: u64 = 512;
 
 /// Returns each phase of a history with its longest call and the sum of all its calls.
 fn phases(name: &str, keys: u32) -> Vec<(&'static str, u64, u64)> {
@@ -21,6 +23,8 @@ fn is_bounded(name: &str) {
     let (small, large) = (phases(name, SMALL), phases(name, 10 * SMALL));
     let longest = small.iter().map(|(_, longest, _)| *longest).max().unwrap_or(0);
     assert!(longest > 100, "the calls are counted");
+    // A small store may never fill a datagram, or a step of a job.
+    let longest = longest.max(STEP);
     for ((phase, _, all), (_, large_longest, large_all)) in small.into_iter().zip(large) {
         // An unset names each entry of the set.
         let allowed = if phase == UNSET { 10 * longest } else { 2 * longest };

@@ -138,6 +138,13 @@ impl Fetching {
         }
     }
 
+    /// Notes that the page from `peer` ends its answer, so that the next request follows without a timeout.
+    pub fn note_last_page(&mut self, peer: Option<MemberSlot>) {
+        if let Some(request) = self.request.as_mut().filter(|request| peer == Some(request.supplier)) {
+            request.outstanding = request.outstanding.min(1);
+        }
+    }
+
     /// Doubles the number of datagrams in the next request if at least three quarters of the last answer have arrived,
     /// and halves it if less than half has.
     fn adapt_window(&mut self, requested: u8, outstanding: u8) {

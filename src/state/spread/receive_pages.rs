@@ -179,6 +179,9 @@ impl States {
         if head.upto < whole.upto && !(head.partial && record.owner_is_up) {
             let supplier = sender.slot.unwrap_or(MemberSlot::NONE);
             let _or_next_comparison = self.gaps.add_missing((head.owner, head.life), (head.upto, whole.upto), supplier);
+            if self.gaps.find(head.owner, head.life).is_some_and(|index| self.gaps.last_gap(index) <= whole.upto) {
+                self.fetching.note_last_page(sender.slot);
+            }
         }
         // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
         // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
