@@ -12,6 +12,7 @@ use arrayvec::ArrayVec;
 use super::directions::Directions;
 use super::missing_versions::{Gaps, LOGS_MAX};
 use crate::bounded::{LogSlot, Marks};
+use crate::state::chores::{Chore, Chores};
 use crate::state::store::{EntryStage, LogId, Store};
 use crate::types::{Instant, NodeId, Span};
 use crate::wire::{
@@ -144,6 +145,7 @@ const fn request_matching(theirs: &LogDigest) -> StateWant {
 pub(super) struct OwnLogs<'a> {
     pub store: &'a Store,
     pub gaps: &'a Gaps,
+    pub chores: &'a Chores,
     /// The log of this node's name and present generation.
     pub named: LogId,
     pub now: Instant,
@@ -234,6 +236,10 @@ impl OwnLogs<'_> {
                 response.add_missing(StateWant { owner, life: generation, after: complete }, theirs.complete)
             }
             Ordering::Less => response.send(StateWant { owner, life: generation, after: theirs.complete }),
+            // This node knows what it has too much, and drops it in steps. A new request would make it begin again.
+            Ordering::Equal if self.chores.has(log, Chore::DropOmitted) => {
+                response.send(StateWant { owner, life: generation, after: complete });
+            }
             Ordering::Equal if complete > 0 => {
                 // Both logs are complete up to the same version, but differ. So an entry that only one of them has was
                 // superseded or removed. Exchange the whole log, so that both nodes drop such entries.

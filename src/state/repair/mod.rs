@@ -231,7 +231,7 @@ impl States {
         let mut response =
             ListingResponse::new(Directions::between(cx.params.state_mode, head.mode()), &mut self.log_marks);
         let (named, member_for, settle) = (named_log(cx, members), now.since(self.joined_at), members.settle_time());
-        OwnLogs { store: &self.store, gaps: &self.gaps, named, now, member_for, settle }
+        OwnLogs { store: &self.store, gaps: &self.gaps, chores: &self.chores, named, now, member_for, settle }
             .compare(listing, &mut response);
         let is_checked = !head.is_back() && self.peer_check.peer() == Some(slot);
         if is_checked && self.peer_check.on_listing((head.first(), head.last()), response.lacks_nothing) {

@@ -81,7 +81,9 @@ impl Store {
         self.key_index.alike(writer_hash(shared_hash(key), owner), u32::BITS).filter(move |slot| {
             self.touch(1);
             let entry = self.get(*slot);
-            entry.is_shared()
+            // While an entry is replaced, the index still has its slot.
+            entry.is_held()
+                && entry.is_shared()
                 && self.log(entry.log()).owner == owner
                 && self.key(*slot) == key
                 && !self.is_hidden(entry.log())
