@@ -1,7 +1,7 @@
 //! Copies one shared key out of the node.
 //!
-//! A large set takes several calls. The first lists its slots, and the next ones copy a few contributions each. The last
-//! one copies those that have changed meanwhile, and those from which they take elements away. So the result is the set
+//! A large set takes several calls. The first lists its contributions, and the next ones copy a few contributions each. The last
+//! one copies those that have changed since the first, and those from which they take elements away. So the result is the set
 //! at the time of the last call.
 
 use std::collections::BTreeMap;
@@ -38,9 +38,9 @@ type Parts = BTreeMap<EntrySlot, (Contributed, Vec<Vec<u8>>)>;
 /// Returns the merged value of a shared key, and its contributions.
 pub(super) fn shared(caller: &Caller, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
     let key: Arc<[u8]> = key.into();
-    let (mut earlier, mut is_first) = (Parts::new(), true);
+    let (mut earlier, mut listed, mut is_first) = (Parts::new(), Vec::new(), true);
     loop {
-        let known: Arc<[_]> = earlier.iter().map(|(slot, (held, _))| (*slot, held.stamp)).collect();
+        let known: Arc<[_]> = listed.into_iter().filter(|(slot, _)| earlier.contains_key(slot)).collect();
         let name = Arc::clone(&key);
         let (found, rows) = caller.copy(move |turn, rows| {
             let is_large = || turn.node.contribution_slots(&name).nth(PARTS_PER_CALL).is_some();
@@ -50,17 +50,18 @@ pub(super) fn shared(caller: &Caller, key: &[u8]) -> Result<Option<SharedKey>, C
         if let Some(found) = found {
             return Ok(found.map(|(rule, value)| assemble(rule, value, rows, earlier)));
         }
-        (earlier, is_first) = (copy_parts(caller, &key)?, false);
+        listed = list(caller, &key)?;
+        (earlier, is_first) = (copy_parts(caller, &key, &listed)?, false);
     }
 }
 
 /// Returns the writes to a shared key, in no particular order.
 pub(super) fn writes(caller: &Caller, key: &[u8]) -> Result<Vec<Value>, CommandError> {
     let (key, mut values): (Arc<[u8]>, _) = (key.into(), Vec::new());
-    for some in slots_of(caller, &key)?.chunks(WRITES_PER_CALL) {
+    for some in list(caller, &key)?.chunks(WRITES_PER_CALL) {
         let (key, some): (_, Arc<[_]>) = (Arc::clone(&key), some.into());
         let ((), copies) = caller.copy(move |turn, copies| {
-            let views = some.iter().filter_map(|slot| turn.node.state_in(turn.now, *slot));
+            let views = some.iter().filter_map(|(slot, _)| turn.node.state_in(turn.now, *slot));
             for view in views.filter(|view| view.shared && *view.key == *key) {
                 push_value(copies, &view);
             }
@@ -70,19 +71,22 @@ pub(super) fn writes(caller: &Caller, key: &[u8]) -> Result<Vec<Value>, CommandE
     Ok(values)
 }
 
-fn slots_of(caller: &Caller, key: &Arc<[u8]>) -> Result<Vec<EntrySlot>, CommandError> {
+/// Returns the entries of a shared key, sorted by slot.
+fn list(caller: &Caller, key: &Arc<[u8]>) -> Result<Vec<(EntrySlot, Stamp)>, CommandError> {
     let key = Arc::clone(key);
-    let ((), slots) = caller.copy(move |turn, slots| slots.extend(turn.node.contribution_slots(&key)))?;
-    Ok(slots.into_vec())
+    let ((), listed) = caller.copy(move |turn, listed| listed.extend(turn.node.contribution_stamps(&key)))?;
+    let mut listed = listed.into_vec();
+    listed.sort_unstable();
+    Ok(listed)
 }
 
 /// Copies the contributions to a set in several calls.
-fn copy_parts(caller: &Caller, key: &Arc<[u8]>) -> Result<Parts, CommandError> {
+fn copy_parts(caller: &Caller, key: &Arc<[u8]>, listed: &[(EntrySlot, Stamp)]) -> Result<Parts, CommandError> {
     let mut parts = Parts::new();
-    for some in slots_of(caller, key)?.chunks(PARTS_PER_CALL) {
+    for some in listed.chunks(PARTS_PER_CALL) {
         let (key, some): (_, Arc<[_]>) = (Arc::clone(key), some.into());
         let ((), rows) =
-            caller.copy(move |turn, rows| some.iter().for_each(|slot| copy_part(turn.node, &key, *slot, rows)))?;
+            caller.copy(move |turn, rows| some.iter().for_each(|(slot, _)| copy_part(turn.node, &key, *slot, rows)))?;
         collect(rows, &mut Parts::new(), &mut parts);
     }
     Ok(parts)
@@ -96,15 +100,15 @@ fn copy_key(
     rows: &mut Copies<Row, 1>,
 ) -> Option<(MergeRule, Merged)> {
     let (rule, value) = node.shared(key)?;
-    for slot in node.contribution_slots(key) {
-        let Some(stamp) = node.contribution_stamp(slot) else { continue };
-        if known.binary_search(&(slot, stamp)).is_ok() {
-            rows.push(Row::Unchanged(slot), [&[]]);
-            continue;
-        }
-        copy_part(node, key, slot, rows);
-        if !known.is_empty() {
-            node.dependent_slots(slot).for_each(|slot| copy_part(node, key, slot, rows));
+    if known.is_empty() || !node.has_only_sets(key) {
+        node.contributions_with_slots(key).for_each(|(slot, held)| push_part(node, slot, &held, rows));
+    } else {
+        for (slot, stamp) in node.contribution_stamps(key) {
+            if known.binary_search(&(slot, stamp)).is_ok() {
+                rows.push(Row::Unchanged(slot), [&[]]);
+            } else {
+                core::iter::once(slot).chain(node.dependent_slots(slot)).for_each(|it| copy_part(node, key, it, rows));
+            }
         }
     }
     let merged = match value {
@@ -121,10 +125,13 @@ fn copy_key(
 }
 
 fn copy_part(node: &Node, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row, 1>) {
-    let Some(SharedContribution { stamp, absent, dominated, wall_ms, said, .. }) = node.contribution_in(slot, key)
-    else {
-        return;
-    };
+    if let Some(held) = node.contribution_in(slot, key) {
+        push_part(node, slot, &held, rows);
+    }
+}
+
+fn push_part(node: &Node, slot: EntrySlot, held: &SharedContribution<'_>, rows: &mut Copies<Row, 1>) {
+    let SharedContribution { stamp, absent, dominated, wall_ms, said, .. } = *held;
     rows.push(Row::Contribution(slot, Contributed { stamp, absent, dominated, wall_ms, said: Vec::new() }), [said]);
     for element in node.elements_in(slot).into_iter().flatten() {
         rows.push(Row::Element, [element]);

@@ -91,9 +91,19 @@ impl Node {
         self.states.reader().part_of_set(slot)
     }
 
-    /// Returns the stamp of the contribution in a slot, if it has one that [`Node::shared_contributions`] lists.
-    pub(crate) fn contribution_stamp(&self, slot: EntrySlot) -> Option<Stamp> {
-        self.states.reader().listed(slot).then(|| self.states.store.shown_stamp(slot))
+    /// Returns the entries of a shared key that are in effect, each with a stamp that no other write has.
+    pub(crate) fn contribution_stamps<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (EntrySlot, Stamp)> + 'a {
+        let store = &self.states.store;
+        let in_effect = move |slot: &EntrySlot| !store.is_held_back(*slot) && !store.is_entry_hidden(*slot);
+        store.contributions(key).filter(in_effect).map(|slot| (slot, store.stamp_of(slot)))
+    }
+
+    /// Like [`Node::shared_contributions`], with the slot of each.
+    pub(crate) fn contributions_with_slots<'a>(
+        &'a self,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = (EntrySlot, SharedContribution<'a>)> + 'a {
+        self.states.reader().shown_contributions(key)
     }
 
     /// Returns the contribution in a slot, if it is one to this key.

@@ -278,14 +278,12 @@ impl<'a> Reader<'a> {
         Some((rule, value))
     }
 
-    /// Returns all contributions to a shared key in their public form.
-    pub(crate) fn shown_contributions(self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.judged(key).map(move |(held, is_superseded)| self.shown(&held, is_superseded))
-    }
-
-    /// Whether [`Self::shown_contributions`] lists the entry in a slot.
-    pub(crate) fn listed(self, slot: EntrySlot) -> bool {
-        self.held_at(slot).is_some() && !self.estimates.has_lapsed(slot)
+    /// Returns all contributions to a shared key in their public form, with their slots.
+    pub(crate) fn shown_contributions(
+        self,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = (EntrySlot, SharedContribution<'a>)> + 'a {
+        self.judged(key).map(move |(held, is_superseded)| (held.slot, self.shown(&held, is_superseded)))
     }
 
     /// Returns the entry in a slot as [`Self::shown_contributions`] does.

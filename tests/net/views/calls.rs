@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle, Loop, Options, ViewValue};
+use bruit::net::{CommandError, Handle, Loop, Merged, Options, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Class, Identity, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
@@ -36,6 +36,38 @@ fn a_node_reads_its_own_writes() {
     let reserved = Err(CommandError::Refused(Refusal::ReservedKey));
     assert_eq!([a.set("bruit.x", ""), a.set_attribute("bruit.leaving", "")], [reserved; 2]);
     assert_eq!(a.add("who", 1), Err(CommandError::Refused(Refusal::OtherRule { rule: MergeRule::Set })));
+}
+
+/// The set is always a run of consecutive numbers. A read takes many calls, between which the run moves on.
+#[test]
+fn a_large_set_is_read_as_of_one_moment() {
+    const LEN: usize = 2_000;
+    let network = Network::new();
+    let a = ready(network.builder("a").params(with_keys(4_096)));
+    let element = |nth: usize| format!("{nth:08}");
+    let check = |elements: Vec<&[u8]>| {
+        let first: usize = String::from_utf8_lossy(elements[0]).parse().expect("a number");
+        assert!(matches!(elements.len() - LEN, 0 | 1), "{} elements from {first} on", elements.len());
+        assert!((first..).zip(elements).all(|(nth, found)| element(nth).as_bytes() == found), "from {first} on");
+    };
+    (0..LEN).for_each(|nth| a.insert("run", element(nth)).expect("room"));
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for nth in 0..LEN / 4 {
+                assert_eq!([a.insert("run", element(LEN + nth)), a.discard("run", element(nth))], [Ok(()); 2]);
+            }
+        });
+        let mut goes_on = true;
+        while core::mem::replace(&mut goes_on, !writer.is_finished()) {
+            let read = a.shared(b"run").expect("it runs").expect("it is written");
+            assert!(read.contributions.len() > 16, "the read takes several calls");
+            let Merged::Set(elements) = read.value else { panic!("no set") };
+            check(elements.iter().map(Vec::as_slice).collect());
+            check(a.get("run").expect("it is written").elements().collect());
+        }
+    });
+    a.unset("run").expect("room");
+    assert_eq!(a.get("run"), None);
 }
 
 #[test]
