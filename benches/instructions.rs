@@ -6,21 +6,23 @@
 //! ```text
 //! cargo bench --profile ci -p bruit-benches --features instructions --bench instructions
 //! ```
-//! Measured: a node that knows 1,000 members, in all paths except `decode`. The datagrams are written beforehand.
+//! Measured: a node that knows 1,000 members, in all paths except `decode` and `longest_call`. The datagrams are written beforehand.
 
 #![allow(missing_docs, reason = "the macros of gungraun write public items without a doc")]
 
+mod long_work;
 mod support;
 
 use std::hint::black_box;
 use std::process::Command;
 
 use bruit::wire::{Binding, Kind};
-use bruit::{Class, Counters, Input, Order, Publication, Rng, SharedValue, Span, Topic, Transmit};
+use bruit::{Class, Counters, Input, Node, Order, Publication, Rng, SharedValue, Span, Topic, Transmit};
 use gungraun::{
     Callgrind, EntryPoint, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };
 
+use long_work::{Entries, HISTORIES, History, Meter, UNSET};
 use support::cluster::{Batch, CLAIMS_BESIDE_ACK, CLAIMS_IN_FULL, Cluster, DATAGRAM, RUMORS_IN_FULL};
 use support::read::read;
 use support::state::key_of;
@@ -56,6 +58,11 @@ mod counts {
     pub const READ_COUNTER: u64 = 378_875;
     /// A read of a set to which 500 members have added one element each.
     pub const READ_SET: u64 = 958_421;
+    /// The call that touches the most entries in each history of `long_work`, with the default limits.
+    pub const LONGEST_IN_FOLDS: u64 = 1;
+    pub const LONGEST_IN_ATTRIBUTES: u64 = 1;
+    pub const LONGEST_IN_REMOVALS: u64 = 1;
+    pub const LONGEST_IN_SETS: u64 = 1;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
@@ -352,6 +359,55 @@ fn read_shared(cluster: Box<Cluster>) -> Box<Cluster> {
     cluster
 }
 
+/// The size of the histories of long work.
+const KEYS: u32 = 4_096;
+
+/// Passes one call of a history through [`counted`].
+struct OneCall {
+    calls_before: usize,
+}
+
+impl Meter for OneCall {
+    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
+        let is_it = self.calls_before == 0;
+        self.calls_before = self.calls_before.wrapping_sub(1);
+        if is_it {
+            counted(node, call)
+        } else {
+            call(node)
+        }
+        is_it.into()
+    }
+}
+
+/// In [`longest_call`] only the instructions of this function count.
+#[inline(never)]
+fn counted(node: &mut Node, call: &mut dyn FnMut(&mut Node)) {
+    call(node);
+    black_box(node);
+}
+
+fn near_call(measured: u64) -> LibraryBenchmarkConfig {
+    limited(measured, EntryPoint::Custom("instructions::counted".to_owned()))
+}
+
+/// Plays a history to find the call that touches the most entries, apart from the unset of a set.
+fn busiest(name: &str) -> (History, OneCall) {
+    let (_, history) = HISTORIES.into_iter().find(|(other, _)| *other == name).expect("there is such a history");
+    let calls = history(&mut Entries, KEYS).calls.into_iter().enumerate();
+    let busiest = calls.filter(|(_, call)| call.phase != UNSET).max_by_key(|(_, call)| call.cost);
+    (history, OneCall { calls_before: busiest.expect("there are calls").0 })
+}
+
+#[library_benchmark]
+#[bench::folds(args = ("folds"), setup = busiest, config = near_call(counts::LONGEST_IN_FOLDS))]
+#[bench::attributes(args = ("attributes"), setup = busiest, config = near_call(counts::LONGEST_IN_ATTRIBUTES))]
+#[bench::removals(args = ("removals"), setup = busiest, config = near_call(counts::LONGEST_IN_REMOVALS))]
+#[bench::sets(args = ("sets"), setup = busiest, config = near_call(counts::LONGEST_IN_SETS))]
+fn longest_call((history, mut meter): (History, OneCall)) {
+    assert_eq!(history(&mut meter, KEYS).calls.iter().map(|call| call.cost).sum::<u64>(), 1, "one call is counted");
+}
+
 /// Writes a datagram to decode, and returns it with the values that its checksum covers.
 fn datagram(write: impl FnOnce(&mut Cluster, &mut Rng) -> Batch) -> (Vec<u8>, Binding) {
     let mut cluster = Cluster::quiet(100);
@@ -376,5 +432,8 @@ fn decode((bytes, binding): (Vec<u8>, Binding)) -> (Vec<u8>, usize) {
     (bytes, records)
 }
 
-library_benchmark_group!(name = paths, benchmarks = [answer, publish, receive, send, live, read_shared, decode]);
+library_benchmark_group!(
+    name = paths,
+    benchmarks = [answer, publish, receive, send, live, read_shared, longest_call, decode]
+);
 main!(library_benchmark_groups = paths);
