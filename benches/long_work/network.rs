@@ -125,7 +125,7 @@ impl<'a> Network<'a> {
     /// Lets time pass.
     pub fn run(&mut self, millis: u64) {
         for _ in 0..millis {
-            self.now = self.now + Span::millis(1);
+            self.now += Span::millis(1);
             for (from, to, bytes) in std::mem::take(&mut self.datagrams) {
                 if self.nodes[to].is_some() {
                     self.command(to, "receive", |node, now| node.receive(now, addr_of(from), &bytes));

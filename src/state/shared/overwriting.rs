@@ -198,7 +198,7 @@ impl States {
                         .filter(|held| held.key == write.key && !held.head.retracts)
                         .is_none_or(|held| name(&held, writer));
                     // If not even one entry fits with all its copies, its own stamp has to do.
-                    if !fits && !(is_first && writer.stamp_count() > before) {
+                    if !(fits || is_first && writer.stamp_count() > before) {
                         return !is_first;
                     }
                     rest.remove(slot);

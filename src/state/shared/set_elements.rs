@@ -10,7 +10,6 @@ use arrayvec::ArrayVec;
 
 use super::values::{Bits, Held, is_set};
 use super::{SharedOp, SharedWrite};
-use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
@@ -71,7 +70,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the elements that the entry in a slot gives to its set, or `None` if it has no part in a set.
-    pub(crate) fn part_of_set(self, slot: EntrySlot) -> Option<impl Iterator<Item = &'a [u8]> + 'a> {
+    #[cfg(feature = "net")]
+    pub(crate) fn part_of_set(self, slot: crate::bounded::EntrySlot) -> Option<impl Iterator<Item = &'a [u8]> + 'a> {
         let holder = self.counted(self.held_at(slot).filter(is_set)?)?;
         Some(self.elements_in(holder, true).map(|found| found.element))
     }

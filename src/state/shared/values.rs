@@ -287,6 +287,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the entry in a slot as [`Self::shown_contributions`] does.
+    #[cfg(feature = "net")]
     pub(crate) fn shown_contribution(self, slot: EntrySlot) -> Option<SharedContribution<'a>> {
         let held = self.held_at(slot).filter(|held| !self.estimates.has_lapsed(held.slot))?;
         Some(self.shown(&held, self.is_superseded(&held)))

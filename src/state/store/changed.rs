@@ -39,6 +39,7 @@ impl Store {
     }
 
     /// Returns the number of slots that have ever been in use. They are the lowest ones.
+    #[cfg(feature = "net")]
     pub fn slots_used(&self) -> u32 {
         self.records.entries.len() as u32
     }
