@@ -55,14 +55,14 @@ mod counts {
     /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
     pub const DIGESTS: u64 = 396_085;
     /// A read of a counter to which 500 members have added.
-    pub const READ_COUNTER: u64 = 378_875;
+    pub const READ_COUNTER: u64 = 198_707;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 958_421;
+    pub const READ_SET: u64 = 360_762;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
-    pub const LONGEST_IN_FOLDS: u64 = 1;
-    pub const LONGEST_IN_ATTRIBUTES: u64 = 1;
-    pub const LONGEST_IN_REMOVALS: u64 = 1;
-    pub const LONGEST_IN_SETS: u64 = 1;
+    pub const LONGEST_IN_FOLDS: u64 = 244_404;
+    pub const LONGEST_IN_ATTRIBUTES: u64 = 177_324;
+    pub const LONGEST_IN_REMOVALS: u64 = 295_295;
+    pub const LONGEST_IN_SETS: u64 = 45_390;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.

@@ -59,7 +59,7 @@ impl<S: Slot> SlotSet<S> {
     /// Whether the set is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.words[self.words.len() - 1] == 0
+        self.words.last().is_none_or(|word| *word == 0)
     }
 
     /// Whether the set has a slot.
@@ -133,6 +133,9 @@ impl<S: Slot> SlotSet<S> {
     /// Returns the first slot in the set at or above `from`. Goes up the levels until it finds a bit that is set, then
     /// down to the lowest slot for which this bit stands.
     pub fn first_from(&self, from: S) -> Option<S> {
+        if self.is_empty() {
+            return None;
+        }
         let mut at = from.to_number() as usize;
         for (level, begin) in self.levels.iter().enumerate() {
             let end = self.levels.get(level + 1).copied().unwrap_or(self.words.len());

@@ -242,9 +242,8 @@ impl Table {
         // The index has the size of the limit. If that is far above the need, the used slots are fewer than its cells.
         let share = last.as_u64().saturating_sub(first.as_u64()) >> 32;
         let is_sparse = (share * self.members.len() as u64) >> 32 > u64::from(self.end).max(SPARSE_FROM);
-        let (slots, cells) =
-            if is_sparse { (Some(self.slots()), None) } else { (None, Some(self.index.near(first, last))) };
-        let candidates = slots.into_iter().flatten().chain(cells.into_iter().flatten());
+        let (mut slots, mut cells) = (self.slots(), self.index.near(first, last));
+        let candidates = core::iter::from_fn(move || if is_sparse { slots.next() } else { cells.next() });
         candidates.filter(move |slot| (first..=last).contains(&self.members[slot.index()].id))
     }
 

@@ -41,11 +41,15 @@ fn search(table: &Table, begin: NodeId, wanted: impl Fn(MemberSlot) -> bool, asc
     for _ in 0..u64::MAX / step + 2 {
         let end = if ascending { begin.saturating_add(step) } else { begin.saturating_sub(step) };
         let (first, last) = (NodeId::from_u64(begin.min(end)), NodeId::from_u64(begin.max(end)));
-        let candidates = table.range(first, last).filter(|slot| wanted(*slot));
-        let id = |slot: &MemberSlot| table.get(*slot).id;
-        let found = if ascending { candidates.min_by_key(id) } else { candidates.max_by_key(id) };
-        if found.is_some() {
-            return found;
+        let mut nearest = None;
+        for slot in table.range(first, last) {
+            let distance = table.get(slot).id.as_u64().abs_diff(begin);
+            if nearest.is_none_or(|(least, _)| distance < least) && wanted(slot) {
+                nearest = Some((distance, slot));
+            }
+        }
+        if let Some((_, slot)) = nearest {
+            return Some(slot);
         }
         begin = if ascending { end.wrapping_add(1) } else { end.wrapping_sub(1) };
     }
