@@ -15,7 +15,7 @@ const MAX: u8 = 63;
 ///
 /// ```
 /// use bruit::net::Dscp;
-/// assert_eq!("EF".parse(), Dscp::new(46));
+/// assert_eq!("EF".parse().ok(), Dscp::new(46).ok());
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Dscp(u8);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::reads::{into_values, push_value};
 use crate::bounded::EntrySlot;
-use crate::net::channels::calls::Caller;
+use crate::net::channels::calls::{Caller, Turn};
 use crate::net::channels::copies::Copies;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Contributed, Merged, SharedKey, Value};
@@ -57,18 +57,33 @@ pub(super) fn shared(caller: &Caller, key: &[u8]) -> Result<Option<SharedKey>, C
 
 /// Returns the writes to a shared key, in no particular order.
 pub(super) fn writes(caller: &Caller, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-    let (key, mut values): (Arc<[u8]>, _) = (key.into(), Vec::new());
+    let key: Arc<[u8]> = key.into();
+    let name = Arc::clone(&key);
+    let (is_small, copies) = caller.copy(move |turn, copies| {
+        let is_small = turn.node.contribution_slots(&name).nth(WRITES_PER_CALL).is_none();
+        if is_small {
+            copy_writes(turn, &name, turn.node.contribution_slots(&name), copies);
+        }
+        is_small
+    })?;
+    let mut values: Vec<_> = into_values(copies).collect();
+    if is_small {
+        return Ok(values);
+    }
     for some in list(caller, &key)?.chunks(WRITES_PER_CALL) {
         let (key, some): (_, Arc<[_]>) = (Arc::clone(&key), some.into());
-        let ((), copies) = caller.copy(move |turn, copies| {
-            let views = some.iter().filter_map(|(slot, _)| turn.node.state_in(turn.now, *slot));
-            for view in views.filter(|view| view.shared && *view.key == *key) {
-                push_value(copies, &view);
-            }
-        })?;
+        let ((), copies) =
+            caller.copy(move |turn, copies| copy_writes(turn, &key, some.iter().map(|(slot, _)| *slot), copies))?;
         values.extend(into_values(copies));
     }
     Ok(values)
+}
+
+fn copy_writes(turn: &Turn<'_>, key: &[u8], slots: impl Iterator<Item = EntrySlot>, copies: &mut Copies<Value, 2>) {
+    let views = slots.filter_map(|slot| turn.node.state_in(turn.now, slot));
+    for view in views.filter(|view| view.shared && view.key == key) {
+        push_value(copies, &view);
+    }
 }
 
 /// Returns the entries of a shared key, sorted by slot.
