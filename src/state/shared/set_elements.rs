@@ -171,8 +171,14 @@ impl<'a> Reader<'a> {
     /// Then `from` can be dropped. Otherwise it would have to stay for its removals, the entry that removes its
     /// elements would have to stay too, and so on.
     fn adopt_removals(self, from: &Held<'_>, writer: &mut ElementsWriter<'_>) {
+        // Successive removals are usually of the same entry.
+        let mut last = None;
+        let mut has_any = |held: Held<'_>| {
+            let known = last.filter(|(slot, _)| *slot == held.slot);
+            last.insert(known.unwrap_or_else(|| (held.slot, self.elements_left(held).next().is_some()))).1
+        };
         for dot in Removals::of(from.content) {
-            let has_elements = |held: Held<'_>| has_dot(&held, dot) && self.elements_left(held).next().is_some();
+            let has_elements = |held: Held<'_>| has_dot(&held, dot) && has_any(held);
             if self.holders_of(dot.log(), from.key).any(has_elements) {
                 let _left_out_if_full = writer.add_removal(dot);
             }

@@ -17,6 +17,8 @@ use crate::types::{Instant, Phase, Refusal, Span};
 const COMMANDS_PER_ROUND: usize = 16;
 /// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;
+/// A round that has taken this long begins no further one of these requests.
+const STATE_CALLS_TIME: Span = Span::millis(1);
 /// Calls about keys wait while the node is later than this with the expiry of keys.
 const OVERDUE: Span = Span::secs(1);
 
@@ -37,6 +39,9 @@ impl Endpoint {
         for _ in 0..if is_behind { 0 } else { STATE_CALLS_PER_ROUND } {
             let Some(call) = self.state.waiting.pop() else { return };
             self.carry_out(now, &call, buffers);
+            if self.laps.ended.since(now) > STATE_CALLS_TIME {
+                break;
+            }
         }
         self.pending.work |= !self.state.waiting.is_empty();
     }
