@@ -5,7 +5,7 @@
 //! A survey ends after [`INTERVALS_MAX`] rounds, or by [`Survey::end`]. It does not end when all have confirmed, because
 //! another member may join; [`Coverage`] then only shows it as not running.
 //!
-//! A survey of this node's own write also covers its other logs, and so all its earlier writes. A survey may also ask
+//! A survey of this node's own write also covers its other recent logs, and so its earlier writes. A survey may also ask
 //! whether the writes are on disk. Both need the section `survey_of_logs`, which `disk::stored_surveys` answers.
 
 use super::survey_answers::Answers;
