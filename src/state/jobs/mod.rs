@@ -79,6 +79,9 @@ impl Jobs {
 impl States {
     /// Takes a step of all jobs. `has_majority` is `false` if this node is [stranded](crate::Node::stranded).
     pub(crate) fn on_work_timer(&mut self, cx: &mut Context, members: &Members, has_majority: bool) {
+        if cx.phase() == Phase::Left {
+            return;
+        }
         let (root, whole) = (self.root(), self.jobs.budget.left());
         // Deadlines get half of the budget first, so that neither they nor the other jobs starve.
         let mut budget = Budget::new(whole.div_ceil(2));
@@ -102,7 +105,7 @@ impl States {
     /// end in the call that began them.
     #[inline]
     pub(crate) fn work_ahead(&mut self, cx: &mut Context, members: &Members) {
-        if self.jobs.is_pending {
+        if self.jobs.is_pending && cx.phase() != Phase::Left {
             let mut budget = self.jobs.budget;
             self.continue_visible_jobs(cx, members, &mut budget);
             self.jobs.budget = budget;
