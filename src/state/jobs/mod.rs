@@ -105,7 +105,7 @@ impl States {
     /// end in the call that began them.
     #[inline]
     pub(crate) fn work_ahead(&mut self, cx: &mut Context, members: &Members) {
-        if self.jobs.is_pending && cx.phase() != Phase::Left {
+        if self.jobs.is_pending {
             let mut budget = self.jobs.budget;
             self.continue_visible_jobs(cx, members, &mut budget);
             self.jobs.budget = budget;
@@ -121,5 +121,9 @@ impl States {
         self.continue_install(cx, members, budget);
         self.note_root_change(cx.now(), root);
         self.jobs.arm(cx, self.deadlines.first());
+        // The last snapshot finishes these jobs after the node has left.
+        if cx.phase() == Phase::Left {
+            cx.disarm_all();
+        }
     }
 }
