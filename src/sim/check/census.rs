@@ -70,7 +70,12 @@ pub(super) fn has_small_store(params: &Params) -> bool {
 
 /// Returns whether a node has a small store, and holds as many keys as it has room for.
 pub(super) fn is_store_full(node: &Node) -> bool {
-    has_small_store(node.params()) && node.state_used().0 >= CAPACITY_FACTOR * node.params().limits.state_keys
+    lacks_room_for(node, 1)
+}
+
+/// Returns whether a node has a small store that cannot take this many further entries.
+pub(super) fn lacks_room_for(node: &Node, entries: u32) -> bool {
+    has_small_store(node.params()) && node.state_used().0 + entries > CAPACITY_FACTOR * node.params().limits.state_keys
 }
 
 impl Census {

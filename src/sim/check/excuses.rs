@@ -168,7 +168,7 @@ excuses! {
     /// A member of an older protocol version runs.
     FOLD_WITH_OLDER_MEMBER = "fold_with_older_member" for "room" in "keys.md": "and nothing is folded",
     /// A member holds three times `limits.state_keys`, so that it lacks entries which a fold needs.
-    FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md": "An agent that holds that much takes no more entries, and no fold succeeds",
+    FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md": "No fold succeeds without room for its checkpoint",
     /// The history ends before `down_retention` does.
     FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md": "It waits for a member that has failed less than",
     /// A whole zone has crashed, and the history ends before `zones.down_after` does.

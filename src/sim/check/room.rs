@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::census::is_store_full;
+use super::census::lacks_room_for;
 use super::excuses::{Excuse, Judgements, first_of};
 use super::{Check, Violation, violations};
 use crate::node::Node;
@@ -68,7 +68,7 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     first_of([
         (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
         (Excuse::FOLD_WITH_OLDER_MEMBER, params.newest_protocol < NEWEST_PROTOCOL),
-        (Excuse::FOLD_IN_FULL_STORE, is_store_full(node)),
+        (Excuse::FOLD_IN_FULL_STORE, lacks_room_for(node, checkpoint_len(node))),
         (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX),
     ])
 }
@@ -83,6 +83,16 @@ fn wrong(node: &Node) -> Option<String> {
     let (used, limit) = (node.state_used().0, node.params().limits().state_keys);
     let foldable = if used >= limit { foldable_totals(node) } else { 0 };
     (foldable >= limit / 4).then(|| format!("holds {used} entries, of which a fold would free {foldable}"))
+}
+
+/// Returns the entries of a checkpoint of all logs: one for each counter, maximum and minimum, a manifest and a seal.
+fn checkpoint_len(node: &Node) -> u32 {
+    let views = core::iter::successors(node.next_state_from(Instant::ZERO, 0), |(slot, _)| {
+        node.next_state_from(Instant::ZERO, slot + 1)
+    });
+    let is_total = |rule| matches!(rule, MergeRule::Counter | MergeRule::Max | MergeRule::Min);
+    let keys = views.map(|(_, view)| view.key).filter(|key| node.shared_contributions(key).any(|it| is_total(it.rule)));
+    keys.collect::<BTreeSet<_>>().len() as u32 + 2
 }
 
 /// Returns the number of contributions of departed writers to counters, maximums and minimums, except one for each key.
