@@ -102,6 +102,8 @@ impl Node {
     /// Asks all members whether they hold a write and all earlier writes of the same owner. Replaces the previous
     /// survey. [`Node::coverage`] and [`Node::surveyed`] return the answers.
     ///
+    /// It covers at most 16 logs of the owner. A large set takes more, since about fifty inserts or removals fill a log.
+    ///
     /// # Errors
     /// If this node is no member.
     pub fn survey(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
