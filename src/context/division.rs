@@ -39,8 +39,9 @@ impl Division {
 
     /// Whether this event loop needs a timer.
     pub(crate) const fn needs(&self, timer: Timer) -> bool {
-        use Timer::{Gossip, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails};
-        !self.only_rumors || matches!(timer, Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails)
+        use Timer::{Gossip, HeldRumors, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails};
+        !self.only_rumors
+            || matches!(timer, Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails | HeldRumors)
     }
 
     /// Whether this event loop emits `event`. Only the first loop emits events about members.

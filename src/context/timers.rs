@@ -129,6 +129,8 @@ pub(crate) enum Timer {
     RumorHandover,
     /// Ask members for the ages of the entries whose age rests on a wall clock.
     AgeCheck,
+    /// Deliver more of the rumors that were held back behind a gap.
+    HeldRumors,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -158,7 +160,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover AgeCheck
+    RumorHandover AgeCheck HeldRumors
 }
 
 impl Context {

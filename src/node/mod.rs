@@ -34,7 +34,7 @@ use crate::questions::Questions;
 use crate::rumors::{Order, Publication, Rumors};
 use crate::seal::SealDrops;
 use crate::state::{SharedWrite, Stamp, States, Write};
-use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Refusal, Rng, Topic};
+use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Phase, Refusal, Rng, Topic};
 use snapshots::Snapshots;
 use transmit::recent::RecentReceivers;
 
@@ -229,6 +229,9 @@ impl Node {
         self.set_now(now);
         let result = self.on_input(input);
         self.report_changes();
+        if self.cx.phase() == Phase::Left {
+            self.rumors.continue_releases(&mut self.cx);
+        }
         debug_assert!(self.states.requests.is_empty(), "requests are carried out as soon as they are made");
         result
     }

@@ -17,14 +17,18 @@ impl Node {
             self.on_late_timers();
         }
         self.states.jobs.refill();
-        let mut has_work = false;
+        let (mut has_work, mut has_held_rumors) = (false, false);
         // The bound guarantees termination. Few timers are due again at once, such as `Forget` with more work to do.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
             has_work |= timer == Timer::StateWork;
+            has_held_rumors |= timer == Timer::HeldRumors;
             self.on_timer(due, timer);
         }
         debug_assert!(self.poll_timeout().is_none_or(|next| next > now), "no timer is due at once for ever");
+        if has_held_rumors {
+            self.rumors.continue_releases(&mut self.cx);
+        }
         if has_work {
             let has_majority = self.minority().is_none();
             self.states.on_work_timer(&mut self.cx, &self.members, has_majority);
@@ -69,7 +73,7 @@ impl Node {
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             // The jobs take one step in each tick, after all other timers.
-            Timer::StateWork => {}
+            Timer::StateWork | Timer::HeldRumors => {}
             Timer::AgeCheck => {
                 let is_stranded = self.minority().is_some();
                 self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);

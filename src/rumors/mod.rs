@@ -37,6 +37,7 @@ use crate::context::tenth_at_once;
 use crate::members::zones::repair_lottery::RepairLottery;
 use crate::types::{Class, Instant, RumorId, Span};
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
+use delivery::releases::Releases;
 use delivery::subscriptions::Subscriptions;
 use origins::{ForgottenOrigins, FreshOrigins, Origins};
 use publish::own_history::OwnHistory;
@@ -89,6 +90,7 @@ pub(crate) struct Rumors {
     pub round: u8,
     tails: Tails,
     holes: Holes,
+    releases: Releases,
     /// The number of event loops of each peer that has several.
     pub peer_loops: PeerLoops,
     walks: Walks,
@@ -145,6 +147,7 @@ impl Rumors {
             origins: Origins::new(origins, limits.rumor_window as usize),
             forgotten: ForgottenOrigins::new(origins),
             end_rounds: EndRounds::default(),
+            releases: Releases::default(),
             skipped_at: Instant::EARLIEST,
             evicts_from: Instant::EARLIEST,
             before_join: BeforeJoin::new(origins),

@@ -570,9 +570,12 @@ impl Stage {
             Some(at) if u.ratio(3, 4)? => at,
             Some(_) | None => self.now + Span::nanos(1 << u.int_in_range(0..=40)?),
         };
-        self.input(Input::Tick);
-        let next = self.node.poll_timeout();
-        assert!(next.is_none_or(|at| at > self.now), "a tick at {:?} left {next:?} to be done", self.now);
+        // Long work takes a tick for each step.
+        let is_done = (0..64).any(|_| {
+            self.input(Input::Tick);
+            self.node.poll_timeout().is_none_or(|at| at > self.now)
+        });
+        assert!(is_done, "the ticks at {:?} do not end", self.now);
         Ok(())
     }
 

@@ -1,10 +1,11 @@
 //! Delivers rumors to the program.
 
+pub(super) mod releases;
 pub(crate) mod subscriptions;
 
 use super::Rumors;
-use super::store::NewRumor;
-use crate::bounded::OriginSlot;
+use super::origins::Origins;
+use super::store::{NewRumor, RumorStore};
 use crate::config::RumorStart;
 use crate::context::Context;
 use crate::events::{Event, RumorRef};
@@ -35,8 +36,9 @@ impl Rumors {
         let is_too_early =
             cx.params.rumor_start == RumorStart::Now && self.before_join.is_before_join(cx, entry.published_at);
         let order = if is_too_early { None } else { self.subscriptions.order(entry.topic) };
+        let is_releasing = self.releases.has(origin);
         match order {
-            Some(Order::Origin) if sequence > complete => {
+            Some(Order::Origin) if sequence > complete || is_releasing => {
                 self.store.get_mut(index).held = true;
                 let record = self.origins.get_mut(origin);
                 record.held += 1;
@@ -50,12 +52,15 @@ impl Rumors {
             self.skip_earlier_rumors(cx, origin, sequence);
             self.note_origin_change(cx, members, origin);
         }
-        if sequence < complete && self.origins.get(origin).held > 0 {
+        if (sequence < complete || is_releasing && sequence == complete) && self.origins.get(origin).held > 0 {
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
             self.deliver_held(cx, origin, sequence, complete);
         }
         let record = self.origins.get(origin);
-        debug_assert!(record.held == 0 || record.window.has_gap(), "a held rumor waits for a missing one");
+        debug_assert!(
+            record.held == 0 || record.window.has_gap() || self.releases.has(origin),
+            "a held rumor waits for a missing one"
+        );
     }
 
     /// Returns the [`RumorRef`] for a rumor that has just been stored at `index`.
@@ -65,48 +70,25 @@ impl Rumors {
         RumorRef { id, topic, class, age, hops, len: rumor.payload.len() as u16, index }
     }
 
-    /// Delivers the rumors of an origin in `after + 1..=to` that were held back for in-order delivery.
-    pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: OriginSlot, after: u64, to: u64) {
-        let now = cx.now();
-        // Held rumors all lie within the receive window.
-        let last = to.min(after + u64::from(cx.params.limits.rumor_window));
-        for sequence in after + 1..=last {
-            if self.origins.get(origin).held == 0 {
-                return;
-            }
-            let held = self.store.find(origin, sequence);
-            if let Some(index) = held.filter(|index| self.store.get(*index).held) {
-                let entry = self.store.get_mut(index);
-                entry.held = false;
-                let topic = entry.topic;
-                self.origins.get_mut(origin).held -= 1;
-                // The program may have unsubscribed meanwhile.
-                if self.subscriptions.order(topic).is_some() {
-                    cx.counters.rumors_delivered += 1;
-                    cx.events.release(self.rumor_ref(now, index), &mut cx.counters);
-                }
-            }
-        }
-    }
-
     /// Returns the next of the deliveries that wait in the store.
     pub(crate) fn next_waiting(&self, cx: &mut Context) -> Option<Event> {
         let now = cx.now();
-        cx.events.pop_waiting(|index| self.store.holds(index).then(|| self.rumor_ref(now, index)))
+        cx.events
+            .pop_waiting(|index| self.store.holds(index).then(|| rumor_ref(&self.origins, &self.store, now, index)))
     }
+}
 
-    /// Returns a reference to a retained rumor, with its present age.
-    pub(crate) fn rumor_ref(&self, now: Instant, index: u32) -> RumorRef {
-        let entry = self.store.get(index);
-        let origin = self.origins.get(entry.origin);
-        RumorRef {
-            id: RumorId { origin: origin.id, boot: origin.boot, sequence: entry.sequence },
-            topic: entry.topic,
-            class: entry.class,
-            age: entry.age(now),
-            hops: entry.hops,
-            len: entry.len(),
-            index,
-        }
+/// Returns a reference to a retained rumor, with its present age.
+pub(crate) fn rumor_ref(origins: &Origins, store: &RumorStore, now: Instant, index: u32) -> RumorRef {
+    let entry = store.get(index);
+    let origin = origins.get(entry.origin);
+    RumorRef {
+        id: RumorId { origin: origin.id, boot: origin.boot, sequence: entry.sequence },
+        topic: entry.topic,
+        class: entry.class,
+        age: entry.age(now),
+        hops: entry.hops,
+        len: entry.len(),
+        index,
     }
 }

@@ -64,6 +64,9 @@ impl Rumors {
         let now = cx.now();
         let settle = members.settle_time();
         let record = self.origins.get(origin);
+        if self.releases.has(origin) {
+            return Some(now + cx.params.gossip_interval);
+        }
         debug_assert_eq!(record.held, 0, "no rumor waits for an earlier one if none is missing");
         let settled_at = record.last_arrival + settle;
         if now < settled_at {

@@ -4,6 +4,7 @@ pub(crate) mod own_history;
 pub(super) mod unsent;
 
 use super::Rumors;
+use super::delivery::rumor_ref;
 use super::delivery::subscriptions::Order;
 use super::origins::SequenceWindow;
 use super::store::{NewRumor, Room};
@@ -160,7 +161,7 @@ impl Rumors {
     pub(crate) fn retained(&self, now: Instant, id: RumorId) -> Option<(RumorRef, &[u8])> {
         let origin = self.origins.find(id.origin, id.boot)?;
         let index = self.store.find(origin, id.sequence)?;
-        Some((self.rumor_ref(now, index), self.store.payload(index)))
+        Some((rumor_ref(&self.origins, &self.store, now, index), self.store.payload(index)))
     }
 }
 

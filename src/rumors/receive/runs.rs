@@ -56,7 +56,7 @@ impl Rumors {
         travel_time: Span,
     ) -> bool {
         let (Some(sender), Some(first)) = (sender, rumors.first()) else { return false };
-        if self.starting || !self.has_room_for_run(rumors) {
+        if self.starting || self.releases.is_pending() || !self.has_room_for_run(rumors) {
             return false;
         }
         let conditions = Conditions::new(cx, first.class(), travel_time, self.age_max(cx));

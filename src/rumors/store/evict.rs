@@ -2,6 +2,7 @@
 
 use super::Room;
 use crate::context::Context;
+use crate::events::Event;
 use crate::members::Members;
 use crate::rumors::Rumors;
 
@@ -69,6 +70,15 @@ impl Rumors {
         let (origin, sequence) = (entry.origin, entry.sequence);
         let (record, bits) = self.origins.with_bits(origin);
         record.held -= 1;
+        if sequence <= record.window.complete() {
+            // Nothing before it is missing, but its release has not reached it.
+            cx.counters.rumors_lost += 1;
+            cx.emit(Event::RumorsLost { origin: record.id, boot: record.boot, from: sequence, to: sequence });
+            if record.held == 0 {
+                self.releases.take(origin);
+            }
+            return;
+        }
         record.window.unmark(bits, sequence);
         self.give_up(cx, members, origin, sequence);
     }
