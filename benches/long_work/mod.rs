@@ -18,7 +18,7 @@ pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;
 pub const HISTORIES: [(&str, History); 4] =
     [("folds", folds), ("attributes", attributes), ("removals", removals), ("sets", sets)];
 
-/// The phase whose longest call names each entry of a set.
+/// The phase whose longest call marks each entry of a set.
 pub const UNSET: &str = "the set is unset";
 
 /// Counts the entries that a call touches.

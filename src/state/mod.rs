@@ -56,7 +56,7 @@ pub(crate) use keys::{
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, SlotSet, boxed_slice};
+use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, boxed_slice};
 use crate::config::{Limits, Sends};
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
@@ -85,6 +85,7 @@ use repair::missing_versions::Gaps;
 use repair::serve::Serving;
 use repair::sync::SyncStatus;
 use repair::sync_session::Session;
+use shared::unsets::Unsets;
 use shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use spread::long_entries::Assembly;
 use spread::pending::Gossip;
@@ -96,7 +97,7 @@ use surveys::survey::Survey;
 pub(crate) struct States {
     /// The progress of sending this node's own writes to its bridges: the members that forward them in other zones.
     pub own_writes: OwnWrites,
-    writers: WriterLogs,
+    pub writers: WriterLogs,
     installed: Installed,
     pub folds: Folds,
     pub jobs: Jobs,
@@ -134,9 +135,9 @@ pub(crate) struct States {
     fetching: Fetching,
     /// The requests of other members that this node is answering.
     serving: Serving,
-    /// Scratch bit sets, indexed by log slot and by entry slot.
+    /// A scratch bit set, indexed by log slot.
     log_marks: Marks<LogSlot>,
-    slot_marks: SlotSet<EntrySlot>,
+    pub unsets: Unsets,
     pub survey: Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
@@ -152,7 +153,7 @@ pub(crate) struct States {
 #[derive(Clone, Debug)]
 pub(crate) struct OwnWrites {
     /// The logs with writes that this node has not sent to other zones yet, each with the version before these.
-    pub unsent: ArrayVec<StateWant, { RECENT_LOGS + 1 }>,
+    pub unsent: ArrayVec<StateWant, { RECENT_LOGS + 2 }>,
     /// The earliest time at which this node sends further writes to other zones.
     pub send_at: Instant,
     /// The number of keys that this process has written. A handover covers the writes before it.
@@ -181,7 +182,7 @@ impl States {
             fetching: Fetching::new(),
             serving: Serving::new(),
             log_marks: Marks::new(Store::log_slots(limits)),
-            slot_marks: SlotSet::new(Store::entry_slots(limits)),
+            unsets: Unsets::default(),
             first_copy: FirstCopy::Idle,
             kept: None,
             estimates: Estimates::new(Store::entry_slots(limits), now),
@@ -213,7 +214,6 @@ impl States {
             + CompactTimers::memory_bytes(Store::entry_slots(limits))
             + Gossip::memory_bytes(Store::log_slots(limits))
             + Marks::memory_bytes(Store::log_slots(limits))
-            + SlotSet::memory_bytes(Store::entry_slots(limits))
             + Chores::memory_bytes(Store::log_slots(limits))
             + Garbage::memory_bytes(Store::log_slots(limits))
             + Estimates::memory_bytes(Store::entry_slots(limits))

@@ -2,6 +2,7 @@
 
 mod content;
 mod files;
+mod large_sets;
 mod restarts;
 mod sample;
 mod support;

@@ -26,7 +26,7 @@ fn is_bounded(name: &str) {
     // A small store may never fill a datagram, or a step of a job.
     let longest = longest.max(STEP);
     for ((phase, _, all), (_, large_longest, large_all)) in small.into_iter().zip(large) {
-        // An unset names each entry of the set.
+        // An unset sets one bit for each entry of the set, which counts as a touch.
         let allowed = if phase == UNSET { 10 * longest } else { 2 * longest };
         assert!(
             large_longest <= allowed,

@@ -113,9 +113,9 @@ fn questions_take_their_declared_memory() {
 }
 
 #[test]
-fn members_cost_132_bytes_plus_texts() {
+fn members_cost_140_bytes_plus_texts() {
     // Up to 1,024 members, each also adds 40 bytes to the list of absent processes.
-    for (members, most) in [(1_000, 132.0 + 40.0), (10_000, 132.0), (100_000, 132.0)] {
+    for (members, most) in [(1_000, 140.0 + 40.0), (10_000, 140.0), (100_000, 140.0)] {
         // Compare two tables with the same total room for text: one has half as many slots, but twice the text for each
         // slot. The difference is the cost of the slots.
         // The number of suspicions follows the size in steps, so it is fixed here.
@@ -131,11 +131,11 @@ fn members_cost_132_bytes_plus_texts() {
 
 /// With the default limits, the owners of keys share the room that the default number of keys needs in any case.
 #[test]
-fn members_cost_200_bytes_by_default() {
+fn members_cost_208_bytes_by_default() {
     let (some, more) = (Limits::default(), Limits::for_members(3_000));
     let member = (bytes(&more) - bytes(&some)) as f64 / f64::from(more.members - some.members);
     println!("{member:.1} bytes for a member, with the default limits");
-    assert!(member <= 200.0, "{member:.1} bytes for each member");
+    assert!(member <= 208.0, "{member:.1} bytes for each member");
 }
 
 #[test]
@@ -165,8 +165,8 @@ fn keys_and_owners_cost_little_memory() {
     let key = (bytes(&limits(100_000)) - bytes(&limits(50_000))) as f64 / 50_000.0 - f64::from(TEXT);
     println!("{key:.1} bytes for a key, beside itself and its value of {TEXT} bytes together");
     // The store has three slots of 64 bytes for each permitted key, and room for two more keys with their values. Other
-    // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 190.
-    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 190);
+    // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 206.
+    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 206);
     assert!(key <= most, "{key:.1} bytes for each key");
     let limits = |state_bytes| Limits { state_keys: 1_000, state_bytes, ..Limits::default() };
     let text = (bytes(&limits(1 << 21)) - bytes(&limits(1 << 20))) as f64 / f64::from(1 << 20);
@@ -177,19 +177,20 @@ fn keys_and_owners_cost_little_memory() {
     let limits = |state_owners| Limits { state_owners, ..Limits::default() };
     let owner = (bytes(&limits(20_000)) - bytes(&limits(10_000))) as f64 / 10_000.0;
     println!("{owner:.1} bytes for a life of an owner");
-    // The store has two logs for each permitted owner. Each is in two search trees, and has a list of chores.
-    assert!(owner <= 2.0 * (115.0 + 2.0 * 12.0 + 9.0), "{owner:.1} bytes for each life of an owner");
+    // The store has two logs for each permitted owner. Each is in two search trees, and has a list of chores and a
+    // number for surveys.
+    assert!(owner <= 2.0 * (115.0 + 2.0 * 12.0 + 9.0 + 8.0), "{owner:.1} bytes for each life of an owner");
 }
 
 #[test]
-fn ten_thousand_nodes_fit_17_gib() {
+fn ten_thousand_nodes_fit_18_gib() {
     // The limits suit a simulation: names such as `node-01234`, a short zone, and short queues, because the simulation
     // takes events and datagrams at once. Its experiments ask no questions.
     let limits = Limits { text_bytes: 20, events: 64, outbox: 64, relays: 16, ..members_alone(10_000) };
     let params = params_with(&Config::default(), &limits).without_questions();
     let all = 10_000 * Node::memory_bytes(&params);
     println!("{} bytes for each node", all / 10_000);
-    assert!(all <= 17 << 30, "{all} bytes");
+    assert!(all <= 18 << 30, "{all} bytes");
 }
 
 #[test]

@@ -183,7 +183,7 @@ impl FeedWriter {
     pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) -> bool {
         let marked = node.take_mark_count();
         let request = self.requests.last.load(SeqCst);
-        if request == 0 || node.is_renewing() {
+        if request == 0 || node.is_amid_write() {
             return false;
         }
         if !self.mark_first_slots(node) {

@@ -23,11 +23,9 @@ impl Handle {
     /// `share` of 0.5 means half of the members, and 1 means all. Returns the progress of the writes, after a time-out
     /// too. If [voters](crate::Params::with_voters) are declared, only they count, and at least the declared number.
     ///
-    /// It covers the last 15 logs that this node has written. Only a large set takes more, since about fifty inserts or
-    /// removals fill a log. So wait after every few hundred.
-    ///
     /// Costs one datagram to each member and one back, and the same again every gossip interval for each member that
-    /// does not hold the write yet. Afterwards no member is asked any more. Any number of threads may wait at once.
+    /// does not hold the write yet. Afterwards no member is asked any more. A large set adds one question for about
+    /// 700 inserts or removals that a member has not confirmed before. Any number of threads may wait at once.
     ///
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request. The writes count all

@@ -102,7 +102,7 @@ impl Node {
     /// Asks all members whether they hold a write and all earlier writes of the same owner. Replaces the previous
     /// survey. [`Node::coverage`] and [`Node::surveyed`] return the answers.
     ///
-    /// It covers at most 16 logs of the owner. A large set takes more, since about fifty inserts or removals fill a log.
+    /// A survey of this node's last write covers all its writes, to attributes and to shared keys.
     ///
     /// # Errors
     /// If this node is no member.

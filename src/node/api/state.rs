@@ -119,7 +119,7 @@ impl Node {
     /// Sets the fallback wall time for writes of shared keys that come without one.
     #[cfg(feature = "net")]
     pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
-        self.states.set_wall_clock(wall_ms);
+        self.states.writers.set_wall_clock(wall_ms);
     }
 
     /// Returns the stamp under which the program sees the last write of this node.

@@ -66,9 +66,10 @@ impl Node {
         store.changed = Some(marks);
     }
 
-    /// Whether this node's attributes are being written in a new generation, so that a view would show a part of them.
-    pub(crate) fn is_renewing(&self) -> bool {
-        self.states.chores.is_renewing(&self.states.store, self.cx.me.id)
+    /// Whether a view would show half of a write: this node's attributes are being written in a new generation, or a
+    /// set is being unset.
+    pub(crate) fn is_amid_write(&self) -> bool {
+        self.states.chores.is_renewing(&self.states.store, self.cx.me.id) || self.states.unsets.is_pending()
     }
 
     /// Returns the content of a slot of the store that has been in use.
@@ -94,7 +95,9 @@ impl Node {
     /// Returns the entries of a shared key that are in effect, each with a stamp that no other write has.
     pub(crate) fn contribution_stamps<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (EntrySlot, Stamp)> + 'a {
         let store = &self.states.store;
-        let in_effect = move |slot: &EntrySlot| !store.is_held_back(*slot) && !store.is_entry_hidden(*slot);
+        let in_effect = move |slot: &EntrySlot| {
+            !store.is_held_back(*slot) && !store.is_entry_hidden(*slot) && !store.is_unset(*slot)
+        };
         store.contributions(key).filter(in_effect).map(|slot| (slot, store.stamp_of(slot)))
     }
 

@@ -36,7 +36,7 @@ impl Node {
     ) {
         let has_absent =
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
-        let is_needed = || self.states.ended_era() > 0 || self.states.estimates.has_any() || has_absent();
+        let is_needed = || self.states.writers.ended_era > 0 || self.states.estimates.has_any() || has_absent();
         let has_notes = page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && is_needed();
         write_page(&mut self.cx, &self.members.table, &self.members.suspicions, outgoing, page, has_notes, writer);
         if has_notes {

@@ -6,6 +6,7 @@ use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
 use crate::members::join::targets::TargetKind;
 use crate::node::Node;
 use crate::state::join::peer_check::Scope;
+use crate::state::store::Budget;
 use crate::types::{Instant, Phase, Refusal, Span};
 use crate::wire::SeedStatus;
 
@@ -24,6 +25,7 @@ impl Node {
     /// [`Input::Leave`]: crate::Input::Leave
     pub fn hand_over(&mut self, now: Instant, within: Span) {
         self.set_now(now);
+        self.states.continue_unsets(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
         // A joining node holds only copies of what members hold, and keys that are not durable end with their owners
         // anyway.
         let has_keys = self.cx.phase() == Phase::Joined && self.states.store.has_durable_entries();
@@ -136,6 +138,7 @@ impl Node {
 
     /// Begins to leave the cluster. Unsent rumors get a last gossip round, ahead of the farewell.
     pub(in crate::node) fn on_leave(&mut self) -> Result<(), Refusal> {
+        self.states.continue_unsets(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
         self.send_unsent_rumors();
         self.members.on_leave_command(&mut self.cx)
     }

@@ -119,8 +119,10 @@ impl Node {
                 break false;
             }
             // These jobs report dropped writes. If the snapshot lacked the writes, the reports could be lost with the node.
+            // Nor may it have half of an unset.
             let states = &mut self.states;
-            if writing.step == Step::State && (states.folds.is_installing() || states.store.first_garbage().is_some()) {
+            let is_dropping = states.folds.is_installing() || states.store.first_garbage().is_some();
+            if writing.step == Step::State && (is_dropping || states.unsets.is_pending()) {
                 states.continue_visible_jobs(&mut self.cx, &self.members, &mut states.jobs.step());
                 break false;
             }

@@ -63,7 +63,7 @@ impl Node {
         // If the relay has died, the zone's other relay or anti-entropy delivers the writes.
         bridges.retain(|slot| self.members.zones.is_idle(self.cx.now(), *slot));
         let logs: ArrayVec<Stamp, LAST_LOGS> =
-            self.states.last_writes(&self.cx, &self.members).take(LAST_LOGS).collect();
+            self.states.writers.last_writes(&self.cx, &self.members, &self.states.store).take(LAST_LOGS).collect();
         for Stamp { owner, life: generation, version } in logs {
             self.send_writes(
                 &bridges,

@@ -37,11 +37,6 @@ impl States {
         }
     }
 
-    /// Returns the opening time ([era](LogId::era)) up to which this node has stopped writing its logs.
-    pub(crate) const fn ended_era(&self) -> u32 {
-        self.writers.ended_era
-    }
-
     /// Begins to write the checkpoint, as a hidden draft. No member and no snapshot gets a part of it.
     pub(super) fn begin_checkpoint(&mut self, cx: &mut Context, members: &Members, id: LogId) {
         if !self.store.is_unused(id) {

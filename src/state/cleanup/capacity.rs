@@ -106,6 +106,11 @@ impl Forgetting {
     }
 }
 
+/// Returns a limit with the room that the writers of shared keys may add.
+const fn with_writers(limit: u32) -> usize {
+    limit as usize * WITH_WRITERS_EIGHTHS / 8
+}
+
 impl Reader<'_> {
     /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
     /// takes, so the limits do not apply.
@@ -116,8 +121,16 @@ impl Reader<'_> {
                     new.head.absent
                         || new.supersedes(&held.stamp) && new.content.len() <= held.content.len().max(LEEWAY)
                 };
-                self.counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
+                new.head.retracts || self.first_counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
             })
+    }
+
+    /// Whether the store holds no more than members may write.
+    pub(in crate::state) fn is_within_limits(self, cx: &Context) -> bool {
+        let (limits, used) = (&cx.params.limits, self.store.used_by_writes());
+        used.entries <= with_writers(limits.state_keys)
+            && used.bytes <= with_writers(limits.state_bytes)
+            && self.store.log_count() as usize <= Store::own_logs_max(limits)
     }
 
     /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces,
@@ -126,7 +139,6 @@ impl Reader<'_> {
         let (store, limits, used) = (self.store, &cx.params.limits, self.store.used_by_writes());
         let (freed, bytes) = (stored_len_of(self.store, replaced), draft.text_len());
         let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
-        let with_writers = |limit: u32| limit as usize * WITH_WRITERS_EIGHTHS / 8;
         let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
         let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
         let full = if replaced.is_empty()

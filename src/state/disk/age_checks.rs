@@ -117,7 +117,7 @@ impl States {
             self.estimates.set_lapsed(slot, false);
             if !self.store.get(slot).is_tombstone() {
                 self.emit_changed(cx, slot, false);
-                self.emit_conflict(cx, slot);
+                self.reader().emit_conflict(cx, slot);
             }
         }
         self.settle_or_schedule(cx, members, slot);

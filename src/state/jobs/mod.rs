@@ -12,6 +12,7 @@
 //! | making a [checkpoint](super::checkpoints) | its log appears | it is written as a hidden draft |
 //! | installing one | it counts, and the logs that it replaces are hidden | these are marked before, and removed afterwards |
 //! | the need for a fold, and its digests | the vote | the sums, which are void if their input changes |
+//! | [unsetting](super::shared::unsets) a large set | its entries are marked, and no longer count | retractions list them |
 //! | forgetting tombstones | a few make room for the write | the others follow |
 //!
 //! The deadlines of entries, the reset of the state and the check of the sums change nothing that belongs together.
@@ -115,6 +116,7 @@ impl States {
     /// Continues the jobs whose results the program sees. Each one gets the budget only after those before it have ended.
     pub(crate) fn continue_visible_jobs(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         let root = self.root();
+        self.continue_unsets(cx, members, budget);
         self.resets.step(&mut self.store, (&mut self.chores, &mut self.gossip), cx, budget);
         self.continue_chores(cx, members, budget);
         self.sweep_logs(cx, budget);

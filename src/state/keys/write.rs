@@ -4,12 +4,12 @@ use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
 use crate::state::chores::Chore;
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::replaced_by;
-use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
-use crate::state::{States, named_log};
+use crate::state::store::{Born, Entry, Full, LogKind};
 use crate::types::{Class, Phase, Refusal, Span};
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, StateWant};
 
@@ -166,18 +166,12 @@ impl States {
         let id = self.store.stamp_of(last).log();
         self.on_entry_stored(cx, members, last, None);
         schedule_round_within(cx, Span::ZERO);
-        self.writers.note_write(id);
+        self.writers.note_write(&mut self.store, id);
         let (unsent, want) = (&mut self.own_writes.unsent, StateWant { owner: id.owner, life: id.generation, after });
         if !unsent.iter().any(|other| (other.owner, other.life) == (id.owner, id.generation)) {
             // If the list is full, gossip and comparisons bring the writes to the other zones.
             let _is_listed = unsent.try_push(want);
         }
-    }
-
-    /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
-    pub(crate) fn last_writes(&self, cx: &Context, members: &Members) -> impl Iterator<Item = Stamp> + use<'_> {
-        let logs = core::iter::once(named_log(cx, members)).chain(self.writers.recent.iter().rev().copied());
-        logs.filter_map(|id| Some(id.at(self.store.log(self.store.find_log(id.owner, id.generation)?).complete)))
     }
 
     /// Returns the log of this node's present generation, and adds it if there is none.

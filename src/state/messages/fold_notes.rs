@@ -68,7 +68,7 @@ fn age_ms(now: Instant, at: Instant) -> U32 {
 
 impl RawFoldNotes {
     pub(crate) fn of(states: &States, now: Instant) -> Self {
-        let mut notes = Self { ended_era: states.ended_era().into(), ..Self::new_zeroed() };
+        let mut notes = Self { ended_era: states.writers.ended_era.into(), ..Self::new_zeroed() };
         for (raw, pledge) in notes.pledges.iter_mut().zip(states.folds.pledges()) {
             let cutoff_age_ms = pledge.cutoff.map_or(NO_CUTOFF.into(), |at| age_ms(now, at));
             let proposal = LogId::encode(Some(pledge.proposal));

@@ -143,7 +143,9 @@ impl<'a> Body<'a> for SurveyOfLogs<'a> {
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct Question {
-    pub(crate) nonce: u32,
+    pub(crate) nonce: U32,
+    /// The number up to which the receiver has confirmed the archived logs.
+    pub(crate) after: U64,
 }
 
 impl QueuedExtension for Question {

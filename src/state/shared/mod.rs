@@ -22,6 +22,7 @@ mod copies;
 mod obsolete;
 pub(crate) mod overwriting;
 pub(super) mod set_elements;
+pub(super) mod unsets;
 pub(crate) mod values;
 mod write;
 pub(crate) mod writer_logs;

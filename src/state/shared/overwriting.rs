@@ -4,9 +4,7 @@
 //! If the account's writer has added more concurrently, the unset says which part is removed. If a checkpoint was made
 //! without the unset, the stored unset reveals that.
 
-use super::SharedWrite;
 use super::values::{Held, has_part_upto};
-use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
@@ -35,13 +33,13 @@ pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
 }
 
 /// Whether the clock alone orders a write with this rule and the contribution `held` (last writer wins).
-fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
+pub(super) fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
     rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
 }
 
 /// Lists the entry `held` as overwritten in `writer`, along with the writes that `held` has copied from departed
 /// members. Returns whether there was room.
-fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
+pub(super) fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
     writer.add_target(Target { stamp: held.stamp, total: held.since().map(|_| held.total()) }).is_some()
         && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
 }
@@ -68,7 +66,7 @@ impl Reader<'_> {
         let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
         let mut result = Overwritten { has_all: true, is_whole: true };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
-        if log.kind() == LogKind::Totals && self.counting(key).any(|held| !held.head.absent) {
+        if log.kind() == LogKind::Totals && self.first_counting(key).any(|held| !held.head.absent) {
             name_proposals(proposals, writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
@@ -77,7 +75,7 @@ impl Reader<'_> {
         // An unset of a counter, set, maximum or minimum need not overwrite other unsets.
         let needs_name =
             |held: &Held<'_>| is_other(&held.stamp) && !(held.head.absent && log.kind() == LogKind::Totals);
-        for held in self.counting(key).filter(needs_name) {
+        for held in self.first_counting(key).filter(needs_name) {
             let is_named = may_name(&held) && name(&held, writer);
             result.has_all &= is_named || !may_name(&held);
             result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
@@ -171,46 +169,6 @@ impl Reader<'_> {
 }
 
 impl States {
-    /// Overwrites the entries of a shared key that this node's last write had no room to list. It does so with
-    /// *retractions*: entries without a value of their own.
-    pub(super) fn retract_the_rest(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        write: &SharedWrite<'_>,
-        rule: MergeRule,
-    ) -> Result<(), Refusal> {
-        let is_left = |held: &Held<'_>| {
-            Some(held.stamp.log()) != self.writers.last_contribution
-                && !is_decided_by_clock(rule, held)
-                && (rule.replaces() || !held.head.absent)
-        };
-        let (mut rest, mut written) = (core::mem::take(&mut self.slot_marks), Ok(()));
-        self.reader().counting(write.key).filter(is_left).for_each(|held| rest.insert(held.slot));
-        while written.is_ok() && !rest.is_empty() {
-            written = self.retract(cx, members, (write.key, write.class), |states, writer| {
-                let before = writer.stamp_count();
-                while let Some(slot) = rest.first_from(EntrySlot::FIRST) {
-                    // Making room for the last retraction may have dropped the entry.
-                    let held = states.store.get(slot).is_held().then(|| states.reader().held_at(slot)).flatten();
-                    let is_first = writer.stamp_count() == before;
-                    let fits = held
-                        .filter(|held| held.key == write.key && !held.head.retracts)
-                        .is_none_or(|held| name(&held, writer));
-                    // If not even one entry fits with all its copies, its own stamp has to do.
-                    if !(fits || is_first && writer.stamp_count() > before) {
-                        return !is_first;
-                    }
-                    rest.remove(slot);
-                }
-                true
-            });
-        }
-        rest.clear();
-        self.slot_marks = rest;
-        written
-    }
-
     /// Writes a *retraction* to a new log: an entry that only overwrites other writes. `name` lists these writes, and
     /// returns `false` if none of them fits.
     pub(super) fn retract(

@@ -10,7 +10,6 @@ use arrayvec::ArrayVec;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
-use crate::state::States;
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Mention, Rules, Stamp};
@@ -170,7 +169,10 @@ impl<'a> Reader<'a> {
 
     /// Returns one entry as [`Self::counting`] would, or `None` if it has no part in the value.
     pub(super) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
-        let counts = !held.head.retracts && !self.estimates.has_lapsed(held.slot) && !self.is_superseded(&held);
+        let counts = !held.head.retracts
+            && !self.estimates.has_lapsed(held.slot)
+            && !self.store.is_unset(held.slot)
+            && !self.is_superseded(&held);
         counts.then(|| Held { unset_upto: self.unset_upto(&held), ..held })
     }
 
@@ -199,6 +201,7 @@ impl<'a> Reader<'a> {
             }
             (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
         });
+        let all = all.map(move |(held, is_superseded)| (held, is_superseded || self.store.is_unset(held.slot)));
         all.filter(move |(held, _)| !self.estimates.has_lapsed(held.slot))
     }
 
@@ -232,6 +235,14 @@ impl<'a> Reader<'a> {
     /// Returns the entries of a shared key that no other write has overwritten. The key's value is merged from them.
     pub(in crate::state) fn counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
+    }
+
+    /// Like [`Self::counting`], for a caller that takes only the first few. The parts of a set, which may be thousands,
+    /// are judged one by one.
+    pub(in crate::state) fn first_counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        let is_set = self.store.rules_of(key) == Rules::Only(MergeRule::Set);
+        let parts = is_set.then(|| self.contributions_to(key).filter_map(move |held| self.counted(held)));
+        parts.into_iter().flatten().chain((!is_set).then(|| self.counting(key)).into_iter().flatten())
     }
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
@@ -290,7 +301,7 @@ impl<'a> Reader<'a> {
     #[cfg(feature = "net")]
     pub(crate) fn shown_contribution(self, slot: EntrySlot) -> Option<SharedContribution<'a>> {
         let held = self.held_at(slot).filter(|held| !self.estimates.has_lapsed(held.slot))?;
-        Some(self.shown(&held, self.is_superseded(&held)))
+        Some(self.shown(&held, self.store.is_unset(slot) || self.is_superseded(&held)))
     }
 
     fn shown(self, held: &Held<'a>, is_superseded: bool) -> SharedContribution<'a> {
@@ -311,13 +322,13 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl States {
+impl Reader<'_> {
     /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
-    pub(in crate::state) fn emit_conflict(&mut self, cx: &mut Context, slot: EntrySlot) {
+    pub(in crate::state) fn emit_conflict(self, cx: &mut Context, slot: EntrySlot) {
         let key = self.store.key(slot);
         let merges = !matches!(self.store.rules_of(key), Rules::Several | Rules::Only(MergeRule::Conflict));
         let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
-        if !merges && !is_sum && matches!(self.reader().shared(key), Some((_, SharedValue::Conflict))) {
+        if !merges && !is_sum && matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
             cx.counters.state_conflicts += 1;
             let conflict = self.store.state_ref(slot, false);
             cx.emit(Event::Conflict(conflict));

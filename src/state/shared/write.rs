@@ -33,7 +33,7 @@ impl<'a> Reader<'a> {
             SharedOp::Insert(_) | SharedOp::Remove(_) => MergeRule::Set,
         };
         let wanted = write.rule.unwrap_or(default);
-        let mut rules = core::iter::once_with(|| self.counting(write.key))
+        let mut rules = core::iter::once_with(|| self.first_counting(write.key))
             .flatten()
             .filter(|held| !held.head.absent)
             .map(|held| held.head.rule);

@@ -25,7 +25,7 @@ use crate::state::installed::Installed;
 use crate::state::keys::write::{Room, no_log_refusal};
 use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
-use crate::state::store::{HEADER_KEY, LogId, LogKind, Store};
+use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store};
 use crate::state::{States, named_log};
 use crate::types::{MergeRule, NodeId, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
@@ -35,8 +35,9 @@ const FOLDS_SINCE: u8 = 4;
 /// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
 /// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
-/// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones.
-pub(in crate::state) const RECENT_LOGS: usize = 15;
+/// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones. Earlier
+/// ones are [archived](Store::archive).
+pub(in crate::state) const RECENT_LOGS: usize = 14;
 
 /// The purpose of an open log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,13 +68,15 @@ impl Role {
 
 /// The logs in which this process writes shared keys.
 #[derive(Debug, Default)]
-pub(in crate::state) struct WriterLogs {
+pub(crate) struct WriterLogs {
     /// The log that takes the next writes of each [`Role`].
     open: [Option<LogId>; 3],
     /// The proposals that all unsets in the open log of unsets list, or `None` if none of these lists anything.
     listed_by_unsets: Option<ArrayVec<LogId, PLEDGES_MAX>>,
     /// The logs that were written last, the latest one at the end.
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
+    /// The number of logs that were archived.
+    pub archived: u64,
     /// The log of the last write, or `None` if that was this node's named log.
     pub last: Option<LogId>,
     /// The log of the program's last write to a shared key. The node's own cleanup writes do not count.
@@ -133,7 +136,7 @@ impl WriterLogs {
     }
 
     /// Records a write to a log of this process.
-    pub(in crate::state) fn note_write(&mut self, log: LogId) {
+    pub(in crate::state) fn note_write(&mut self, store: &mut Store, log: LogId) {
         if log.kind() == LogKind::Checkpoint {
             return;
         }
@@ -142,7 +145,8 @@ impl WriterLogs {
             self.recent.retain(|other| *other != log);
             if self.recent.is_full() {
                 let oldest = self.recent.iter().position(|other| !self.is_open(*other));
-                self.recent.remove(oldest.unwrap_or(0));
+                self.archived += 1;
+                store.archive(self.recent.remove(oldest.unwrap_or(0)), self.archived);
             }
             self.recent.push(log);
         }
@@ -201,9 +205,27 @@ impl WriterLogs {
         }
     }
 
-    /// Whether a log is this node's named log, or one of its recent writer logs.
-    pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, log: LogId) -> bool {
-        log == named_log(cx, members) || self.recent.contains(&log)
+    /// Whether a log is this node's named log, or a writer log of this process.
+    pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, store: &Store, log: LogId) -> bool {
+        let writer = store.writer_of(log).map(|writer| (writer.id, writer.boot));
+        log == named_log(cx, members) || self.recent.contains(&log) || writer == Some((cx.me.id, cx.me.boot))
+    }
+
+    /// Returns the stamp of the last write in this node's named log, and then in its recent writer logs, latest first.
+    pub(crate) fn last_writes<'a>(
+        &'a self,
+        cx: &Context,
+        members: &Members,
+        store: &'a Store,
+    ) -> impl Iterator<Item = Stamp> + use<'a> {
+        let logs = core::iter::once(named_log(cx, members)).chain(self.recent.iter().rev().copied());
+        logs.filter_map(|id| Some(id.at(store.log(store.find_log(id.owner, id.generation)?).complete)))
+    }
+
+    /// Sets the wall clock for the logs of this process.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
+        self.host_era = era_at(wall_ms);
     }
 
     /// Whether this node still writes to a log.
@@ -230,12 +252,6 @@ impl Reader<'_> {
 }
 
 impl States {
-    /// Sets the wall clock for the logs of this process.
-    #[cfg(feature = "net")]
-    pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
-        self.writers.host_era = era_at(wall_ms);
-    }
-
     /// Writes an entry to a log of this node, which is added if it is new.
     pub(super) fn write_to_log(
         &mut self,

@@ -65,6 +65,7 @@ impl Store {
             0 if self.records.logs.len() == self.records.logs.capacity() => return None,
             0 => {
                 self.records.logs.push(Log::NONE);
+                self.archived_as.push(0);
                 LogSlot::new(self.records.logs.len() as u32 - 1)
             }
             free => {
@@ -97,6 +98,7 @@ impl Store {
         self.arriving.take_if(|(log, _)| *log == at);
         self.logs_by_id.remove(at);
         self.logs_by_writer.remove(at);
+        self.archived_as[at.index()] = 0;
         self.hidden.forget_log(at);
         self.checked.take_if(|log| *log == at);
         self.records.logs[at.index()] = Log { first: self.free_log, ..Log::NONE };

@@ -139,7 +139,11 @@ pub struct Store {
     used_logs: SlotSet<LogSlot>,
     logs_by_id: Tree<LogSlot>,
     logs_by_writer: Tree<LogSlot>,
+    /// For each slot of a log: the number under which it was [archived](Store::archive), or 0.
+    archived_as: Vec<u64>,
     hidden: Hidden,
+    /// The entries that this node has [unset](crate::state::shared::unsets), and has yet to list in a retraction.
+    pub unset: SlotSet<EntrySlot>,
     /// Finds the slots of logs by the id of their owner.
     owner_index: Index<LogSlot>,
     /// The head of the free list of entry slots: a slot plus one, or 0 if the list is empty.
@@ -183,6 +187,7 @@ impl Store {
             held: SlotSet::new(slots),
             ghosts: SlotSet::new(slots),
             removals: SlotSet::new(slots),
+            unset: SlotSet::new(slots),
             key_index: Index::dense(slots),
             first_siblings: Index::dense(slots),
             mentions: MultiIndex::new(mentions::capacity(limits)),
@@ -190,6 +195,7 @@ impl Store {
             used_logs: SlotSet::new(logs),
             logs_by_id: Tree::new(logs),
             logs_by_writer: Tree::new(logs),
+            archived_as: Vec::with_capacity(logs),
             hidden: Hidden::new(slots, logs),
             owner_index: Index::dense(logs),
             free_entry: 0,
@@ -230,9 +236,9 @@ impl Store {
     pub const fn memory_bytes(limits: &Limits) -> usize {
         let (slots, logs) = (entry_slots(limits), Self::log_slots(limits));
         slots * (size_of::<Entry>() + size_of::<Sibling>())
-            + logs * size_of::<Log>()
+            + logs * (size_of::<Log>() + size_of::<u64>())
             + Arena::<PACE>::memory_bytes(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits))
-            + 3 * SlotSet::memory_bytes(slots)
+            + 4 * SlotSet::memory_bytes(slots)
             + 2 * Index::dense_memory_bytes(slots)
             + MultiIndex::memory_bytes(mentions::capacity(limits))
             + Tree::memory_bytes(order::signposts_for(slots))
@@ -510,7 +516,7 @@ impl Store {
         self.unlink(slot);
         self.unindex_contribution(slot);
         self.count_arriving(slot, usize::saturating_sub);
-        for set in [&mut self.held, &mut self.removals, &mut self.hidden.doomed_entries] {
+        for set in [&mut self.held, &mut self.removals, &mut self.unset, &mut self.hidden.doomed_entries] {
             set.remove(slot);
         }
         self.checked.take_if(|log| *log == entry.log());

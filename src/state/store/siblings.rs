@@ -90,6 +90,34 @@ impl Store {
         })
     }
 
+    /// Adds the visible values of a shared key that `is_seen` accepts to [`Store::unset`]. Returns their number, and
+    /// whether any other is [held back](Store::is_held_back).
+    pub fn mark_unset(&mut self, key: &[u8], is_seen: impl Fn(EntrySlot) -> bool) -> (u32, bool) {
+        let (mut unset, mut count, mut is_any_held_back) = (core::mem::take(&mut self.unset), 0, false);
+        for slot in self.siblings(key, |shape| shape.rule.is_some()).filter(|slot| !self.is_entry_hidden(*slot)) {
+            if self.is_held_back(slot) {
+                is_any_held_back = true;
+            } else if is_seen(slot) {
+                unset.insert(slot);
+                count += 1;
+            }
+        }
+        self.unset = unset;
+        (count, is_any_held_back)
+    }
+
+    /// Whether an entry is in [`Store::unset`].
+    pub fn is_unset(&self, slot: EntrySlot) -> bool {
+        !self.unset.is_empty() && self.unset.contains(slot)
+    }
+
+    /// Removes the entries of a shared key from [`Store::unset`].
+    pub fn unmark_unset(&mut self, key: &[u8]) {
+        let mut unset = core::mem::take(&mut self.unset);
+        self.siblings(key, |_| true).for_each(|slot| unset.remove(slot));
+        self.unset = unset;
+    }
+
     /// Returns the merge rules of the values of a shared key. Entries that are hidden or held back are included.
     pub fn rules_of(&self, key: &[u8]) -> Rules {
         let mut rules = self.lists(shared_hash(key), key).filter_map(|(_, shape)| shape.rule);

@@ -37,29 +37,52 @@ impl Store {
         log.kind().is_of_writer().then(|| self.header_of(log.owner))?
     }
 
-    /// Returns the id and the generation under which the program sees the writes of a writer log.
-    fn shown_writer(&self, log: LogSlot) -> Option<(NodeId, u32)> {
-        self.writer_of(self.log(log).id()).map(|writer| (writer.id, writer.generation))
+    /// Returns the key by which a writer log is sorted: the id of its writer, and its number if it is archived.
+    fn writer_order(&self, log: LogSlot) -> Option<(NodeId, u64)> {
+        self.writer_of(self.log(log).id()).map(|writer| (writer.id, self.archived_as[log.index()]))
     }
 
     /// Sorts a log by its writer, because its header has been stored.
     pub(super) fn note_header(&mut self, log: LogSlot) {
         let mut sorted = core::mem::take(&mut self.logs_by_writer);
         sorted.remove(log);
-        if let writer @ Some(_) = self.shown_writer(log) {
-            sorted.insert(log, |other| self.shown_writer(other) <= writer);
+        if let order @ Some(_) = self.writer_order(log) {
+            sorted.insert(log, |other| self.writer_order(other) <= order);
         }
         self.logs_by_writer = sorted;
     }
 
+    /// Returns the writer logs of a member from a number on, with their numbers. Those that are not archived have 0.
+    fn logs_of_writer(&self, writer: NodeId, first: u64) -> impl Iterator<Item = (u64, LogSlot)> + '_ {
+        let from_first = self.logs_by_writer.iter_from(move |log| self.writer_order(log) < Some((writer, first)));
+        let numbered = from_first.map_while(move |log| {
+            self.touch(1);
+            self.writer_order(log).filter(|(id, _)| *id == writer).map(|(_, number)| (number, log))
+        });
+        numbered.filter(|(_, log)| !self.is_hidden(*log))
+    }
+
+    /// *Archives* a finished log of this process, which no longer counts it among its recent ones. The numbers of
+    /// archived logs begin with 1, and increase.
+    pub fn archive(&mut self, id: LogId, number: u64) {
+        if let Some(log) = self.find_log(id.owner, id.generation) {
+            self.archived_as[log.index()] = number;
+            self.note_header(log);
+        }
+    }
+
+    /// Returns the archived logs with a higher number than `after`, each with its number and its last write. `me` is the
+    /// id of this node.
+    pub fn archived_after(&self, me: NodeId, after: u64) -> impl Iterator<Item = (u64, Stamp)> + '_ {
+        self.logs_of_writer(me, after + 1).map(|(number, log)| (number, self.log(log).id().at(self.log(log).complete)))
+    }
+
     /// Returns the internal ids of the writes to shared keys that the program sees under the id `shown`.
     pub fn writes_shown_as(&self, shown: Stamp) -> impl Iterator<Item = Stamp> + '_ {
-        let wanted = Some((shown.owner, shown.life));
-        let from_first = self.logs_by_writer.iter_from(move |log| self.shown_writer(log) < wanted);
-        let logs =
-            from_first.take_while(move |log| self.shown_writer(*log) == wanted).filter(|log| !self.is_hidden(*log));
+        let logs = self.logs_of_writer(shown.owner, 0).map(|(_, log)| log);
         let slots = logs.filter_map(move |log| self.find_version(log, shown.version.saturating_add(1)));
-        slots.filter(|slot| self.get(*slot).is_shared()).map(|slot| self.stamp_of(slot))
+        let slots = slots.filter(move |slot| self.get(*slot).is_shared() && self.shown_stamp(*slot) == shown);
+        slots.map(|slot| self.stamp_of(slot))
     }
 
     /// Returns the id under which the program sees a write. For a log of shared keys, it has the member's id and

@@ -1,6 +1,7 @@
 //! Finds out which members hold a write. [`Survey`](survey::Survey) has the rules, and this file connects it to the
 //! members, the store and the disk.
 
+mod pages;
 pub(crate) mod survey;
 mod survey_answers;
 
@@ -10,11 +11,15 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::keys::write::check_phase;
 use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, RawLogsSurveyed, Status};
 use crate::state::reader::Reader;
+use crate::state::shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use crate::state::store::{EntryStage, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{NodeId, Phase, Refusal};
 use crate::wire::{Kind, Progress, RawSurvey, RawSurveyed, StateWant, Writer};
+use pages::Archived;
 use survey::{Coverage, Inability, Reply, as_confirmed};
+
+const _: () = assert!(RECENT_LOGS + 2 <= LOGS_MAX, "a question holds a write, the named log and the recent ones");
 
 /// The protocol version from which on members answer a survey of logs.
 const LOGS_VERSION: u8 = 4;
@@ -30,20 +35,24 @@ impl States {
         asks_for_disk: bool,
     ) -> Result<(), Refusal> {
         check_phase(cx)?;
-        // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
-        // it.
-        let mut logs: Logs = self.store.writes_shown_as(write).take(LOGS_MAX / 2).collect();
-        if logs.is_empty() || self.reader().watermark(write.owner, write.life) >= write.version {
-            logs.insert(0, write);
+        let (logs, is_own) = logs_to_survey(self.reader(), &self.writers, cx, members, write);
+        let archived = Archived { writer: cx.me.id, last: self.writers.archived };
+        self.survey.begin(cx.rng.next_u32(), logs, is_own.then_some(archived), asks_for_disk);
+        if is_own && self.unsets.is_pending() {
+            self.survey.postpone();
+            cx.disarm(Timer::Survey);
+        } else {
+            self.on_survey_timer(cx, members);
         }
-        let first = logs[0].log();
-        if self.writers.is_own_log_id(cx, members, first) {
-            let others = self.last_writes(cx, members).filter(|last| last.version > 0 && last.log() != first);
-            logs.extend(others.take(logs.remaining_capacity()));
-        }
-        self.survey.begin(cx.rng.next_u32(), logs, asks_for_disk);
-        self.on_survey_timer(cx, members);
         Ok(())
+    }
+
+    /// Begins the survey that has waited for this node's unsets, if these are complete now.
+    pub(in crate::state) fn resume_survey(&mut self, cx: &mut Context, members: &Members) {
+        let Some(write) = self.survey.postponed().filter(|_| !self.unsets.is_pending()) else { return };
+        if self.on_survey_command(cx, members, write, self.survey.asks_for_disk()).is_err() {
+            self.end_survey(cx);
+        }
     }
 
     /// Ends the survey. The answers can still be read.
@@ -115,8 +124,18 @@ impl States {
     }
 
     /// Takes the answer of a member to this node's survey of logs.
-    pub(crate) fn on_logs_surveyed(&mut self, cx: &mut Context, sender: Sender, raw: &RawLogsSurveyed) {
-        follow_up(cx, &self.store, sender, self.survey.on_answer_of_logs(sender.slot, raw));
+    pub(crate) fn on_logs_surveyed(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        raw: &RawLogsSurveyed,
+    ) {
+        let reply = self.survey.on_answer_of_logs(&self.store, sender.slot, raw);
+        if let (Reply::PageHeld, Some(slot)) = (reply, sender.slot) {
+            self.survey.ask_on(slot, |question| cx.try_push(members.table.outgoing(slot, question)));
+        }
+        follow_up(cx, &self.store, sender, reply);
     }
 
     /// Returns the members that cannot confirm the last survey about their disks.
@@ -151,6 +170,30 @@ impl States {
     ) -> impl Iterator<Item = (NodeId, Option<Progress>)> + 'a {
         surveyed_slots(members).map(|slot| (members.table.get(slot).id, self.survey.answer_of(slot)))
     }
+}
+
+/// Returns the logs for the last question of a survey, and whether the write is this node's own.
+fn logs_to_survey(
+    keys: Reader<'_>,
+    writers: &WriterLogs,
+    cx: &Context,
+    members: &Members,
+    write: Stamp,
+) -> (Logs, bool) {
+    // The program identifies a write by the member's id, but logs of shared keys have ids of their own. Translate
+    // it.
+    let is_held = keys.watermark(write.owner, write.life) >= write.version;
+    let mut shown = keys.store.writes_shown_as(write);
+    let first = if is_held { write } else { shown.next().unwrap_or(write) };
+    let (mut logs, is_own) = (Logs::from_iter([first]), writers.is_own_log_id(cx, members, keys.store, first.log()));
+    if is_own {
+        logs.extend(
+            writers.last_writes(cx, members, keys.store).filter(|last| last.version > 0 && last.log() != first.log()),
+        );
+    } else {
+        logs.extend(shown.take(LOGS_MAX - 1));
+    }
+    (logs, is_own)
 }
 
 /// Whether this node holds all these writes.

@@ -5,16 +5,18 @@
 //! A survey ends after [`INTERVALS_MAX`] rounds, or by [`Survey::end`]. It does not end when all have confirmed, because
 //! another member may join; [`Coverage`] then only shows it as not running.
 //!
-//! A survey of this node's own write also covers its other recent logs, and so its earlier writes. A survey may also ask
-//! whether the writes are on disk. Both need the section `survey_of_logs`, which `disk::stored_surveys` answers.
+//! A survey of this node's own write also covers its other logs, and so all its earlier writes, in [pages](super::pages)
+//! if they are many. A survey may also ask whether the writes are on disk. Both need the section `survey_of_logs`, which
+//! `disk::stored_surveys` answers.
 
+use super::pages::{Archived, Confirmed, Page};
 use super::survey_answers::Answers;
 use crate::bounded::MemberSlot;
 use crate::context::Message;
 use crate::state::disk::Ticket;
 use crate::state::disk::kept::Kept;
 use crate::state::messages::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
-use crate::state::store::Stamp;
+use crate::state::store::{Stamp, Store};
 use crate::types::{NodeId, Span};
 use crate::wire::{Progress, RawSurvey, Writer};
 
@@ -50,6 +52,8 @@ pub(crate) struct Survey {
     /// The logs that the members should hold. The first one is that of the request.
     logs: Logs,
     answers: Answers,
+    /// Unlike the answers, this outlasts a survey.
+    confirmed: Confirmed,
 }
 
 /// A question to all members: up to which version do they hold the writes of one generation of an owner?
@@ -58,6 +62,8 @@ struct SurveyRequest {
     nonce: u32,
     /// The last one of the writes that members should hold.
     write: Stamp,
+    /// The earlier logs that members should hold too, if the write is this node's own.
+    archived: Option<Archived>,
     /// Whether a member confirms only when it has the writes on disk.
     asks_for_disk: bool,
     /// The snapshot that will put the writes on this node's own disk. `None` until it has received them.
@@ -70,6 +76,8 @@ struct SurveyRequest {
     sent: u64,
     /// Whether members are still asked.
     is_running: bool,
+    /// Whether the survey waits for writes that this node has yet to make. Until then, nobody holds them.
+    is_postponed: bool,
 }
 
 /// The progress of a survey.
@@ -104,8 +112,16 @@ pub(super) enum Reply {
     Late,
     /// Nothing has to be done.
     Noted,
+    /// The member has confirmed a page, and can be asked the next question.
+    PageHeld,
     /// The member lacks `write`. `complete` is its watermark of that log, and `root` the fingerprint of its state.
     Lacks { write: Stamp, complete: u64, root: u64 },
+}
+
+impl SurveyRequest {
+    fn page_after(&self, store: &Store, after: u64) -> Option<Page> {
+        self.archived.filter(|archived| after < archived.last)?.page(store, (self.nonce, self.write), after)
+    }
 }
 
 impl Reply {
@@ -116,28 +132,42 @@ impl Reply {
 
 impl Survey {
     pub fn new(members: usize) -> Self {
-        Self { request: None, logs: Logs::new(), answers: Answers::new(members) }
+        Self { request: None, logs: Logs::new(), answers: Answers::new(members), confirmed: Confirmed::new(members) }
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
-        Answers::memory_bytes(members)
+        Answers::memory_bytes(members) + Confirmed::memory_bytes(members)
     }
 
     /// Begins a survey about at least one log, in place of the previous survey.
-    pub(super) fn begin(&mut self, nonce: u32, logs: Logs, asks_for_disk: bool) {
+    pub(super) fn begin(&mut self, nonce: u32, logs: Logs, archived: Option<Archived>, asks_for_disk: bool) {
         let (write, next_slot) = (logs[0], MemberSlot::FIRST);
         self.logs = logs;
         self.answers.begin(write.version);
         self.request = Some(SurveyRequest {
             nonce,
             write,
+            archived,
             asks_for_disk,
             own_ticket: None,
             next_slot,
             intervals: 0,
             sent: 0,
             is_running: true,
+            is_postponed: false,
         });
+    }
+
+    /// Lets the survey wait until it is begun again.
+    pub(super) const fn postpone(&mut self) {
+        if let Some(request) = &mut self.request {
+            request.is_postponed = true;
+        }
+    }
+
+    /// Returns the write of a survey that waits, and has not been ended.
+    pub(super) fn postponed(&self) -> Option<Stamp> {
+        self.request.filter(|request| request.is_postponed && request.is_running).map(|request| request.write)
     }
 
     /// Stops asking members. Their answers still count, and can be read.
@@ -215,15 +245,25 @@ impl Survey {
         request.is_running
     }
 
+    /// Asks a member that has confirmed a page, without waiting for the next round.
+    pub(super) fn ask_on(&mut self, slot: MemberSlot, send: impl FnOnce(Message) -> bool) {
+        let question = self.question_for(slot, true);
+        if let (Some(request @ SurveyRequest { is_running: true, .. }), Some(question)) = (&mut self.request, question)
+        {
+            request.sent += u64::from(send(question));
+        }
+    }
+
     /// Returns the question for a member, or `None` if it has confirmed, or is known to be unable to store the writes.
     fn question_for(&self, slot: MemberSlot, knows_logs: bool) -> Option<Message> {
-        let SurveyRequest { nonce, asks_for_disk, .. } = self.request?;
+        let (SurveyRequest { nonce, asks_for_disk, archived, .. }, after) = (self.request?, self.confirmed.get(slot));
+        let of_logs = || Question { nonce: nonce.into(), after: after.into() }.into();
         if self.has_confirmed(slot) {
             None
         } else if asks_for_disk {
-            (knows_logs && self.answers.mark(slot) != NO_FOLDER).then(|| Question { nonce }.into())
-        } else if knows_logs && self.logs.len() > 1 {
-            Some(Question { nonce }.into())
+            (knows_logs && self.answers.mark(slot) != NO_FOLDER).then(of_logs)
+        } else if knows_logs && (self.logs.len() > 1 || archived.is_some_and(|archived| after < archived.last)) {
+            Some(of_logs())
         } else {
             Some(Message::Survey { nonce })
         }
@@ -239,12 +279,15 @@ impl Survey {
         self.request_with(nonce).map(|request| RawSurvey::new(nonce, request.write.owner, request.write.life))
     }
 
-    /// Writes the question about all logs, unless another survey has begun.
-    pub fn write_question_of_logs(&self, nonce: u32, writer: &mut Writer<'_>) {
-        if let Some(request) = self.request_with(nonce) {
-            let written = SurveyOfLogs::write(writer, nonce, request.asks_for_disk, &self.logs);
-            debug_assert!(written, "the datagram is still empty");
-        }
+    /// Writes the next page, or else the question about the recent logs, unless another survey has begun. Only that last
+    /// question asks for the disk, since a snapshot has all that the member holds.
+    pub fn write_question_of_logs(&self, store: &Store, question: Question, writer: &mut Writer<'_>) {
+        let Some(request) = self.request_with(question.nonce.get()) else { return };
+        let written = match request.page_after(store, question.after.get()) {
+            Some(page) => SurveyOfLogs::write(writer, page.nonce, false, &page.logs),
+            None => SurveyOfLogs::write(writer, request.nonce, request.asks_for_disk, &self.logs),
+        };
+        debug_assert!(written, "the datagram is still empty");
     }
 
     /// Records a member's answer to the question about the first log.
@@ -257,26 +300,39 @@ impl Survey {
         }
     }
 
-    /// Records a member's answer to the question about all logs.
-    pub(super) fn on_answer_of_logs(&mut self, from: Option<MemberSlot>, raw: &RawLogsSurveyed) -> Reply {
-        let (request, theirs) = (self.request_with(raw.surveyed().nonce()), raw.surveyed().get());
-        let (Some(request), Some(slot), Some(status)) = (request, from, raw.status()) else { return Reply::Late };
+    /// Records a member's answer to a page, or to the question about the recent logs.
+    pub(super) fn on_answer_of_logs(
+        &mut self,
+        store: &Store,
+        from: Option<MemberSlot>,
+        raw: &RawLogsSurveyed,
+    ) -> Reply {
+        let (Some(request), Some(slot), Some(status)) = (self.request, from, raw.status()) else { return Reply::Late };
+        let (page, theirs) = (request.page_after(store, self.confirmed.get(slot)), raw.surveyed().get());
+        if raw.surveyed().nonce() != page.as_ref().map_or(request.nonce, |page| page.nonce) {
+            return Reply::Late;
+        }
         // The confirmation of a snapshot may overtake the first answer.
         if self.has_confirmed(slot) {
             return Reply::Noted;
         }
-        if !self.answers.set(slot, &as_confirmed(theirs, request.write.version, status)) {
+        let of_all = if page.is_some() { Status::Lacks } else { status };
+        if !self.answers.set(slot, &as_confirmed(theirs, request.write.version, of_all)) {
             return Reply::Late;
         }
-        let mark = match status {
+        let mark = match of_all {
             Status::Confirmed => return Reply::Noted,
             Status::Lacks | Status::Storing => UNCONFIRMED,
             Status::NoFolder => NO_FOLDER,
             Status::DiskFails => DISK_FAILS,
         };
         self.answers.set_mark(slot, mark);
+        if let (Some(page), Status::Confirmed) = (&page, status) {
+            self.confirmed.set(slot, page.last);
+            return Reply::PageHeld;
+        }
         let (index, complete) = raw.lacking();
-        match self.logs.get(usize::from(index)) {
+        match page.as_ref().map_or(&self.logs, |page| &page.logs).get(usize::from(index)) {
             Some(write) if status == Status::Lacks => Reply::about(*write, complete, theirs.state),
             Some(_) | None => Reply::Noted,
         }
@@ -286,6 +342,7 @@ impl Survey {
     /// has lost everything that it held. Or it may be another member than the one that had the slot before.
     pub fn forget_answer(&mut self, slot: MemberSlot) {
         self.answers.remove(slot);
+        self.confirmed.forget(slot);
     }
 
     /// Returns the answer of a member.
@@ -312,7 +369,8 @@ impl Survey {
     /// Returns the status with which this node would answer its own survey. `kept` is `None` without a data folder.
     pub(super) fn own_status(&self, holds_logs: bool, kept: Option<&Kept>) -> Status {
         if !self.asks_for_disk() {
-            return if holds_logs { Status::Confirmed } else { Status::Lacks };
+            let is_postponed = self.request.is_some_and(|request| request.is_postponed);
+            return if holds_logs && !is_postponed { Status::Confirmed } else { Status::Lacks };
         }
         let ticket = self.request.and_then(|request| request.own_ticket);
         kept.map_or(Status::NoFolder, |kept| ticket.map_or(Status::Lacks, |ticket| kept.status_of(ticket)))
@@ -336,7 +394,7 @@ mod tests {
     /// Returns a survey that has asked one member.
     fn begun(asks_for_disk: bool) -> Survey {
         let mut survey = Survey::new(300);
-        survey.begin(NONCE, Logs::from_iter([WRITE]), asks_for_disk);
+        survey.begin(NONCE, Logs::from_iter([WRITE]), None, asks_for_disk);
         assert!(survey.ask_round(1, |_| Some(true), |_, _| true));
         survey
     }
@@ -375,7 +433,8 @@ mod tests {
         for (answers, is_asked, reason) in cases {
             let mut survey = begun(true);
             for status in answers {
-                survey.on_answer_of_logs(Some(PEER), &RawLogsSurveyed::new(NONCE, &holding(7), *status, (0, 0)));
+                let answer = RawLogsSurveyed::new(NONCE, &holding(7), *status, (0, 0));
+                survey.on_answer_of_logs(&Store::new(&crate::Limits::default()), Some(PEER), &answer);
             }
             assert_eq!(survey.question_for(PEER, true).is_some(), is_asked, "{reason}");
         }
