@@ -119,7 +119,8 @@ impl Unset {
             if !(fits || is_first && writer.stamp_count() > before) {
                 return !is_first;
             }
-            budget.spend(Budget::CHANGE);
+            // Each name is stored and indexed, so one full retraction takes a step.
+            budget.spend(2 * Budget::CHANGE);
             named.push(slot);
             self.next = slot.next();
         }
