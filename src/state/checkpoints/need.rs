@@ -193,7 +193,7 @@ impl Check {
     }
 
     /// Counts for each log the entries that a compaction would free. Leaves out what a running writer has added to a
-    /// counter, set, maximum or minimum, since the writer would write that again. Returns `Some` after the last log.
+    /// counter, maximum or minimum, since the writer would write that again. Returns `Some` after the last log.
     fn count_gains(
         &mut self,
         keys: Reader<'_>,
@@ -209,8 +209,8 @@ impl Check {
                     let (kind, is_finished) = (store.log(log).id().kind(), is_finished(log));
                     // The header of a finished log goes too, unless the log turns out to have values.
                     gains[log.index()] = u32::from(is_finished && kind.is_of_writer());
-                    self.stage = Stage::Gains { is_finished, may_be_empty: kind == LogKind::Values };
-                    if kind != LogKind::Checkpoint && (kind != LogKind::Values || is_finished) {
+                    self.stage = Stage::Gains { is_finished, may_be_empty: is_finished && kind == LogKind::Values };
+                    if kind != LogKind::Checkpoint {
                         self.tour.enter(store, log, 0);
                     }
                 }
@@ -233,8 +233,8 @@ fn is_freed(keys: Reader<'_>, held: Held<'_>, is_finished: bool, budget: &mut Bu
     match log.kind() {
         LogKind::Totals => is_finished || held.head.absent,
         LogKind::Named if is_total(&held) => true,
-        // A writer's entry for a set can be freed if it has no element left.
-        _ if is_finished && is_set(&held) && !keys.installed.closes(log) => {
+        // An entry of a set can be freed if it has no element left. A running writer leaves many, as it fills its logs.
+        _ if (is_finished || log.kind() == LogKind::Values) && is_set(&held) && !keys.installed.closes(log) => {
             budget.spend_on(keys.store, held.slot);
             keys.is_empty_part(held)
         }
