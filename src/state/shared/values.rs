@@ -187,10 +187,10 @@ impl<'a> Reader<'a> {
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
     /// [is superseded](Self::is_superseded).
     fn judged(self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
-        let has_stamps = self.with_stamps(key).next().is_some();
+        let all_count = self.with_stamps(key).next().is_none() && self.store.unset.is_empty();
         let (mut named, mut partly_unset) = (BatchBits::NONE, BatchBits::NONE);
         let all = self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
-            if !has_stamps {
+            if all_count {
                 return (held, false);
             }
             if nth % BATCH == 0 {
@@ -199,9 +199,8 @@ impl<'a> Reader<'a> {
             if partly_unset.get(nth) {
                 held.unset_upto = self.unset_upto(&held);
             }
-            (held, named.get(nth) || self.has_only_outdated_copies(&held, |_| true))
+            (held, named.get(nth) || self.store.is_unset(held.slot) || self.has_only_outdated_copies(&held, |_| true))
         });
-        let all = all.map(move |(held, is_superseded)| (held, is_superseded || self.store.is_unset(held.slot)));
         all.filter(move |(held, _)| !self.estimates.has_lapsed(held.slot))
     }
 
