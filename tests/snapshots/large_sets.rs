@@ -132,3 +132,29 @@ fn neither_a_snapshot_nor_a_departure_has_half_of_an_unset() {
         }
     }
 }
+
+/// Two entries have the same removal, and a fold finds that one of them is enough. All members must keep the same one,
+/// whatever the order of their slots, which restarts and earlier folds mix up.
+#[test]
+fn folds_bring_no_removed_element_back() {
+    let limits = Limits { state_keys: 512, state_bytes: 512 << 10, ..Limits::default() };
+    let mut net = Net::new((0..3).map(|host| Setup::of(host).with_limits(&limits))).started();
+    let (mut rng, mut kept) = (Rng::from_seed(4), BTreeSet::new());
+    for round in 0..24 {
+        let absent = 1 + rng.below(2) as usize;
+        net.crash(absent);
+        for batch in 0..3 {
+            let all: Vec<_> = (0..300 + rng.below(100)).map(|nth| format!("{round}-{batch}-{nth}")).collect();
+            let inserts = all.iter().map(|element| SharedOp::Insert(element.as_bytes()));
+            for op in inserts.chain(all[2..].iter().map(|element| SharedOp::Remove(element.as_bytes()))) {
+                net.write_shared(0, shared("set", MergeRule::Set, op));
+            }
+            kept.extend(all[..2].iter().map(|element| element.clone().into_bytes()));
+        }
+        net.run_for(Span::secs(2));
+        net.start(absent);
+        net.run_for(Span::secs(12));
+        (0..3).for_each(|host| assert!(elements(net.node(host), "set") == kept, "round {round}"));
+    }
+    assert!(net.node(0).folding().checkpoints >= 10, "the writer runs all the time, and is never refused");
+}

@@ -243,11 +243,20 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether an entry has a removal that is needed after the doomed entries have gone, and that no other one repeats.
+    ///
+    /// Only a later log counts as a repetition. Otherwise one member could drop this entry and another one the other, and
+    /// both drops would travel to all.
     pub(in crate::state) fn has_needed_removals(self, cx: &Context, members: &Members, held: &Held<'a>) -> bool {
         let stays = |other: &Held<'_>| !self.store.is_doomed(other.slot);
+        let rank = |held: &Held<'_>| (held.stamp.log().era(), held.stamp.log());
         Removals::of(held.content).any(|dot| {
             let repeats = |other: Held<'_>| {
-                is_set(&other) && stays(&other) && removes(&other, dot.owner, dot) && !self.is_superseded(&other)
+                is_set(&other)
+                    && stays(&other)
+                    && rank(&other) > rank(held)
+                    && self.is_at_all_members(cx, other.slot)
+                    && removes(&other, dot.owner, dot)
+                    && !self.is_superseded(&other)
             };
             self.needs_removal(cx, members, held.key, dot, stays)
                 && !self.mentioning(held.key, Mention::Removal(dot.log())).any(repeats)
