@@ -1,8 +1,14 @@
-//! A gossip engine for bare UDP that allocates nothing after start: cluster membership, failure detection, messages to
-//! all members and replicated state.
+//! A gossip engine for UDP: cluster membership, failure detection, messages to all members and replicated keys. It
+//! needs no server, and the engine allocates nothing after its start.
 //!
-//! This program joins a cluster, and prints everything that happens there. With the feature `net`, which is on by
-//! default, bruit brings the socket and the thread:
+//! | begin with | it |
+//! |---|---|
+//! | [`Builder`](net::Builder) | starts a node, with its socket and its thread |
+//! | [`Handle`](net::Handle) | controls the running node: writes keys, publishes messages, asks other members |
+//! | [`View`](net::View) | is one consistent picture of the members, their attributes and the shared keys |
+//! | [the guide] | teaches all this with one program, step by step |
+//!
+//! This program joins a cluster, tells the others where it serves, and follows who else does:
 //!
 //! ```no_run
 //! # #[cfg(feature = "net")]
@@ -10,8 +16,10 @@
 //! use bruit::net::Builder;
 //!
 //! let node = Builder::new("web-1")?.bind("10.0.0.7:4100".parse()?).seed("10.0.0.1:4100".parse()?).start()?;
-//! for incoming in node.incoming() {
-//!     println!("{incoming}"); // members that come and go, messages, changes of shared keys
+//! node.set_attribute("http", "10.0.0.7:8080")?;
+//! for view in node.views() {
+//!     let servers: Vec<_> = view.members().iter().filter_map(|member| member.attribute("http")).collect();
+//!     println!("{servers:?}");
 //! }
 //! # Ok(())
 //! # }
@@ -19,8 +27,11 @@
 //! # fn main() {}
 //! ```
 //!
-//! The handle also publishes messages, writes keys and lists the members: see `net::Handle`. **Begin with
-//! `docs/guide.md`**, which teaches all this. For programs on tokio, there is the crate `bruit-tokio`.
+//! [`owners`] assigns keys to members, and [`seal`] has the keys for encryption. The module `testing` runs clusters in
+//! memory for your tests. For programs on tokio, there is the crate `bruit-tokio`, and the crate `bruit-cli` has the
+//! command `bruit`.
+//!
+//! [the guide]: https://docs.rs/crate/bruit/latest/source/docs/guide.md
 //!
 //! # Your own event loop
 //! The protocol runs in a [`Node`], a state machine without I/O. It never blocks, reads no clock, draws no randomness
@@ -79,23 +90,27 @@
 //! - `testing`: real nodes on a network in memory, which your tests can cut and on which they can crash nodes.
 //! - `sim`, `plan`: the simulator and the planner.
 //!
-//! # Where to start reading
-//! - `node`: connects the components. Begin with `node/receive` and `node/transmit`, the paths of a datagram.
-//! - `members`, `rumors`, `state`, `fences`, `averaging`, `questions`: the components of the protocol, one folder each.
-//! - `context`: the time, timers, outbox and rate limits that the components share.
-//! - [`wire`], [`seal`]: the layout of datagrams, and their encryption.
-//! - [`net`]: sockets, threads and the event loop.
-//! - `snapshot`, [`folder`]: the records and the files in which a node survives a restart.
-//! - `sim`, `plan`: the simulator, and predictions of speed and cost.
+//! # Wire format, simulator and planner
+//! A program that only runs a node needs none of these modules.
 //!
-//! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. `docs/wire.md` specifies the
-//! wire format, and `docs/protocol.md` the behavior, for authors of a peer in another language.
+//! - [`wire`]: the layout of datagrams. `docs/wire.md` specifies it, and `docs/protocol.md` the behavior, for authors of
+//!   a peer in another language.
+//! - [`folder`]: the files in which a node survives a restart.
+//! - `sim`: the simulator, which runs real nodes in virtual time.
+//! - `plan`: the planner, which predicts speed and cost.
+//!
+//! # Reading the source
+//! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. Begin with `node/receive` and
+//! `node/transmit`, the paths of a datagram. They connect the components of the protocol, which have one folder each:
+//! `members`, `rumors`, `state`, `fences`, `averaging` and `questions`.
 //!
 //! # Papers
 //! SWIM (Das, Gupta, Motivala, DSN 2002); Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018); epidemic algorithms (Demers
 //! et al., PODC 1987). Where the code departs from a paper, a comment there says so and gives the reason.
 
 #![deny(unsafe_code)]
+// On docs.rs, each item shows the features that it needs.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod averaging;
 mod bounded;

@@ -48,7 +48,6 @@ mod lock_free;
 #[path = "../../tests/common/not_run.rs"]
 mod not_run;
 mod options;
-#[doc(hidden)]
 mod scheduling;
 pub mod seeds;
 mod socket;

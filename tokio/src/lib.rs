@@ -29,6 +29,8 @@
 //! - A command, such as [`Node::publish`], reaches the node as a whole or not at all. If its future is dropped before
 //!   it is complete, the command may still be carried out.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod helper;
 mod keyring;
 mod keys;

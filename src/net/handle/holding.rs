@@ -18,6 +18,10 @@ use crate::types::{NodeId, Refusal};
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// # Confirmations of writes
+///
+/// A write returns before other members have it. To find out who has, the node runs a *survey*: it asks each member up
+/// to which version it holds the writes of one member, and asks again until it holds the newest. A node runs one survey
+/// at a time. [`wait_held`](Self::wait_held) and [`wait_stored`](Self::wait_stored) begin and end it for you.
 impl Handle {
     /// Waits until the given share of the members that are up holds this node's writes so far, or until `timeout`. A
     /// `share` of 0.5 means half of the members, and 1 means all. Returns the progress of the writes, after a time-out
@@ -28,8 +32,8 @@ impl Handle {
     /// 700 inserts or removals that a member has not confirmed before. Any number of threads may wait at once.
     ///
     /// # Errors
-    /// When the node refuses the survey, or the event loop does not accept or answer the request. The writes count all
-    /// the same, so do not repeat them.
+    /// When the node refuses to ask the members, or the event loop does not accept or answer the request. The writes
+    /// count all the same, so do not repeat them.
     pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
         self.wait_for_share(Kind::Held, share, timeout)
     }

@@ -40,6 +40,7 @@ pub enum Incoming {
 /// The number of variants of [`Incoming`]. Each of them has a queue.
 const KINDS: u8 = 4;
 
+/// # Receiving events, notices and rumors
 impl Handle {
     /// Returns whatever the node has for the program next: an event, a notice, a rumor or a change of a watched key.
     /// Waits up to `timeout` for it.

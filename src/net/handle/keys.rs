@@ -13,6 +13,7 @@ use crate::node::Input;
 use crate::state::{SharedOp, SharedWrite, Write};
 use crate::types::{NodeId, Span};
 
+/// # Replicated state in detail, aggregates, zones and suspicions
 impl Handle {
     /// Writes a key of the node's own map, of which every member holds a copy. Returns when this node has stored the
     /// write. [`Handle::set_attribute`] is shorter, and also works before the join.

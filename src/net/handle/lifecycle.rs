@@ -43,6 +43,7 @@ pub enum Shutdown {
     Hangs,
 }
 
+/// # Joining and leaving
 impl Handle {
     /// Returns the phase of the node (for example joining, joined or leaving). It is at least as recent as any event
     /// that has been read. Does not wait.

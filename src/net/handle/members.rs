@@ -16,6 +16,7 @@ const SEEDS_PER_COMMAND: usize = 16;
 /// The time for which [`Handle::may_hold_fence`] waits for the voters.
 const VOTES_WITHIN: Duration = Duration::from_secs(1);
 
+/// # The member table, seeds and the removal of members
 impl Handle {
     /// Returns every member in the table, this node included, in no particular order. Reads a snapshot that the event
     /// loop keeps up to date. This takes no lock, and works even when the loop hangs or has ended.

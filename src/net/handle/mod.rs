@@ -1,23 +1,27 @@
 //! The [`Handle`], with which a program controls a running node from any thread. Its methods are in one file for each
 //! topic. They reach the event loop only through `channels`.
 
-// The documentation lists the methods in the order of these modules.
+// The documentation lists the methods in the order of these modules. The empty lines keep rustfmt from sorting them.
 mod views;
 
-mod holding;
-mod incoming;
-mod keyring;
-mod keys;
 mod lifecycle;
-mod members;
+mod rumors;
+
+mod incoming;
 mod questions;
+
+mod holding;
+mod members;
+mod settings;
+
+mod keyring;
+mod stats;
+
+mod keys;
 mod reads;
 mod rumor_reader;
-mod rumors;
-mod settings;
 mod shared_reads;
 mod shared_writes;
-mod stats;
 mod survey_turns;
 mod tap;
 mod wait_any;
@@ -179,6 +183,7 @@ impl fmt::Debug for Handle {
     }
 }
 
+/// # Identity, addresses and the fence
 impl Handle {
     pub(crate) fn new(
         shared: Arc<Shared>,

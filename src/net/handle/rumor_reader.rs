@@ -22,6 +22,7 @@ pub struct RumorReader {
     shared: Arc<Shared>,
 }
 
+/// # Reading rumors on several threads
 impl Handle {
     /// Returns a reader for each [event loop](crate::net::Loops) of the node, in the order of the loops.
     ///

@@ -13,6 +13,7 @@ use crate::node::Input;
 use crate::rumors::{Order, Publication};
 use crate::types::{Class, NodeId, Part, Refusal, RumorId, Topic};
 
+/// # Rumors: messages to all members
 impl Handle {
     /// Publishes a rumor to all members that have subscribed to the topic. Waits until the node has accepted or refused
     /// the rumor. Returns the id by which the whole cluster knows the rumor.

@@ -11,6 +11,7 @@ use crate::net::values::setup::Setup;
 use crate::seal::{KeyId, Sealing};
 use crate::types::ClusterKey;
 
+/// # Changing the settings of a running node
 impl Handle {
     /// Replaces all tags of the node while it runs. The node begins a new generation, as after a restart, and the other
     /// members report that it is up; see [`Node::set_tags`](crate::Node::set_tags). When this call returns,

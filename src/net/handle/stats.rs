@@ -15,6 +15,7 @@ use crate::net::wakeups::reader_backoff::poll_until;
 /// the reader uses the values that were published last.
 const FIGURES_WITHIN: Duration = Duration::from_millis(100);
 
+/// # Monitoring
 impl Handle {
     /// Returns the node's identity, its health, and how full its tables and queues are. Waits up to 100 ms for the
     /// event loop to report how full they are. Everything else is read without the loop.

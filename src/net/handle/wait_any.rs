@@ -26,6 +26,7 @@ pub struct Waiter {
     closed: Latch,
 }
 
+/// # Waiting without reading
 impl Handle {
     /// Returns a [`Waiter`], with which a thread can sleep until [`Handle::try_next`] has something to return. On Unix,
     /// `Handle::readiness` does the same without a thread.

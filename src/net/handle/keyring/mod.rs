@@ -27,6 +27,7 @@ use super::Handle;
 use crate::config::Params;
 use crate::seal::Sealing;
 
+/// # Encryption keys
 impl Handle {
     /// Returns the calls that replace the encryption key of the whole cluster, as `bruit keyring` does.
     ///

@@ -15,6 +15,7 @@ use super::Handle;
 use crate::questions::{Question, QuestionError};
 use asked::STALLED_AFTER;
 
+/// # Questions, and messages to one member
 impl Handle {
     /// Asks the members that a question selects, this node included if it is among them. Returns as soon as the node has
     /// begun. If other questions take the room, it waits for them, within the question's timeout.
