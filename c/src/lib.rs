@@ -7,16 +7,17 @@
 #![allow(non_camel_case_types, reason = "these are the names in C")]
 #![allow(clippy::missing_safety_doc, reason = "the header says once for all functions what their pointers must be")]
 
+// The files in `linked` are symbolic links to code of the command. Cargo puts copies of them into the package.
 mod arguments;
 mod config;
 mod event;
 mod failure;
-#[path = "../../tools/agent/src/keys/key_text.rs"]
+#[path = "linked/agent/key_text.rs"]
 #[cfg_attr(not(test), expect(dead_code, reason = "this library makes no keys"))]
 mod key_text;
 mod keys;
 mod node;
-#[path = "../../tools/terminal/src/opened.rs"]
+#[path = "linked/terminal/opened.rs"]
 mod opened;
 mod owners;
 mod questions;
@@ -24,7 +25,7 @@ mod sans_io;
 mod shared_keys;
 mod storage;
 mod tags;
-#[path = "../../tools/terminal/src/text.rs"]
+#[path = "linked/terminal/text.rs"]
 mod text;
 mod voters;
 

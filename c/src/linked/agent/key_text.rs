@@ -1,0 +1,1 @@
+../../../../tools/agent/src/keys/key_text.rs

@@ -1,0 +1,1 @@
+../../../../tools/terminal/src/opened.rs
