@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/kubernetes.md and docs/load.md on a real Kubernetes with three nodes.
+# Runs the commands of docs/{kubernetes,mixed-versions,load}.md on a real Kubernetes with three nodes.
 # Usage: kubernetes.sh BRUIT RELEASED_BRUIT, with a static program and the program of the commit below.
 # shellcheck source-path=SCRIPTDIR disable=SC2317 # `check` and `within` call the functions.
 . "$(dirname "$0")/lib.sh"
@@ -182,8 +182,8 @@ upgrade() {
     check "it has no label" all_pods 3 shows info '.cluster == "default"'
     check "a shared key is written" write_key released
     load_image bruit.tar
-    namespace=default check "it is upgraded, and its label is changed" works kubernetes Upgrade 2
-    check "it gets volumes" works kubernetes Upgrade 3
+    namespace=default check "it is upgraded, and its label is changed" works mixed-versions 'Upgrade a StatefulSet without a label' 1
+    check "it gets volumes" works mixed-versions 'Upgrade a StatefulSet without a label' 2
     check "all agents have the new label alone, and a data folder" \
         all_pods 3 shows info '.cluster == "bruit.default" and .accept_cluster == null and .storage != null'
     check "the shared key has survived" is_whole 3 released

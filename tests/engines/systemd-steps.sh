@@ -85,11 +85,11 @@ drop_in() {
 }
 
 # Steps 1 and 2 of "Encryption".
-make_key() { quietly on 1 "$(command_in_manual operations 'bruit keygen')" && cp -p hosts.d/1/root/bruit.key .; }
+make_key() { quietly on 1 "$(command_in_manual encryption 'bruit keygen')" && cp -p hosts.d/1/root/bruit.key .; }
 # Step 3.
-install_key() { scp bruit.key "host-$1": && on "$1" "$(from_manual operations groupadd)"; }
+install_key() { scp bruit.key "host-$1": && on "$1" "$(from_manual encryption groupadd)"; }
 # Step 5.
-grant_key() { on "$1" "$(from_manual operations SupplementaryGroups)"; }
+grant_key() { on "$1" "$(from_manual encryption SupplementaryGroups)"; }
 
 # Usage: add_member N [NAME]. Starts an agent on a new host, with the file and the key of host 1.
 add_member() {

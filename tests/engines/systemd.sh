@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows docs/operations.md on hosts with a real systemd, with contrib/systemd/bruit.service.
+# Follows docs/{operations,encryption,changes}.md on hosts with a real systemd, with contrib/systemd/bruit.service.
 # Usage: systemd.sh BRUIT RELEASED_BRUIT, where the second program is that of the commit below.
 # shellcheck source-path=SCRIPTDIR disable=SC2317,SC2016 # `check` calls the functions, and the hosts expand the variables.
 released_commit=0b3c6fcf
@@ -139,7 +139,7 @@ has_key() { [ "$(key_ids "$1")" = "$2" ]; }
 replace_key() {
     local script old
     old=$(key_ids 1) || return
-    script=$(from_manual operations 'bruit keyring use' |
+    script=$(from_manual encryption 'bruit keyring use' |
         sed "s/use 7a/use \$(bruit keyring list | grep -oE '^[0-9a-f]{2} ' | grep -v $old)/; s/remove 3f/remove $old/")
     quietly env -C hosts.d/1/root bash -ec "bruit() { ssh host-1 BRUIT_CONTROL=\$BRUIT_CONTROL bruit \"\$@\"; }; $script" &&
         new_key=$(key_ids 1) && [ "${#new_key}" = 2 ] && [ "$new_key" != "$old" ] && each has_key "$new_key"
@@ -225,7 +225,7 @@ resize() {
     check "a fourth member and voter is added" add_voter
     check "it has all keys" has_all_keys
     check "a voter is removed" remove_voter
-    quietly on 3 "$(command_in_manual operations 'bruit tags --set')"
+    quietly on 3 "$(command_in_manual changes 'bruit tags --set')"
     check "a member is marked" eventually says 1 'bruit members --tag state=draining' '^host-3 '
     check "a voter is replaced, and its agent stays down" replace_voter
     scrap 3
@@ -297,7 +297,7 @@ start_anew() {
 }
 
 encrypt_new_cluster() {
-    make_key && each install_key && each configure "$(command_in_manual operations 'key_file = ')" && each "$1" &&
+    make_key && each install_key && each configure "$(command_in_manual encryption 'key_file = ')" && each "$1" &&
         each enable_service && is_whole && is_encrypted
 }
 
@@ -358,7 +358,7 @@ upgrade() {
     check "the new unit does not claim to reload a released agent" refuses 3 'systemctl reload bruit' failed
     check "the journal says what to do" warns 3 err 'restart the agent with this version'
     check "the hosts are upgraded one by one" \
-        quietly env -C new timeout 300 bash -c "$(from_manual operations 'scp bruit bruit.service')"
+        quietly env -C new timeout 300 bash -c "$(from_manual changes 'scp bruit bruit.service')"
     check "all run the new program, with a data folder" each runs_new_program
     check "the keys survive" has_all_keys
     check "a reload works then" each reload
