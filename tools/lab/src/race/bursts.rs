@@ -10,9 +10,9 @@ use super::{Race, SIZE};
 use crate::burst::Burst;
 
 pub(crate) const BLOCK: &str = "burst";
-pub(super) const FRAMES: &str = "deliveries a second";
-pub(super) const LINES: &str = "the same if bruit's clients use lines of JSON";
-pub(super) const BUDGETS: &str = "the same with frames and bruit's default budgets";
+const FRAMES: &str = "deliveries a second";
+const LINES: &str = "the same if bruit's clients use lines of JSON";
+const BUDGETS: &str = "the same with frames and bruit's default budgets";
 const MISSING: &str = "not delivered";
 
 /// The rows, each with its settings of bruit. The other systems have the same figure in all of them.

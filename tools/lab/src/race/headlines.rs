@@ -2,7 +2,7 @@
 
 use super::streams::{HIGHEST, MEDIAN, TAIL, title};
 use super::table::{NOT_RUN, markdown};
-use super::{bursts, embedded, libraries, membership, messages};
+use super::{embedded, membership, messages};
 
 /// A row of the README: its words, in which `{}` stands for the corner of the table; the block; the title of the row
 /// there; and the group of columns.
@@ -10,42 +10,18 @@ type Choice = (&'static str, &'static str, String, &'static str);
 
 fn choices() -> Vec<Choice> {
     let agents = |words, title: &str| (words, membership::BLOCK, title.to_owned(), "");
-    let burst = |words, title: &str| (words, bursts::BLOCK, title.to_owned(), "");
     let stream = |words, figure, loss| (words, messages::BLOCK, title(8, figure), loss);
-    let encrypted = |words, figure| (words, embedded::BLOCK, title(8, figure), embedded::ENCRYPTED.name);
-    let library = |words, block, title: &str| (words, block, title.to_owned(), "1,000 members");
-    let [clean, lossy, short_rto] = [messages::CLEAN, messages::LOSSY, messages::SHORT_RTO].map(|one| one.name);
     vec![
-        agents("{} are started and join", membership::JOINING),
-        agents("one of them is killed: all others know", membership::KILLED),
-        agents("one of them falls silent: all others know", membership::SILENT),
-        agents("a message reaches a client at each", membership::MESSAGE),
-        agents("a question to all is answered", membership::QUESTION),
-        agents("a quiet agent: processor time in a second", membership::PROCESSOR),
-        agents("the same: resident memory", membership::RESIDENT),
-        stream("a steady stream to 8 receivers: median age", MEDIAN, clean),
-        stream("the same: p99.9", TAIL, clean),
-        stream("the same at 1 % loss: p99.9", TAIL, lossy),
-        stream("the same if TCP may retransmit after 5 ms, and not 200", TAIL, short_rto),
-        stream("the most messages a second to 8 receivers", HIGHEST, clean),
-        stream("the same at 1 % loss", HIGHEST, lossy),
-        stream("the same if TCP may retransmit after 5 ms", HIGHEST, short_rto),
-        burst("{}: deliveries a second", bursts::FRAMES),
-        burst(bursts::LINES, bursts::LINES),
-        burst(bursts::BUDGETS, bursts::BUDGETS),
-        encrypted("library against library, both encrypted, 8 receivers: median age", MEDIAN),
-        encrypted("the same: p99.9", TAIL),
-        encrypted("the same: the most messages a second", HIGHEST),
-        library("the library, 1,000 members: a ping in and its ack out", "foca", libraries::PING),
-        library("bytes of a ping and its ack", "foca", libraries::PING_BYTES),
-        library(libraries::LONGEST_OF_STORM, "foca", libraries::LONGEST_OF_STORM),
-        library("a new message in, and all sending that it causes", "foca", libraries::WHOLE_RUMOR),
-        library("two nodes compare 10,000 keys that are equal: time", "chitchat", libraries::EQUAL_TIME),
-        library("the same: bytes", "chitchat", libraries::EQUAL_BYTES),
-        library("two nodes compare 10,000 keys, 1 % differ: time", "chitchat", libraries::REPAIR_TIME),
-        library("the same: the longest call", "chitchat", libraries::LONGEST_OF_REPAIR),
-        library("the same: bytes", "chitchat", libraries::REPAIR_BYTES),
-        library("the same: datagrams", "chitchat", libraries::REPAIR_DATAGRAMS),
+        agents("one of {} is killed: all others know", membership::KILLED),
+        agents("a message reaches a client at each of them", membership::MESSAGE),
+        stream("a stream to 8 receivers: median age of a message", MEDIAN, messages::CLEAN.name),
+        stream("the same at 1 % loss, with TCP tuned for it: p99.9", TAIL, messages::SHORT_RTO.name),
+        (
+            "as a library, encrypted: messages a second to 8 receivers",
+            embedded::BLOCK,
+            title(8, HIGHEST),
+            embedded::ENCRYPTED.name,
+        ),
     ]
 }
 

@@ -10,18 +10,18 @@ use super::Race;
 use super::systems::{PATIENCE, Process, Program, System};
 use super::table::{Table, Unit, number};
 
-pub(super) const PING: &str = "a ping in, its ack out";
-pub(super) const PING_BYTES: &str = "length of a ping and its ack";
+const PING: &str = "a ping in, its ack out";
+const PING_BYTES: &str = "length of a ping and its ack";
 const UPDATES: &str = "updates in a full ack";
 const NEW_RUMOR: &str = "a new rumor in";
-pub(super) const WHOLE_RUMOR: &str = "a new rumor in, and all sending";
-pub(super) const LONGEST_OF_STORM: &str = "the longest call, while all members change";
-pub(super) const EQUAL_TIME: &str = "equal: time";
-pub(super) const EQUAL_BYTES: &str = "equal: sent";
-pub(super) const LONGEST_OF_REPAIR: &str = "1 % different: the longest call";
-pub(super) const REPAIR_TIME: &str = "1 % different: time";
-pub(super) const REPAIR_BYTES: &str = "1 % different: sent";
-pub(super) const REPAIR_DATAGRAMS: &str = "1 % different: datagrams";
+const WHOLE_RUMOR: &str = "a new rumor in, and all sending";
+const LONGEST_OF_STORM: &str = "the longest call, while all members change";
+const EQUAL_TIME: &str = "equal: time";
+const EQUAL_BYTES: &str = "equal: sent";
+const LONGEST_OF_REPAIR: &str = "1 % different: the longest call";
+const REPAIR_TIME: &str = "1 % different: time";
+const REPAIR_BYTES: &str = "1 % different: sent";
+const REPAIR_DATAGRAMS: &str = "1 % different: datagrams";
 
 /// The title of each row, and the task and unit by which the program names it.
 const FOCA: [[&str; 3]; 21] = [

@@ -16,13 +16,13 @@ use crate::usage::{self, Status};
 use crate::views::Views;
 
 pub(crate) const BLOCK: &str = "agents";
-pub(super) const JOINING: &str = "all are started and join: all see all";
+const JOINING: &str = "all are started and join: all see all";
 pub(super) const KILLED: &str = "a process is killed: all others know";
-pub(super) const SILENT: &str = "a host falls silent: all others know";
+const SILENT: &str = "a host falls silent: all others know";
 pub(super) const MESSAGE: &str = "a message: all clients have it";
-pub(super) const QUESTION: &str = "a question to all: the asker has all answers";
-pub(super) const PROCESSOR: &str = "quiet: processor time of an agent in a second";
-pub(super) const RESIDENT: &str = "quiet: resident memory of an agent";
+const QUESTION: &str = "a question to all: the asker has all answers";
+const PROCESSOR: &str = "quiet: processor time of an agent in a second";
+const RESIDENT: &str = "quiet: resident memory of an agent";
 const OWN_PAGES: &str = "of that, pages that it shares with no other process";
 
 /// The number of messages and of questions in each run, whose median is the result of the run.

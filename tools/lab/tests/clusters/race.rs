@@ -40,7 +40,7 @@ fn bruit_races_alone_and_the_others_are_named_as_not_run() {
     }
     let [readme, benchmarks] = PAGES.map(|page| fs::read_to_string(copy.path().join(page)).expect("a page"));
     assert!(benchmarks.contains("| not delivered | 0 | not run | "), "{benchmarks}");
-    let headline = readme.lines().find(|line| line.starts_with("| 4 agents are started and join | "));
+    let headline = readme.lines().find(|line| line.starts_with("| one of 4 agents is killed: all others know | "));
     assert!(headline.is_some_and(|line| line.ends_with("s | Serf not run |")), "{readme}");
 }
 
