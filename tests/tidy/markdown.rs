@@ -50,16 +50,11 @@ fn links_lead_somewhere() {
     super::files(root, "md", &mut pages);
     // The template of `docs/experiments.md` has the links of that page.
     pages.retain(|path| !(path.starts_with(root.join("tools")) && path.ends_with("experiments.md")));
-    // The published crate lacks the other packages.
-    let is_published = root.join("Cargo.toml.orig").exists();
-    let others = ["c/", "contrib/", "examples/consensus", "fuzz/", "models/", "tokio/", "tools/"];
-    let is_left_out =
-        |link: &str| is_published && others.iter().any(|to| link.trim_start_matches("../").starts_with(to));
     let (mut checked, mut broken) = (0, Vec::new());
     for path in &pages {
         for link in links(&fs::read_to_string(path).expect("UTF-8")) {
             checked += 1;
-            if !leads_somewhere(path, link) && !is_left_out(link) {
+            if !leads_somewhere(path, link) {
                 broken.push(format!("{}: {link}", path.display()));
             }
         }
@@ -68,12 +63,52 @@ fn links_lead_somewhere() {
     assert!(checked > 300, "only {checked} links were found");
 }
 
+/// Returns the pages, with their anchors, that a text names in the form `docs/page.md#anchor`.
+fn named_pages(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && !"/#-_.".contains(c));
+    let paths = words.filter_map(|word| Some(word[word.find("docs/")?..].trim_end_matches('.')));
+    paths.filter(|path| path.split('#').next().is_some_and(|file| file.ends_with(".md")))
+}
+
+#[test]
+fn programs_and_alerts_name_pages_that_exist() {
+    let (root, mut paths) = (Path::new(env!("CARGO_MANIFEST_DIR")), Vec::new());
+    for folder in ["c", "contrib", "examples", "python/bruit", "src", "tokio", "tools"] {
+        for ending in ["h", "html", "js", "json", "py", "rs", "service", "sh", "toml", "yaml", "yml"] {
+            super::files(&root.join(folder), ending, &mut paths);
+        }
+    }
+    let (mut checked, mut broken) = (0, Vec::new());
+    for path in &paths {
+        for page in named_pages(&fs::read_to_string(path).expect("UTF-8")) {
+            checked += 1;
+            if !leads_somewhere(&root.join("README.md"), page) {
+                broken.push(format!("{}: {page}", path.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "these pages or headings do not exist: {broken:#?}");
+    assert!(checked > 50, "only {checked} pages are named");
+}
+
+#[test]
+fn the_index_has_each_page() {
+    let (docs, mut pages) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"), Vec::new());
+    super::files(&docs, "md", &mut pages);
+    let index = fs::read_to_string(docs.join("README.md")).expect("the index");
+    // `cli.md` only points to the pages that have replaced it.
+    let listed: Vec<_> = links(&index).into_iter().chain(["README.md", "cli.md"]).map(|link| docs.join(link)).collect();
+    pages.retain(|page| !listed.contains(page));
+    assert!(pages.is_empty(), "docs/README.md lacks {pages:#?}");
+}
+
 #[test]
 fn broken_links_are_found() {
     let page =
         "# A `b`, c\n```sh\n# code [x](y)\n```\n## A b c\n[one](a.md#b), ![two](c.svg), [far](https://a.example)";
     assert_eq!(Vec::from_iter(anchors(page)), ["a-b-c", "a-b-c-1"]);
     assert_eq!(links(page), ["a.md#b", "c.svg"]);
+    assert_eq!(Vec::from_iter(named_pages("see `docs/a.md#b`, docs/c.md. Not docs/d")), ["docs/a.md#b", "docs/c.md"]);
     let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
     let cases = [
         ("#bruit", true),
