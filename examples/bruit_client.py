@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """A client for the control socket of a bruit agent, with only the standard library. docs/control.md has the protocol.
 
-Copy this file into your project. It needs Python 3.8 and Unix sockets.
+Copy this file into your project. It needs Python 3.8 and Unix sockets. The package `bruit` (docs/python.md) is built on
+this file, and adds private agents, typed results, threads and asyncio.
 
     with Agent("/run/bruit/bruit.sock") as agent:
         agent.set_attributes({"ready": "true"}, bound=True)      # ends with this connection
@@ -10,67 +11,188 @@ Copy this file into your project. It needs Python 3.8 and Unix sockets.
             print(answer.name, answer.payload or answer.missing)
 
 Values and payloads are given as `str` or `bytes`, and returned as `bytes`. An `Agent` is for one thread. Each stream
-has a connection of its own, and can move to another thread. As a program, this file prints the members of each view.
+has a connection of its own, and can move to another thread. Any thread can close it. As a program, this file prints
+the members of each view.
 """
 
+from __future__ import annotations
+
+import contextlib
 import json
+import os
+import selectors
 import socket
 import sys
-from collections import namedtuple
+import threading
+import time
+from typing import Any, Callable, Dict, Generic, Iterator, Mapping, NamedTuple, TypeVar
 
-# The outcome of a question at one member: its payload, or the reason why it is missing.
-Answer = namedtuple("Answer", "name payload missing")
-Question = namedtuple("Question", "id asker payload seconds_left")
-Rumor = namedtuple("Rumor", "origin topic payload")
+Line = Dict[str, Any]
+_Item = TypeVar("_Item")
+_Self = TypeVar("_Self")
+# The default selector would open a file for each wait.
+_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
+
+
+class Answer(NamedTuple):
+    """The outcome of a question at one member: its payload, or the reason why it is missing."""
+
+    name: str
+    payload: bytes | None
+    missing: str | None
+
+
+class Question(NamedTuple):
+    """A question that waits for `Questions.reply` or `Questions.decline`."""
+
+    id: int
+    asker: str
+    payload: bytes
+    seconds_left: float
+
+
+class Rumor(NamedTuple):
+    """A message that another member has published."""
+
+    origin: str
+    topic: str
+    payload: bytes
 
 
 class Refused(Exception):
     """The agent has refused a request. `code` is the exit code of the command line."""
 
-    def __init__(self, line):
+    def __init__(self, line: Line) -> None:
         super().__init__("; ".join(filter(None, [line["error"], line.get("advice")])))
-        self.code = line["code"]
+        self.code: int = line["code"]
+
+    def __reduce__(self) -> tuple[type[Refused], tuple[Line]]:
+        return type(self), ({"error": str(self), "code": self.code},)
 
 
-def encode(field, data):
+def encode(field: str, data: str | bytes) -> Line:
     """Returns the field of a request for text or bytes."""
-    return {field: data} if isinstance(data, str) else {field + "_hex": data.hex()}
+    if isinstance(data, str):
+        return {field: data}
+    if isinstance(data, (bytes, bytearray, memoryview)):
+        return {field + "_hex": data.hex()}
+    raise TypeError(f"{field} must be str or bytes, not {type(data).__name__}; convert it with str() or json.dumps()")
 
 
-def decode(field, line):
+def decode(field: str, line: Line) -> bytes | None:
     """Returns the bytes in a field of an answer, or None if it has none."""
     if field + "_hex" in line:
         return bytes.fromhex(line[field + "_hex"])
     return line[field].encode() if field in line else None
 
 
-class Connection:
-    """Sends and receives lines of JSON."""
+def value_of(key: Line) -> bytes | frozenset[bytes]:
+    """Returns the value or the elements in the document of a shared key. Of a conflict, it is the value of a view."""
+    if key["elements"] is not None:
+        return frozenset(decode("value", element) or b"" for element in key["elements"])
+    return max((decode("value", write) or b"" for write in (key["writers"] if key["conflict"] else [key])), default=b"")
 
-    def __init__(self, path):
-        self.path = path
+
+def if_key_exists(request: Callable[..., Line], cmd: str, key: str | bytes) -> Line | None:
+    """Returns the answer to a request about a shared key, or None if there is no such key."""
+    try:
+        return request(cmd, **encode("key", key))
+    except Refused as refused:
+        # The code is the same for other failures.
+        if str(refused).startswith("there is no shared key"):
+            return None
+        raise
+
+
+class Connection:
+    """Sends and receives lines of JSON. Waits are limited by `timeout`, at first `socket.getdefaulttimeout()`."""
+
+    def __init__(self, path: str | os.PathLike[str]) -> None:
+        self.path = os.fspath(path)
+        self.timeout = socket.getdefaulttimeout()
+        self.closed = False
+        self._partial = bytearray()
+        # Guards each use of the socket. No thread waits while it holds this lock.
+        self._lock = threading.RLock()
+        self._sending = threading.Lock()
+        # The copies of the socket's descriptor on which threads or tasks wait, each with the id of its process.
+        self._waiting: dict[int, int] = {}
         self._socket = socket.socket(socket.AF_UNIX)
-        self._lines = self._socket.makefile("rb")
         try:
-            self._socket.connect(path)
-        except OSError:
+            self._socket.connect(self.path)
+            self._socket.setblocking(False)
+        except BaseException:
             self.close()
             raise
 
-    def send(self, cmd, **fields):
+    def send(self, cmd: str, **fields: Any) -> None:
         given = {name: value for name, value in fields.items() if value is not None}
-        self._socket.sendall(json.dumps({"cmd": cmd, **given}).encode() + b"\n")
+        rest = memoryview(json.dumps({"cmd": cmd, **given}).encode() + b"\n")
+        with self._sending:
+            try:
+                while rest:
+                    try:
+                        with self._lock:
+                            self._check_open()
+                            rest = rest[self._socket.send(rest) :]
+                    except BlockingIOError:
+                        self.wait(selectors.EVENT_WRITE, self.timeout)
+            except ConnectionError:
+                # The agent's last lines can still be read.
+                raise
+            except BaseException:
+                # A part of the line may have been sent.
+                self.close()
+                raise
 
-    def receive(self):
-        text = self._lines.readline()
-        if not text.endswith(b"\n"):
-            raise ConnectionError(f"the agent at {self.path} has closed the connection")
-        line = json.loads(text)
+    def receive(self) -> Line:
+        """Returns the next line. After a timeout, the connection can still be used."""
+        end = None if self.timeout is None else time.monotonic() + self.timeout
+        while (line := self.poll()) is None:
+            self.wait(selectors.EVENT_READ, None if end is None else end - time.monotonic())
+        return line
+
+    def poll(self) -> Line | None:
+        """Returns the next line if all of it has arrived."""
+        with self._lock:
+            self._check_open()
+            while not self._partial.endswith(b"\n"):
+                # Further lines stay in the socket, where they wake other readers.
+                try:
+                    ahead = self._socket.recv(max(2048, len(self._partial)), socket.MSG_PEEK)
+                except BlockingIOError:
+                    return None
+                if not ahead:
+                    raise ConnectionError(f"the agent at {self.path} has closed the connection")
+                self._partial += self._socket.recv(ahead.find(b"\n") + 1 or len(ahead))
+            line: Line = json.loads(self._partial)
+            self._partial.clear()
         if "error" in line and "code" in line:
             raise Refused(line)
         return line
 
-    def request(self, cmd, **fields):
+    def wait(self, event: int, timeout: float | None) -> None:
+        """Waits until the socket is ready for an event of `selectors`, or closed."""
+        with self.descriptor() as descriptor, _Selector() as selector:
+            selector.register(descriptor, event)
+            if not selector.select(timeout):
+                raise socket.timeout(f"timed out while waiting for the agent at {self.path}")
+
+    @contextlib.contextmanager
+    def descriptor(self) -> Iterator[int]:
+        """Lends a descriptor to wait on. It is a copy, so it stays valid if another thread closes the connection."""
+        with self._lock:
+            self._check_open()
+            copy = os.dup(self._socket.fileno())
+            self._waiting[copy] = os.getpid()
+        try:
+            yield copy
+        finally:
+            with self._lock:
+                if self._waiting.pop(copy, None) is not None:
+                    os.close(copy)
+
+    def request(self, cmd: str, **fields: Any) -> Line:
         """Sends any request that has one answer, and returns that. An interruption closes the connection."""
         try:
             self.send(cmd, **fields)
@@ -82,21 +204,31 @@ class Connection:
             self.close()
             raise
 
-    def close(self):
-        self._lines.close()
-        self._socket.close()
+    def close(self) -> None:
+        """Closes the connection, and wakes the threads that wait for it."""
+        with self._lock:
+            self.closed = True
+            # A shutdown also ends the connection for forked processes, so it is used only to wake our own threads.
+            if os.getpid() in self._waiting.values():
+                with contextlib.suppress(OSError):
+                    self._socket.shutdown(socket.SHUT_RDWR)
+            self._socket.close()
 
-    def __enter__(self):
+    def _check_open(self) -> None:
+        if self.closed:
+            raise ConnectionError(f"the connection to the agent at {self.path} is closed")
+
+    def __enter__(self: _Self) -> _Self:
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.close()
 
 
-class Stream(Connection):
-    """A subscription that has begun. It is an iterator, which ends when the agent leaves the cluster."""
+class Stream(Connection, Generic[_Item]):
+    """A subscription that has begun. It is an iterator, which ends when it is closed or the agent leaves."""
 
-    def __init__(self, path, convert, cmd, **fields):
+    def __init__(self, path: str | os.PathLike[str], convert: Callable[[Line], _Item], cmd: str, **fields: Any) -> None:
         super().__init__(path)
         self._convert = convert
         try:
@@ -105,70 +237,93 @@ class Stream(Connection):
             self.close()
             raise
 
-    def __iter__(self):
+    def __iter__(self: _Self) -> _Self:
         return self
 
-    def __next__(self):
-        line = self.receive()
+    def __next__(self) -> _Item:
+        try:
+            line = self.receive()
+        except ConnectionError:
+            if self.closed:
+                raise StopIteration from None
+            raise
         if line["event"] == "ended":
             self.close()
             raise StopIteration
         return self._convert(line)
 
 
-class Questions(Stream):
+class Questions(Stream[Question]):
     """The questions on a topic. Call `reply` or `decline` for each."""
 
-    def __init__(self, path, topic):
-        def question(line):
-            return Question(line["id"], line["from"], decode("payload", line), line["left_ms"] / 1000)
+    def __init__(self, path: str | os.PathLike[str], topic: str) -> None:
+        def question(line: Line) -> Question:
+            return Question(line["id"], line["from"], decode("payload", line) or b"", line["left_ms"] / 1000)
 
         super().__init__(path, question, "answer", topic=topic)
 
-    def reply(self, question, payload):
+    def reply(self, question: Question, payload: str | bytes) -> None:
         self.send("reply", id=question.id, **encode("payload", payload))
 
-    def decline(self, question):
+    def decline(self, question: Question) -> None:
         self.send("decline", id=question.id)
 
 
 class Agent(Connection):
     """A connection to an agent. The agent closes it after five idle minutes, unless it has bound attributes."""
 
-    def view(self, prefix=""):
+    def view(self, prefix: str = "") -> Line:
         """Returns the usable members with their attributes, and the shared keys."""
         return self.request("view", prefix=prefix)
 
-    def views(self, prefix=""):
+    def views(self, prefix: str = "") -> Stream[Line]:
         """Returns a stream of the present view and each next one."""
         return Stream(self.path, lambda line: line, "view", prefix=prefix, follow=True)
 
-    def owners(self, key, count=1, tags=None, attributes=None, skip_suspects=False):
+    def owners(
+        self,
+        key: str | bytes,
+        count: int = 1,
+        tags: Mapping[str, str] | None = None,
+        attributes: Mapping[str, str] | None = None,
+        skip_suspects: bool = False,
+    ) -> list[Line]:
         """Returns the members that own a key, the first owner first."""
-        among = dict(tags=tags, attributes=attributes, skip_suspects=skip_suspects)
-        return self.request("owner", count=count, **encode("key", key), **among)["owners"]
+        among = {"tags": tags, "attributes": attributes, "skip_suspects": skip_suspects}
+        return list(self.request("owner", count=count, **encode("key", key), **among)["owners"])
 
-    def set(self, key, value):
+    def set(self, key: str, value: str | bytes) -> None:
         """Sets a shared key."""
         self.request("set", key=key, **encode("value", value))
 
-    def get(self, key):
-        """Returns the value of a shared key, or None. All agents choose the same of concurrent values."""
-        found = [entry for entry in self.view(prefix=key)["keys"] if entry["key"] == key]
-        return decode("value", found[0]) if found else None
+    def get(self, key: str) -> bytes | frozenset[bytes] | None:
+        """Returns the value of a shared key, the elements of a set, or None.
 
-    def unset(self, key):
+        All agents choose the same of concurrent values.
+        """
+        found = if_key_exists(self.request, "get", key)
+        return None if found is None else value_of(found)
+
+    def unset(self, key: str) -> None:
         """Removes a shared key, which must exist."""
         self.request("unset", key=key)
 
-    def set_attributes(self, changes, bound=False):
+    def set_attributes(self, changes: Mapping[str, str | None], bound: bool = False) -> None:
         """Changes attributes at once. Values are text, or None to remove one. Bound ones end with this connection."""
         values = {key: value for key, value in changes.items() if value is not None}
         self.request("set_attributes", set=values, unset=[key for key in changes if key not in values], bound=bound)
 
-    def ask(self, topic, payload="", to=None, tags=None, zone=None, timeout=5.0):
+    def ask(
+        self,
+        topic: str,
+        payload: str | bytes = "",
+        to: str | None = None,
+        tags: Mapping[str, str] | None = None,
+        zone: str | None = None,
+        timeout: float = 5.0,
+    ) -> list[Answer]:
         """Returns an `Answer` for each member that was asked, in the order of their arrival."""
-        whom = dict(to=to, tags=tags, zone=zone)
+        whom = {"to": to, "tags": tags, "zone": zone}
         answers = []
         # With a connection of its own, an interrupted question is cancelled, and leaves no answers behind.
         with Connection(self.path) as asking:
@@ -177,19 +332,21 @@ class Agent(Connection):
                 answers.append(Answer(line["name"], decode("payload", line), line.get("reason")))
         return answers
 
-    def answer(self, topic):
+    def answer(self, topic: str) -> Questions:
         """Answers a topic until the returned stream is closed."""
         return Questions(self.path, topic)
 
-    def publish(self, topic, payload):
+    def publish(self, topic: str, payload: str | bytes) -> None:
         """Publishes a rumor to the other members."""
         self.request("publish", topic=topic, **encode("payload", payload))
 
-    def subscribe(self, topic):
+    def subscribe(self, topic: str) -> Stream[Rumor | Line]:
         """Returns a stream with a `Rumor` for each rumor, and the agent's line for each loss."""
 
-        def rumor(line):
-            return Rumor(line["origin"], line["topic"], decode("payload", line)) if line["event"] == "rumor" else line
+        def rumor(line: Line) -> Rumor | Line:
+            if line["event"] != "rumor":
+                return line
+            return Rumor(line["origin"], line["topic"], decode("payload", line) or b"")
 
         return Stream(self.path, rumor, "subscribe", topic=topic)
 

@@ -1,28 +1,32 @@
 """Tests examples/bruit_client.py. Usage: python_client.py SOCKET_OF_A SOCKET_OF_B, of two agents in one cluster."""
 
+from __future__ import annotations
+
 import signal
+import socket
 import sys
 import threading
 from pathlib import Path
+from typing import Callable
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "examples"))
-from bruit_client import Agent, Answer, Refused, Rumor
+from bruit_client import Agent, Answer, Line, Refused, Rumor
 
-a, b = Agent(sys.argv[1]), Agent(sys.argv[2])
+a, b = Agent(sys.argv[1]), Agent(Path(sys.argv[2]))
 
 
-def until(condition):
+def until(condition: Callable[[Line], object]) -> Line:
     """Follows the views of `b` until one meets the condition."""
     with b.views() as views:
         return next(view for view in views if condition(view))
 
 
-def attributes(view, name):
+def attributes(view: Line, name: str) -> dict[str, str]:
     member = next(member for member in view["members"] if member["name"] == name)
     return {entry["key"]: entry["value"] for entry in member["attributes"]}
 
 
-def views_and_keys():
+def views_and_keys() -> None:
     assert [member["name"] for member in a.view()["members"]] == ["a", "b"]
     a.set("colour", "grün")
     a.set("raw", b"\xff\x00")
@@ -32,7 +36,31 @@ def views_and_keys():
     assert a.get("raw") is None
 
 
-def bound_attributes_and_owners():
+def unusual_keys_and_values() -> None:
+    a.request("set", key="blocked", insert="x")
+    a.set("bruit.x", "v")
+    try:
+        a.set("port", 8080)  # type: ignore[arg-type]
+    except TypeError:
+        assert (a.get("blocked"), a.get("bruit.x"), a.get("port")) == (frozenset([b"x"]), b"v", None)
+    else:
+        raise AssertionError("a number is a value")
+
+
+def timeout_and_close() -> None:
+    with a.subscribe("quiet") as rumors:
+        rumors.timeout = 0.01
+        try:
+            next(rumors)
+        except socket.timeout:
+            rumors.timeout = 250
+        b.publish("quiet", "late")
+        assert next(rumors) == Rumor("b", "quiet", b"late")
+        threading.Timer(0.1, rumors.close).start()
+        assert list(rumors) == []
+
+
+def bound_attributes_and_owners() -> None:
     with Agent(a.path) as service:
         service.set_attributes({"ready": "true", "port": "80"}, bound=True)
         assert attributes(until(lambda view: attributes(view, "a")), "a") == {"ready": "true", "port": "80"}
@@ -41,10 +69,10 @@ def bound_attributes_and_owners():
     assert attributes(until(lambda view: "ready" not in attributes(view, "a")), "a") == {}
 
 
-def questions():
+def questions() -> None:
     with b.answer("reverse") as asked:
 
-        def serve():
+        def serve() -> None:
             question = next(asked)
             asked.reply(question, question.payload[::-1])
             asked.decline(next(asked))
@@ -64,12 +92,13 @@ def questions():
         raise AssertionError("a topic of bruit can be answered")
 
 
-def interrupted_question():
+def interrupted_question() -> None:
+    main = threading.get_ident()
     with b.answer("echo") as asked:
 
-        def serve():
+        def serve() -> None:
             first = next(asked)
-            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+            signal.pthread_kill(main, signal.SIGINT)
             second = next(asked)
             asked.reply(first, first.payload)
             asked.reply(second, second.payload)
@@ -87,14 +116,23 @@ def interrupted_question():
         server.join()
 
 
-def rumors_until_the_agent_leaves():
+def rumors_until_the_agent_leaves() -> None:
     with b.subscribe("news") as rumors, b.views() as views:
         a.publish("news", "hello")
         assert next(rumors) == Rumor("a", "news", b"hello")
         b.request("leave")
-        assert list(rumors) == [] and len(list(views)) >= 1
+        assert (list(rumors), list(rumors)) == ([], [])
+        assert len(list(views)) >= 1
 
 
-for test in [views_and_keys, bound_attributes_and_owners, questions, interrupted_question, rumors_until_the_agent_leaves]:
+for test in [
+    views_and_keys,
+    unusual_keys_and_values,
+    timeout_and_close,
+    bound_attributes_and_owners,
+    questions,
+    interrupted_question,
+    rumors_until_the_agent_leaves,
+]:
     test()
     print("passed:", test.__name__, flush=True)

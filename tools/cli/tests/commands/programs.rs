@@ -114,5 +114,5 @@ fn the_python_client_works() {
     let mut python = Command::new("python3");
     python.args(["-B", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python_client.py"), &a.control, &b.control]);
     let out = run(python, "");
-    assert_eq!((out.code, out.stdout.matches("passed: ").count()), (0, 5), "{}{}", out.stdout, out.stderr);
+    assert_eq!((out.code, out.stdout.matches("passed: ").count()), (0, 7), "{}{}", out.stdout, out.stderr);
 }
