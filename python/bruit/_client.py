@@ -1,0 +1,1 @@
+../../examples/bruit_client.py

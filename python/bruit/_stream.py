@@ -1,0 +1,140 @@
+"""Reads a subscription as an iterator, for threads and for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import selectors
+import socket
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Generic, TypeVar
+
+from ._client import Line, Refused
+from ._links import Link
+from ._results import Lost
+
+Item = TypeVar("Item")
+
+
+class _Ended(ConnectionError):
+    """The stream has ended in good order."""
+
+
+class Stream(Generic[Item]):
+    """Items as they arrive. Read them with `for`, `async for` or `receive`.
+
+    A stream ends when it or its node is closed, from any thread or task, and when the agent leaves the cluster. It
+    raises `ConnectionError` if the agent is lost in another way. Cancelling a task that waits loses no item. If
+    several threads or tasks read one stream, each item goes to one of them.
+    """
+
+    def __init__(
+        self,
+        link: Link,
+        convert: Callable[[Line], Iterable[Item | Lost]],
+        on_loss: Callable[[Lost], object] | None = None,
+    ) -> None:
+        self._link, self._convert, self._on_loss = link, convert, on_loss
+        self._ready: deque[Item | Lost] = deque()
+        self._lock = threading.RLock()
+
+    def receive(self, timeout: float | None = None) -> Item:
+        """Returns the next item.
+
+        Raises `TimeoutError` after `timeout` seconds, and the stream then goes on. Raises `ConnectionError` if the
+        stream has ended.
+        """
+        end = None if timeout is None else time.monotonic() + timeout
+        while not (found := self._poll()):
+            try:
+                # The next poll reports a closed connection.
+                with contextlib.suppress(ConnectionError):
+                    self._link.wait(selectors.EVENT_READ, None if end is None else end - time.monotonic())
+            except socket.timeout:
+                raise TimeoutError(f"nothing has arrived within {timeout} s") from None
+        return found[0]
+
+    def close(self) -> None:
+        """Ends the stream. Dropping the last reference to it does the same."""
+        self._link.close()
+
+    def _poll(self) -> tuple[Item] | None:
+        """Returns the next item if it has arrived, and reports the losses before it."""
+        if self._link.is_inherited:
+            raise ConnectionError("this stream belongs to the parent process; open another one after the fork")
+        while found := self._take():
+            item = found[0]
+            if not isinstance(item, Lost):
+                return (item,)
+            if self._on_loss is None:
+                raise item
+            self._on_loss(item)
+        return None
+
+    def _take(self) -> tuple[Item | Lost] | None:
+        with self._lock:
+            while not self._link.closed:
+                if self._ready:
+                    return (self._ready.popleft(),)
+                try:
+                    line = self._link.poll()
+                except Refused:
+                    self.close()
+                    raise
+                except ConnectionError:
+                    if self._link.closed:
+                        break
+                    raise
+                if line is None:
+                    return None
+                if line["event"] in ("ended", "done"):
+                    self.close()
+                else:
+                    self._ready.extend(self._convert(line))
+        raise _Ended("the stream has ended")
+
+    async def _readable(self) -> None:
+        loop, ready = asyncio.get_running_loop(), asyncio.Event()
+        with contextlib.suppress(ConnectionError), self._link.descriptor() as descriptor:
+            loop.add_reader(descriptor, ready.set)
+            try:
+                await ready.wait()
+            finally:
+                loop.remove_reader(descriptor)
+
+    def __iter__(self) -> Stream[Item]:
+        return self
+
+    def __next__(self) -> Item:
+        try:
+            return self.receive()
+        except _Ended:
+            raise StopIteration from None
+
+    def __aiter__(self) -> Stream[Item]:
+        return self
+
+    async def __anext__(self) -> Item:
+        # Other tasks run even during a flood. No await follows the taking of an item, so a cancellation loses none.
+        await asyncio.sleep(0)
+        try:
+            while not (found := self._poll()):
+                await self._readable()
+        except _Ended:
+            raise StopAsyncIteration from None
+        return found[0]
+
+    def __enter__(self) -> Stream[Item]:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Stream[Item]:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()

@@ -1,0 +1,127 @@
+"""Members, attributes, shared keys and owners."""
+
+from __future__ import annotations
+
+import pickle
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from helpers import LONG, names
+
+import bruit
+
+
+def test_views_show_members_and_attributes(a: bruit.Node, b: bruit.Node) -> None:
+    b.set_attributes({"ready": "true", "port": "80"})
+    view = a.wait_until(lambda view: view.members[1].attributes)
+    member = view.members[1]
+    assert (names(view), member.addr, member.tags) == (["a", "b"], b.addr, {"role": "web"})
+    assert (member.attributes, view.id) == ({"ready": "true", "port": "80"}, b.view().id)
+    assert set(a.members()) == set(b.members())
+    assert a.owners("k", 2) == b.owners("k", 2)
+    assert a.owners(b"\xff", 2, attributes={"ready": "true"}) == [bruit.Owner("b", b.addr, "")]
+    assert a.owners("k", tags={"role": "db"}) == []
+    b.set_attributes({"port": None})
+    assert b.members()[1].attributes == {"ready": "true"}
+
+
+def test_keys_reach_other_members(a: bruit.Node, b: bruit.Node) -> None:
+    a.set("größe", "grün")
+    a.set("\udcff", b"\xff\x00")
+    a.set("empty", "")
+    for node, element in [(a, "x"), (b, "y")]:
+        node.add("hits", 2)
+        node.insert("who", element)
+        node.set("top", element, rule="max")
+        node.wait_held(timeout=LONG)
+    b.remove("who", "x")
+    expected = {"größe": "grün".encode(), "\udcff": b"\xff\x00", "empty": b"", "hits": b"4", "top": b"y"}
+    assert {key: b.get(key) for key in expected} == expected
+    assert (b.view().keys, b.view().sets) == ({**expected, "who": b""}, {"who": frozenset([b"y"])})
+    assert (b.elements("who"), b.elements("none"), b.get("none")) == (frozenset([b"y"]), frozenset(), None)
+    for _ in range(2):
+        b.unset("hits")
+    assert b.get("hits") is None
+
+
+def test_all_reads_choose_the_same_of_a_conflict(a: bruit.Node) -> None:
+    a.set("k", "2")
+    a.request("set", key="k", value="1", beside=True)
+    assert (a.get("k"), a.view().keys["k"], a.watch("k").receive(LONG).value) == (b"2", b"2", b"2")
+    assert a.view().conflicts == {"k": [b"1", b"2"]}
+
+
+def test_a_value_expires(a: bruit.Node) -> None:
+    a.set("lease", "a", ttl=0.05)
+    assert a.wait_until(lambda view: "lease" not in view.keys).keys == {}
+
+
+def test_waits_say_what_is_missing(a: bruit.Node) -> None:
+    with pytest.raises(TimeoutError, match="no view of a"):
+        a.wait_until(lambda view: len(view.members) == 2, timeout=0.05)
+    a.set("k", "v")
+    with pytest.raises(TimeoutError, match=r"0 of 1 members.*a cannot store them \(no_folder\)"):
+        a.wait_held(stored=True, timeout=LONG)
+
+
+def test_mistakes_are_explained(a: bruit.Node) -> None:
+    a.insert("set", "x")
+    a.set("value", "x")
+    with pytest.raises(TypeError, match="value must be str or bytes, not int"):
+        a.set("port", 8080)  # type: ignore[arg-type]
+    with pytest.raises(TypeError, match="the attribute 'port' must be str"):
+        a.set_attributes({"port": 8080})  # type: ignore[dict-item]
+    with pytest.raises(TypeError, match="read it with elements"):
+        a.get("set")
+    with pytest.raises(TypeError, match="read it with get"):
+        a.elements("value")
+    with pytest.raises(ValueError, match="belong to bruit"):
+        a.set("bruit.x", "v")
+    with pytest.raises(ValueError, match="number of seconds"):
+        a.set("k", "v", ttl=-1)
+    with pytest.raises(bruit.Refused, match="merge rule") as refused:
+        a.add("value")
+    copy = pickle.loads(pickle.dumps(refused.value))
+    assert (str(copy), copy.code, a.get("value")) == (str(refused.value), 1, b"x")
+
+
+def test_threads_share_a_node(a: bruit.Node) -> None:
+    def work(number: int) -> bytes | None:
+        a.add("hits")
+        a.set(f"k{number}", str(number))
+        return a.get(f"k{number}")
+
+    # These are more threads than an agent takes connections.
+    with ThreadPoolExecutor(200) as pool:
+        assert list(pool.map(work, range(400))) == [str(number).encode() for number in range(400)]
+    assert a.get("hits") == b"400"
+
+
+def test_a_watch_has_keys_and_then_changes(a: bruit.Node) -> None:
+    a.set("w/old", "1")
+    with a.watch("w/") as changes:
+        assert changes.receive(LONG) == bruit.Change("w/old", b"1", frozenset())
+        a.set("other", "2")
+        a.set_attributes({"w/attribute": "3"})
+        a.insert("w/set", "x")
+        assert changes.receive(LONG) == bruit.Change("w/set", b"", frozenset([b"x"]))
+        a.unset("w/old")
+        assert changes.receive(LONG) == bruit.Change("w/old", None, frozenset())
+
+
+def test_a_slow_watch_misses_no_removal(a: bruit.Node) -> None:
+    a.set("gone", "v")
+    with a.watch() as changes:
+        held = {changes.receive(LONG).key}
+        # The agent drops changes beyond its socket's buffer and 256 more, and so the removal.
+        for number in range(1500):
+            a.set(f"k{number}", "v" * 50)
+            if number == 1200:
+                a.unset("gone")
+        expected = set(a.view().keys)
+        for _ in range(10_000):
+            if held == expected:
+                break
+            change = changes.receive(LONG)
+            (held.discard if change.value is None else held.add)(change.key)
+    assert (held, len(held)) == (expected, 1500)

@@ -1,0 +1,166 @@
+"""Messages, questions and events, with threads and with asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from helpers import LONG, address, fate
+
+import bruit
+from bruit import _convert
+
+
+def test_rumors_arrive_until_the_node_closes(a: bruit.Node, b: bruit.Node) -> None:
+    with a.events() as events, b.subscribe("t", order="origin") as rumors:
+        a.publish("t", "text")
+        a.publish("t", b"\xff", class_="urgent")
+        assert [next(rumors), next(rumors)] == [bruit.Rumor("a", "t", b"text"), bruit.Rumor("a", "t", b"\xff")]
+        b.close()
+        assert (list(rumors), fate(events, "b")) == ([], "left")
+
+
+def test_every_rumor_arrives_or_is_reported(a: bruit.Node, tmp_path: Path) -> None:
+    (config := tmp_path / "b.toml").write_text("subscriber_buffer = 65536")
+    with bruit.start("b", bind=address(), seeds=[a.addr], config=config) as b:
+        losses: list[bruit.Lost] = []
+        raising, calling = b.subscribe("t"), b.subscribe("t", on_loss=losses.append)
+        last = b.subscribe("last", order="origin")
+        for _ in range(1500):
+            a.publish("t", "x" * 1000)
+        a.publish("last", "")
+        last.receive(LONG)
+
+        arrived = lost = 0
+        while arrived + lost < 1500:
+            try:
+                raising.receive(LONG)
+                arrived += 1
+            except bruit.Lost as loss:
+                lost += loss.count
+        assert (arrived + lost, lost > 0) == (1500, True)
+
+        arrived = 0
+        for _ in range(3000):
+            if arrived + sum(loss.count for loss in losses) >= 1500:
+                break
+            with contextlib.suppress(TimeoutError):
+                calling.receive(0.05)
+                arrived += 1
+        assert (arrived + sum(loss.count for loss in losses), arrived < 1500) == (1500, True)
+
+
+def test_a_gap_in_the_network_is_a_loss() -> None:
+    [loss] = _convert.rumors({"event": "rumors_lost", "origin": "a", "from": 4, "to": 6})
+    assert isinstance(loss, bruit.Lost)
+    assert (loss.origin, loss.count) == ("a", 3)
+
+
+def test_questions_are_answered_or_missing(a: bruit.Node, b: bruit.Node) -> None:
+    payload = bytes(range(256)) * 256
+    with b.answer("reverse") as questions:
+        answers = a.ask("reverse", payload, timeout=LONG)
+        question = questions.receive(LONG)
+        with pytest.raises(ValueError, match="at most 65536"):
+            question.reply(payload + b"!")
+        question.reply(question.payload[::-1])
+        assert question.asker == "a"
+        assert set(answers) == {bruit.Answer("a", None, "no_handler"), bruit.Answer("b", payload[::-1], None)}
+        answers = a.ask("reverse", tags={"role": "web"}, timeout=LONG)
+        questions.receive(LONG).decline()
+        assert list(answers) == [bruit.Answer("b", None, "silent")]
+    answers = a.ask("reverse", to="nobody")
+    with pytest.raises(bruit.Refused, match="nobody"):
+        next(answers)
+    assert list(answers) == []
+
+
+def test_a_direct_message_needs_no_reply(a: bruit.Node) -> None:
+    with a.answer("t", at_once=1) as questions:
+        for payload in ["1", "2", "3"]:
+            assert a.request("ask", topic="t", payload=payload, message=True)["event"] == "answer"
+            assert questions.receive(LONG / 2).payload == payload.encode()
+
+
+def test_threads_share_a_stream(a: bruit.Node) -> None:
+    together = threading.Barrier(4, timeout=LONG)
+
+    def serve(questions: bruit.Stream[bruit.Question]) -> int:
+        count = 0
+        for question in questions:
+            together.wait()
+            question.reply(question.payload * 20_000)
+            count += 1
+        return count
+
+    with ThreadPoolExecutor(4) as pool:
+        with a.answer("t") as questions:
+            served = [pool.submit(serve, questions) for _ in range(4)]
+            asked = [a.ask("t", str(number), timeout=LONG) for number in range(8)]
+            assert [next(answers).payload for answers in asked] == [b"%d" % number * 20_000 for number in range(8)]
+        # The end of the block has woken all four.
+        assert [count.result(LONG) for count in served] == [2, 2, 2, 2]
+
+
+def test_a_stream_goes_on_after_a_timeout(a: bruit.Node) -> None:
+    socket.setdefaulttimeout(0.001)
+    try:
+        changes = a.watch()
+    finally:
+        socket.setdefaulttimeout(None)
+    with pytest.raises(TimeoutError):
+        changes.receive(0.01)
+    threading.Timer(0.1, a.set, ["k", "v"]).start()
+    assert next(changes).key == "k"
+
+
+def test_a_dropped_stream_frees_its_topic(a: bruit.Node) -> None:
+    a.answer("t")
+    with a.answer("t"), pytest.raises(bruit.Refused):
+        a.answer("t")
+
+
+def test_tasks_ask_and_answer_in_one_loop(a: bruit.Node, b: bruit.Node) -> None:
+    async def serve(questions: bruit.Stream[bruit.Question]) -> None:
+        async for question in questions:
+            question.reply(question.payload.upper())
+
+    async def ask(text: str) -> list[bytes | None]:
+        return [answer.payload async for answer in a.ask("t", text, to="b", timeout=LONG)]
+
+    async def main() -> None:
+        async with b.answer("t") as questions:
+            servers = asyncio.gather(serve(questions), serve(questions))
+            assert await asyncio.gather(*map(ask, "xyz")) == [[b"X"], [b"Y"], [b"Z"]]
+        await asyncio.wait_for(servers, LONG)
+
+    asyncio.run(main())
+
+
+def test_cancellation_loses_no_item(a: bruit.Node, b: bruit.Node) -> None:
+    async def main(rumors: bruit.Stream[bruit.Rumor]) -> tuple[list[bytes], int]:
+        payloads, cancelled = [], 0
+        for number in range(200):
+            task = asyncio.ensure_future(rumors.__anext__())
+            a.publish("t", str(number), class_="urgent")
+            # The task is cancelled at each of its steps in turn.
+            for _ in range(number % 6):
+                await asyncio.sleep(0)
+            task.cancel()
+            try:
+                payloads.append((await task).payload)
+            except asyncio.CancelledError:
+                cancelled += 1
+        while len(payloads) < 200:
+            payloads.append((await asyncio.wait_for(rumors.__anext__(), LONG)).payload)
+        return payloads, cancelled
+
+    with b.subscribe("t", order="origin") as rumors:
+        payloads, cancelled = asyncio.run(main(rumors))
+    assert payloads == [b"%d" % number for number in range(200)]
+    assert cancelled >= 60
