@@ -1,11 +1,12 @@
-//! Tests the answers of an agent over HTTP: the page, the status document, the metrics, health checks, and refusals.
+//! Tests the answers of an agent over HTTP: the page, the status document, the metrics, the targets, health checks, and
+//! refusals.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::support::{Agent, PATIENCE, bruit, cluster, scratch, until};
+use crate::support::{Agent, PATIENCE, TIMEOUT, bruit, cluster, scratch, until};
 
 /// The response to a request.
 #[derive(Debug)]
@@ -118,8 +119,80 @@ fn agents_are_ready_only_as_members_of_the_majority() {
             let ready = get(&addr, "/readyz");
             ready.status == 503 && ready.body.contains(why)
         });
+        let targets = get(&addr, "/targets.json");
+        assert!(targets.status == 503 && targets.body.contains(why), "Prometheus must keep its list: {targets:?}");
         assert_eq!(get(&addr, "/healthz").status, 200);
     }
+}
+
+/// Waits until the agent lists exactly these targets, each as `NAME STATE ADDRESS`.
+fn until_targets(agent: &Agent, query: &str, expected: &[&str]) {
+    let line = |group: &Value| {
+        let parts =
+            [&group["labels"]["__meta_bruit_name"], &group["labels"]["__meta_bruit_state"], &group["targets"][0]];
+        parts.map(|part| part.as_str().expect("text")).join(" ")
+    };
+    until(&format!("the targets are {expected:?}"), || {
+        let answer = get(&address(agent), &format!("/targets.json{query}"));
+        answer.status == 200
+            && serde_json::from_str::<Vec<Value>>(&answer.body)
+                .expect("JSON")
+                .iter()
+                .map(line)
+                .eq(expected.iter().copied())
+    });
+}
+
+#[test]
+fn members_are_targets_until_they_leave_or_are_removed() {
+    let dir = scratch("targets");
+    let a = Agent::start_with(&dir, "a", &[], &LISTEN);
+    let b =
+        Agent::start_with(&dir, "b", &[&a.addr], &["--zone", "eu", "--tag", "http_port=81", "--tag", "my.role=\"db\""]);
+    let c = Agent::start_with(&dir, "c", &[&a.addr], &["--tag", "http_port=82"]);
+    let _d = Agent::start_with(&dir, "d", &[&a.addr], &["--tag", "http_port=none"]);
+    let own = format!("a alive {}", address(&a));
+    let all = ["a", "b", "c", "d"].map(|name| format!("{name} alive 127.0.0.1:9100"));
+    until_targets(&a, "?port=9100", &all.each_ref().map(String::as_str));
+    until_targets(&a, "", &[&own, "b alive 127.0.0.1:81", "c alive 127.0.0.1:82"]);
+
+    let answer = get(&address(&a), "/targets.json");
+    assert!(answer.head.contains("\r\nContent-Type: application/json\r\n"), "{answer:?}");
+    let mut labels = serde_json::from_str::<Value>(&answer.body).expect("JSON")[1]["labels"].take();
+    // On a busy machine, the member may be suspected by now.
+    labels.as_object_mut().expect("an object").remove("__meta_bruit_state");
+    let expected = json!({
+        "__meta_bruit_name": "b", "__meta_bruit_zone": "eu", "__meta_bruit_cluster": "test",
+        "__meta_bruit_tag_http_port": "81", "__meta_bruit_tag_my_role": "\"db\"",
+    });
+    assert_eq!(labels, expected);
+
+    assert_eq!(b.ask(&["leave"]).code, 0);
+    drop(c);
+    until_targets(&a, "", &[&own, "c dead 127.0.0.1:82"]);
+    assert_eq!(a.ask(&["remove", "c"]).code, 0);
+    until_targets(&a, "", &[&own]);
+}
+
+#[test]
+fn a_stranded_agent_gives_no_shortened_list() {
+    let dir = scratch("targets-stranded");
+    let folder = dir.join("data");
+    let options = [&LISTEN[..], &["--data-dir", folder.to_str().expect("a plain path")]].concat();
+    let a = Agent::start_with(&dir, "a", &[], &options);
+    let b = Agent::start(&dir, "b", &[&a.addr]);
+    until_targets(&a, "?port=1", &["a alive 127.0.0.1:1", "b alive 127.0.0.1:1"]);
+    assert_eq!(a.ask(&["set", "color", "red", "--wait", "50%", "--stored", "--timeout", TIMEOUT]).code, 0);
+    drop((a, b));
+
+    let a = Agent::start_with(&dir, "a", &[], &options);
+    until("it says why it refuses", || {
+        let answer = get(&address(&a), "/targets.json");
+        assert_eq!(answer.status, 503, "{answer:?}");
+        answer.body.contains("only 1 of 2 members")
+    });
+    assert_eq!(a.ask(&["remove", "--missing"]).code, 0);
+    until_targets(&a, "?port=1", &["a alive 127.0.0.1:1"]);
 }
 
 #[test]
@@ -143,6 +216,8 @@ fn bad_requests_are_refused_with_a_reason() {
     let long = format!("GET / HTTP/1.1\r\nHost: localhost\r\nX: {}\r\n\r\n", "x".repeat(9_000));
     let cases = [
         ("GET / HTTP/1.1\r\nHost: example.com\r\n\r\n", 403, "only requests to localhost"),
+        ("GET /targets.json HTTP/1.1\r\nHost: example.com\r\n\r\n", 403, "only requests to localhost"),
+        ("GET /targets.json?port=http HTTP/1.0\r\n\r\n", 400, "as in /targets.json?port=9100"),
         ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\nhi", 405, "only GET and HEAD"),
         ("GET / HTTP/1.1\r\n\r\n", 400, "`Host`"),
         ("\u{16}\u{3}\u{1}\r\n\r\n", 400, "not a valid HTTP request"),
@@ -199,5 +274,6 @@ fn pages_of_other_sites_get_no_documents() {
             [403, 403, 200, 200]
         );
     }
+    assert_eq!(status("/targets.json", "cross-site"), 403);
     assert_eq!(status("/", "cross-site"), 200, "a link may lead to the page");
 }

@@ -11,6 +11,7 @@ mod accept;
 mod page;
 pub mod request;
 pub mod response;
+mod targets;
 
 use std::io::{ErrorKind, Read};
 use std::net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -159,7 +160,7 @@ fn linger(stream: &TcpStream, patience: Duration) {
 fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
     // These documents have values, or make the agent ask other members.
     let is_for_page = page::Route::of(&request.path).is_some();
-    if is_for_page && request.is_from_other_site {
+    if (is_for_page || request.path == targets::PATH) && request.is_from_other_site {
         return Response::text(403, "only the agent's own page may request this document; open / instead");
     }
     // A forwarded port arrives over loopback, whatever address the agent listens on.
@@ -199,10 +200,18 @@ fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
         // An agent that waits for the resolver is healthy, because a restart would not help it.
         "/healthz" => state(agent.map_or(Ok(()), |shared| monitor::healthy(&shared))),
         "/readyz" => state(agent.map_err(|waiting| waiting.refusal().cause).and_then(|shared| monitor::ready(&shared))),
+        targets::PATH => match (agent, stream.local_addr()) {
+            (Ok(shared), Ok(own)) => targets::respond(&shared, &request.query, own.port()),
+            (Err(waiting), _) => Response::text(503, &waiting.refusal().cause),
+            (_, Err(error)) => Response::text(500, &format!("the agent cannot find its own HTTP port: {error}")),
+        },
         path => match (page::Route::of(path), agent) {
             (Some(route), Ok(shared)) => route.respond(&shared),
             (Some(_), Err(waiting)) => Response::text(503, &waiting.refusal().cause),
-            (None, _) => Response::text(404, "not found; there are /, /status.json, /metrics, /healthz and /readyz"),
+            (None, _) => Response::text(
+                404,
+                "not found; there are /, /status.json, /metrics, /targets.json, /healthz and /readyz",
+            ),
         },
     }
 }

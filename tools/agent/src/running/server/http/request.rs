@@ -27,6 +27,8 @@ pub struct Request {
     pub method: Method,
     /// The path, without the query.
     pub path: String,
+    /// The query, without the `?`. Empty if there is none.
+    pub query: String,
     /// The host in the target, or else the value of the `Host` header. Only requests of HTTP/1.0 may be without one.
     pub host: Option<String>,
     /// Whether the `Accept` header asks for OpenMetrics.
@@ -104,7 +106,9 @@ pub fn parse(head: &[u8]) -> Result<Option<Request>, Refusal> {
         Some("HEAD") => Method::Head,
         _ => return refuse(405, "only GET and HEAD are answered; nothing can be changed over HTTP"),
     };
-    let Some((authority, path)) = split_target(parsed.path.unwrap_or_default()) else {
+    let target = parsed.path.unwrap_or_default();
+    let (target, query) = target.split_once('?').unwrap_or((target, ""));
+    let Some((authority, path)) = split_target(target) else {
         return refuse(400, "the target must be a path such as /healthz, or a URL such as http://localhost/healthz");
     };
     let mut hosts = parsed.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("host"));
@@ -124,14 +128,14 @@ pub fn parse(head: &[u8]) -> Result<Option<Request>, Refusal> {
         is_from_other_site: sites.any(|header| matches!(header.value, b"cross-site" | b"same-site")),
         method,
         path: path.to_owned(),
+        query: query.to_owned(),
         host: authority.map(str::to_owned).or(host),
         prefers_open_metrics,
     }))
 }
 
-/// Returns the host and the path in the target of a request (RFC 9112, 3.2), or `None` if the target is not valid.
+/// Returns the host and the path in a target without its query (RFC 9112, 3.2), or `None` if the target is not valid.
 fn split_target(target: &str) -> Option<(Option<&str>, &str)> {
-    let target = target.split_once('?').map_or(target, |(path, _)| path);
     if target.starts_with('/') {
         return Some((None, target));
     }
@@ -149,10 +153,11 @@ mod tests {
         parse(head.as_bytes()).map_or_else(|refusal| refusal.status, |request| if request.is_some() { 200 } else { 0 })
     }
 
-    fn get(host: &str, path: &str) -> Request {
+    fn get(host: &str, path: &str, query: &str) -> Request {
         Request {
             method: Method::Get,
             path: path.into(),
+            query: query.into(),
             host: Some(host.into()),
             prefers_open_metrics: false,
             is_from_other_site: false,
@@ -162,15 +167,16 @@ mod tests {
     #[test]
     fn valid_requests_are_parsed() {
         let request = parse(b"GET /metrics?x=1 HTTP/1.1\r\nHost: a:1\r\n\r\n").expect("valid").expect("complete");
-        assert_eq!(request, get("a:1", "/metrics"));
+        assert_eq!(request, get("a:1", "/metrics", "x=1"));
         assert_eq!(status("HEAD / HTTP/1.0\r\n\r\n"), 200, "HTTP/1.0 needs no host");
     }
 
     #[test]
     fn a_url_as_the_target_names_the_host() {
-        for (target, host, path) in [("http://b:2/healthz?x", "b:2", "/healthz"), ("HTTP://[::1]?a/b", "[::1]", "/")] {
+        let cases = [("http://b:2/healthz?x", "b:2", "/healthz", "x"), ("HTTP://[::1]?a/b", "[::1]", "/", "a/b")];
+        for (target, host, path, query) in cases {
             let request = parse(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes());
-            assert_eq!(request, Ok(Some(get(host, path))));
+            assert_eq!(request, Ok(Some(get(host, path, query))));
         }
     }
 
