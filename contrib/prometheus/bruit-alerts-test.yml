@@ -33,6 +33,33 @@ tests:
               summary: The agent at c does not answer
               runbook: docs/monitoring.md#bruitagentdown
 
+  # Prometheus has no targets at first. Later, one of two clusters loses its targets for a while.
+  - interval: 1m
+    input_series:
+      - series: up{job="bruit-eu", instance="a"}
+        values: _x10 1x30
+      - series: up{job="bruit-us", instance="b"}
+        values: _x10 1x4 stale _x14 0x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: BruitNoTargets
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: Prometheus finds no agent of any cluster
+              runbook: docs/monitoring.md#bruitnotargets
+      - eval_time: 14m
+        alertname: BruitNoTargets
+      - eval_time: 25m
+        alertname: BruitNoTargets
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bruit-us }
+            exp_annotations:
+              summary: Prometheus finds no agent of bruit-us
+              runbook: docs/monitoring.md#bruitnotargets
+      - eval_time: 35m
+        alertname: BruitNoTargets
+
   # Two halves of a cluster that do not know each other: each agent is content, but they disagree.
   - interval: 1m
     input_series:

@@ -14,6 +14,18 @@ groups:
           summary: The agent at {{ $labels.instance }} does not answer
           runbook: docs/monitoring.md#bruitagentdown
 
+      - alert: BruitNoTargets
+        # Prometheus forgets discovered targets when it restarts. Without targets, no other alert could fire.
+        expr: >-
+          (count by (job) (last_over_time(up{job=~"bruit.*"}[1d])) unless on (job) up)
+          or on () absent(up{job=~"bruit.*"})
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus finds no agent of {{ or $labels.job "any cluster" }}
+          runbook: docs/monitoring.md#bruitnotargets
+
       - alert: BruitMemberFailed
         expr: max by (job, zone) (bruit_members{state="dead"}) > 0
         for: 1m

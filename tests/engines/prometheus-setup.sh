@@ -5,16 +5,24 @@
 
 # For each cluster, the hosts that Prometheus scrapes.
 declare -A targets
+# For each cluster that Prometheus discovers, the two hosts that it asks.
+declare -A sources
 cluster=
 
-# Starts Prometheus with the files of contrib. The job of the example is repeated for each cluster, with its targets.
+# Starts Prometheus with the files of contrib. A cluster with `sources` gets the job of the example. The others get fixed
+# targets, since their stories need agents that never join, or members that are not scraped.
 start_prometheus() {
-    local example=contrib/prometheus/prometheus.yml cluster n
+    local example=contrib/prometheus/prometheus.yml cluster n first second
     cp contrib/prometheus/bruit-alerts.yml .
     sed '/job_name:/,$d' "$example" >prometheus.yml
     for cluster in "${!targets[@]}"; do
-        sed -n "/job_name:/,/targets:/{s/job_name: bruit/&-$cluster/;p}" "$example"
-        for n in ${targets[$cluster]}; do echo "          - n$n:9464"; done
+        if [ -n "${sources[$cluster]:-}" ]; then
+            read -r first second <<<"${sources[$cluster]}"
+            sed -n "/job_name:/,\${s/job_name: bruit/&-$cluster/; s/host-1.example/n$first/; s/host-2.example/n$second/; p}" "$example"
+        else
+            printf '%s\n' "  - job_name: bruit-$cluster" '    static_configs:' '      - targets:'
+            for n in ${targets[$cluster]}; do echo "          - n$n:9464"; done
+        fi
     done >>prometheus.yml
     prometheus --config.file prometheus.yml --storage.tsdb.path series --web.listen-address 127.0.0.1:9090 2>prometheus.log &
     within 120 curl -fsS http://127.0.0.1:9090/-/ready || { echo "Prometheus has not started"; exit 1; }
@@ -172,6 +180,18 @@ lacks() {
 # Usage: all_see COUNT. Waits until Prometheus has all targets of the cluster, each with this number of members alive.
 all_see() {
     patiently 3 has "count(sum by (instance) (bruit_members{JOB, state='alive'}) == $1) == $(wc -w <<<"${targets[$cluster]}")"
+}
+
+# Usage: scrapes HOST=UP... Whether the discovered targets are exactly these, each once and with this value of `up`.
+scrapes() {
+    [ "$(query 'up{JOB}' | jq -r '[.data.result[] | .metric.instance + "=" + .value[1]] | sort | join(" ")' |
+        sed 's/198\.18\.0\.//g; s/:9464//g')" = "$*" ]
+}
+
+# Usage: has_discovered HOST LABEL VALUE. Whether the target has this label before relabeling.
+has_discovered() {
+    curl -fsS -m 60 http://127.0.0.1:9090/api/v1/targets | jq -e --arg at "198.18.0.$1:9464" --arg name "$2" --arg value "$3" \
+        'any(.data.activeTargets[].discoveredLabels; .__address__ == $at and .[$name] == $value)' >/dev/null
 }
 
 # The arguments ALERT of these functions are regular expressions.

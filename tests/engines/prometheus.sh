@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
-# Runs the alerts and the dashboard's queries of contrib on a real Prometheus. Usage: prometheus.sh BRUIT RELEASED_BRUIT
+# Runs the alerts and the dashboard's queries of contrib on a real Prometheus.
+# Usage: prometheus.sh BRUIT RELEASED_BRUIT [STORY]
 #
 # Each function below is the story of one small cluster: a fault, its alerts, and the remedy of docs/monitoring.md. The rules
-# wait for up to 15 minutes, so all stories run at the same time.
+# wait for up to 15 minutes, so all stories run at the same time. With the name of a story, only that one runs.
 # shellcheck source-path=SCRIPTDIR disable=SC2317 # `run_clusters` and `claim` call the functions.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/prometheus-setup.sh"
-released=${2:-}
+released=${2:-} story=${3:-}
 if [ -z "${ENGINE_FOLDER:-}" ] && { [ ! -f "$released" ] || [ ! -x "$released" ]; }; then
-    echo "usage: $0 BRUIT RELEASED_BRUIT, with the paths of the present program and that of commit 0b3c6fcf" >&2
+    echo "usage: $0 BRUIT RELEASED_BRUIT [STORY], with the paths of the present program and that of commit 0b3c6fcf" >&2
     exit 2
 fi
-prepare() { install "$released" "$1/bin/bruit-released"; }
+prepare() {
+    install "$released" "$1/bin/bruit-released"
+    echo "$story" >"$1/story"
+}
 isolate "${1:-}" prometheus nftables strace curl jq
 
 targets[healthy]='1 2 3 4 5 6'
@@ -77,6 +81,30 @@ crash() {
     claim "the alert outlasts a restart of the other agents" is_firing BruitMemberMissing
     start 13
     claim "all alerts end when the member is back" ends 3 '.*'
+}
+
+targets[discovery]='101 102 103 104' sources[discovery]='101 102'
+discovery() {
+    local n
+    configure 'join = ["n101", "n102"]'
+    for n in 101 102 103; do start "$n"; done
+    claim "Prometheus finds each member once" patiently 3 scrapes 101=1 102=1 103=1
+    start 104 --tag my.role=db
+    claim "a new agent becomes a target" patiently 3 scrapes 101=1 102=1 103=1 104=1
+    claim "its tag is a label" has_discovered 104 __meta_bruit_tag_my_role db
+    claim "the dashboard can tell the agents apart" all_see 4
+    does 104 leave
+    claim "an agent that leaves is no target" patiently 3 scrapes 101=1 102=1 103=1
+    claim "no alert fires for it" never_fired '.*'
+    stop 103 KILL
+    claim "BruitAgentDown fires for a dead member" fires 5 BruitAgentDown
+    claim "it stays a target" scrapes 101=1 102=1 103=0
+    does 101 remove n103
+    claim "a removed member is no target" patiently 3 scrapes 101=1 102=1
+    claim "its alerts end" ends 2 '.*'
+    stop 101 KILL
+    start 104
+    claim "discovery goes on without one of its two agents" patiently 3 scrapes 101=0 102=1 104=1
 }
 
 targets[shrink]='21 22'
@@ -276,18 +304,24 @@ add_to_counters() {
     for n in {1..7}; do does "$1" set "hits-$n" --add 1 --wait 100% --timeout 2m; done
 }
 
-# A correct agent has no long rounds, so only bruit-alerts-test.yml makes that alert fire.
+# A correct agent has no long rounds, and BruitNoTargets needs a restart of Prometheus. So only bruit-alerts-test.yml makes
+# these two fire.
 every_alert_has_fired() {
     local alert
     while read -r alert; do
         has "last_over_time(ALERTS{alertname='$alert', alertstate='firing'}[1h])" || { echo "$alert has not"; return 1; }
-    done < <(sed -n 's/.*- alert: //p' bruit-alerts.yml | grep -vx BruitLongRounds)
+    done < <(sed -n 's/.*- alert: //p' bruit-alerts.yml | grep -Evx 'BruitLongRounds|BruitNoTargets')
 }
 
+story=$(<story)
+if [ -n "$story" ]; then
+    [ -n "${targets[$story]:-}" ] || { echo "there is no story '$story'. The stories are: ${!targets[*]}" >&2; exit 2; }
+    for other in "${!targets[@]}"; do [ "$other" = "$story" ] || unset "targets[$other]"; done
+fi
 # shellcheck disable=SC2048 # The hosts after the targets are not scraped.
 for n in ${targets[*]} {23..26} 52 92; do add_host "$n"; done
 start_prometheus
 run_clusters
-check "every alert has fired" every_alert_has_fired
+[ -n "$story" ] || check "every alert has fired" every_alert_has_fired
 check "no evaluation of a rule has failed" says '^prometheus_rule_evaluation_failures_total.* 0$' curl -fsS http://127.0.0.1:9090/metrics
 finish
