@@ -94,10 +94,11 @@ pub struct Limits {
     /// The maximum number of topics that this node subscribes to by name. Default: 64. Beyond this limit, a
     /// subscription is refused.
     pub topics: u32,
-    /// The number of logs that this node holds: one for each generation of a member that has written keys of its own, and
-    /// up to three for each process that has written shared keys. Default: 1,280, which is a quarter more than the number
-    /// of members, but at most 8,192. Beyond this limit, a new log replaces one without keys, and the members
-    /// [fold](crate::Node::folding) the logs of former writers once there are this many of them.
+    /// The number of logs that this node holds. A log has the keys of one writer: there is one for each generation of a
+    /// member that has written keys of its own, and up to three for each process that has written shared keys. Default:
+    /// 1,280, which is a quarter more than the number of members, but at most 8,192. Beyond this limit, a new log
+    /// replaces one without keys, and the members [fold](crate::Node::folding) (merge) the logs of former writers once
+    /// there are this many of them.
     ///
     /// There is always room for as many logs as [`state_keys`](Self::state_keys), so that each key can have another
     /// owner. Only a higher limit takes more memory: 230 bytes for each further log.

@@ -121,15 +121,15 @@ impl RumorStart {
 /// Some defaults depend on the [`Profile`]: LAN, WAN or local. All other defaults are the same in the three profiles.
 ///
 /// Nodes of one cluster may have different parameters, with three exceptions. `gossip_interval`, `fanout` and
-/// `expected_loss_permille` must be the same at all nodes. From them, each node computes when a change has reached all
+/// `expected_loss_permille` should be equal at all nodes. From them, each node computes when a change has reached all
 /// members. If the results differ, no data is lost. But as long as members write keys, the nodes compare their state
-/// again and again, and nothing reports this.
+/// again and again. No notice reports this, but `bruit doctor` lists the settings that differ.
 ///
 /// With the feature `serde`, missing fields get the defaults of [`Profile::Lan`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 pub struct Config {
-    /// The interval at which a node probes other members (SWIM's T). Default: 1 s (LAN), 5 s (WAN), 500 ms (local).
+    /// The interval at which a node probes other members (SWIM's T). Default: 1 s (LAN), 5 s (WAN), 500 ms (local);
     /// memberlist has 1 s, 5 s and 1 s. With a longer interval, failures are detected later, and idle nodes send fewer
     /// datagrams, both in proportion.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
@@ -194,7 +194,7 @@ pub struct Config {
     /// detection is slower and more certain.
     pub confirmations: u32,
     /// The number of living members that must accuse a member before it is declared dead, in clusters of four or more
-    /// members: 0 to 2. Default: 2, so that a single member with a faulty network does not declare live members dead.
+    /// members: 0 to 2. Default: 2. With 2, a single member with a faulty network does not declare live members dead.
     ///
     /// With 1 or 2, five more rules hold:
     ///
@@ -215,10 +215,10 @@ pub struct Config {
     /// higher value costs that many more probes for each suspicion. In return, suspicions that few helpers have
     /// confirmed are confirmed sooner.
     pub volunteers: u32,
-    /// Whether suspicions are pushed eagerly and sent in gossip rounds, as deaths are. Default: no. Suspicions, and the
-    /// refutations that suspects send, are then only piggybacked on pings and acks. Members that receive such a
-    /// refutation forward it in gossip rounds. If switched on, all members hear of each suspicion sooner, and every
-    /// member sends several more datagrams for each suspicion.
+    /// Whether suspicions are pushed eagerly and sent in gossip rounds, as deaths are. Default: no. If switched off,
+    /// suspicions and the refutations that suspects send are only piggybacked on pings and acks. Members that receive
+    /// such a refutation forward it in gossip rounds. If switched on, all members hear of each suspicion sooner, and
+    /// every member sends several more datagrams for each suspicion.
     pub loud_suspicions: bool,
     /// Whether each datagram that can carry updates informs a suspected receiver of the suspicion. Default: yes
     /// (Lifeguard §III.C, the buddy system). If switched off, the suspect hears of it like every other member, and
@@ -247,18 +247,19 @@ pub struct Config {
     /// process is detected no faster than the failure of a whole host.
     pub kernel_evidence: bool,
     /// The time between two gossip rounds while there are updates to send. Default: 100 ms (LAN), 500 ms (WAN), 50 ms
-    /// (local). memberlist has 200 ms, 500 ms and 100 ms. It must be the same at all nodes. There are no rounds while
+    /// (local); memberlist has 200 ms, 500 ms and 100 ms. It should be the same at all nodes. There are no rounds while
     /// there is nothing to send. If more rumors wait than fit into one round, the next rounds come sooner, as far as
     /// the limits on datagrams and bytes a second allow. With a longer interval, members that the eager push has missed
     /// are reached later.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub gossip_interval: Duration,
     /// The number of peers to which a gossip round, or an eager push, sends: 1 to 16. Default: 4 (LAN and WAN), 3
-    /// (local). It must be the same at all nodes. A higher value means fewer hops and more copies. If each member
+    /// (local). It should be the same at all nodes. A higher value means fewer hops and more copies. If each member
     /// forwards an update once to 4 others, 98 % of the members receive it.
     pub fanout: u32,
-    /// The expected share of lost datagrams, in thousandths. Default: 100 (LAN), 200 (WAN), 20 (local). It must be the
-    /// same at all nodes. A higher value means that each update is sent more often, and that suspicions last longer.
+    /// The expected share of lost datagrams, in thousandths. Default: 100 (LAN), 200 (WAN), 20 (local). It should be
+    /// the same at all nodes. A higher value means that each update is sent more often, and that suspicions last
+    /// longer.
     pub expected_loss_permille: u32,
     /// One update in this many may miss a member. Default: 1,000. Members that have missed an update receive it later,
     /// when they compare fingerprints with others. A higher value means more copies of every update.
@@ -266,23 +267,24 @@ pub struct Config {
     /// Each node sends an update `⌈ln(N · one_miss_in) / (1 - loss)⌉` times, where `N` is the number of members, and
     /// `loss` the expected share of lost datagrams.
     pub one_miss_in: u32,
-    /// The number of times that each node sends an update. Default: derived from the size of the cluster and
-    /// `one_miss_in`. With more sends, there are more copies of every update. With fewer, more members miss an update
-    /// and have to request it later.
+    /// The number of times that each node sends an update. Default: derived. `derived` computes it from the size of the
+    /// cluster and `one_miss_in`, and `endless` is meant for experiments. With more sends, there are more copies of
+    /// every update. With fewer, more members miss an update and have to request it later.
     pub sends: Sends,
     /// The time from the node's start to its first gossip round, which must be less than `gossip_interval`. Further
     /// rounds are due at whole multiples of `gossip_interval` after the first. Rounds without updates to send are left
     /// out.
     ///
-    /// Default: `None`, so rounds have no fixed times. When there was nothing to send, the next round comes at most one
-    /// interval after a new update. Updates reach the nodes at different times, so their rounds are spread over the
-    /// interval anyway. If each node has a random phase instead, that round comes half an interval sooner on average.
+    /// Default: `None`. Without a phase, rounds have no fixed times. When there was nothing to send, the next round
+    /// comes at most one interval after a new update. Updates reach the nodes at different times, so their rounds are
+    /// spread over the interval anyway. If each node has a random phase instead, that round comes half an interval
+    /// sooner on average.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration::optional"))]
     pub gossip_phase: Option<Duration>,
-    /// Determines when a node stops sending a refutation in gossip rounds: 0 to 10. Default: 2. The node counts each
-    /// copy of the refutation that it has sent or received. After `quiet_after * ln N` copies, it only piggybacks the
-    /// refutation on pings and acks. N is the number of members, or 100 if there are fewer. The node stops piggybacking
-    /// too when the number of copies is a quarter higher than the limit for other updates.
+    /// The factor that determines when a node stops sending a refutation in gossip rounds: 0 to 10. Default: 2. The
+    /// node counts each copy of the refutation that it has sent or received. After `quiet_after * ln N` copies, it only
+    /// piggybacks the refutation on pings and acks. N is the number of members, or 100 if there are fewer. The node
+    /// stops piggybacking too when the number of copies is a quarter higher than the limit for other updates.
     ///
     /// - For the refutation of a suspicion, half as many copies are enough.
     /// - For the refutation of a death, received copies count only up to the number that is enough among 100 members.
@@ -295,7 +297,9 @@ pub struct Config {
     pub quiet_after: u32,
     /// The rule by which a node stops sending a normal or bulk rumor in gossip rounds. Whatever the rule, a rumor is
     /// sent at most as often as an update. Default: each node sends a rumor six times (a [`Rule`] with k = 6, without
-    /// feedback and without a coin). Members that still miss the rumor find out from digests, and request it.
+    /// feedback and without a coin). With a counter, the node stops after k copies. With a coin, it stops after each
+    /// copy with a probability of 1/k. A blind rule counts every copy, and a rule with feedback only those that the
+    /// receiver had already. Members that still miss the rumor find out from digests, and request it.
     ///
     /// Measured with `bruit sim rumors`: the number of members missed depends on the number of copies sent, not on the
     /// rule for stopping. With feedback, a receiver replies if it had the rumor already. This reply costs half as many
@@ -313,7 +317,8 @@ pub struct Config {
     /// [`Limits::rumor_bytes`] allow.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub rumor_retention: Duration,
-    /// The first rumors that the node receives after it has joined. Default: those that are published from then on.
+    /// The first rumors that the node receives after it has joined: those that are published from then on (`now`), or
+    /// also those that other members still retain (`retained`). Default: now.
     pub rumor_start: RumorStart,
     /// The lifetime of a tombstone, which marks a removed key. Default: 10 min (LAN), 1 h (WAN), 1 min (local). It
     /// should be the same at all nodes. If the store is full, the older half of the tombstones is forgotten earlier.
@@ -371,13 +376,13 @@ pub struct Config {
     /// and causes more traffic.
     pub repair_per_second: u32,
     /// The hard limit on datagrams a second: at least 100. It does not hold back probes, their answers, the messages of
-    /// [fences](Params::with_fence), and those by which a node leaves. Default: 20,000 (LAN and local),
-    /// 2,000 (WAN). A core can send about 100,000. With a higher value, storms end sooner and take more of the link.
+    /// [fences](Params::with_fence), and those by which a node leaves. Default: 20,000 (LAN and local), 2,000 (WAN). A
+    /// core can send about 100,000 a second. With a higher value, storms end sooner and take more of the link.
     pub datagrams_per_second: u32,
     /// The hard limit on bytes a second: at least 100,000. It does not hold back probes, their answers, votes for
-    /// [fences](Params::with_fence), and the messages by which a node leaves. Default: 16 MB (LAN and local),
-    /// 1 MB (WAN). This is an eighth of a link of 1 Gb/s, and a twelfth of one of 100 Mb/s. With a higher value, storms
-    /// end sooner and take more of the link.
+    /// [fences](Params::with_fence), and the messages by which a node leaves. Default: 16 MB (LAN and local), 1 MB
+    /// (WAN), which is an eighth of a link of 1 Gb/s, and a twelfth of one of 100 Mb/s. With a higher value, storms end
+    /// sooner and take more of the link.
     ///
     /// The limit keeps a flood of rumors from filling the link, where it would displace probes and the traffic of other
     /// programs. So on a LAN of 100 Mb/s, set 8 MB or less.

@@ -39,20 +39,22 @@ pub struct Options {
     /// Whether to use `recvmmsg` and `sendmmsg`, which only Linux has. Default: yes. Without them, or when the kernel
     /// refuses them, each system call carries one datagram.
     pub mmsg: bool,
-    /// The number of events that may wait for [`Handle::next_event`](super::Handle::next_event). Default: 1,024. When
-    /// the queue is full, newer events are lost, and one [`Event::Resync`](crate::Event::Resync) says how many.
+    /// The number of events that may wait until the program reads them, as with
+    /// [`Handle::next_event`](super::Handle::next_event). Default: 1,024. When the queue is full, newer events are
+    /// lost, and one [`Event::Resync`](crate::Event::Resync) says how many.
     pub events: usize,
     /// The number of commands that may wait for the event loop. Default: 16. When the queue is full, further commands
     /// wait for room.
     pub commands: usize,
-    /// The number of changes of watched keys that may wait for [`Handle::next_change`](super::Handle::next_change).
-    /// Default: 1,024. When the queue is full, newer changes are lost, and one
-    /// [`Change::Resync`](super::Change::Resync) says how many: read the watched keys again.
+    /// The number of changes of watched keys that may wait until the program reads them, as with
+    /// [`Handle::next_change`](super::Handle::next_change). Default: 1,024. When the queue is full, newer changes are
+    /// lost, and one [`Change::Resync`](super::Change::Resync) says how many: read the watched keys again.
     pub changes: usize,
-    /// The number of rumors that may wait for [`Handle::next_rumor`](super::Handle::next_rumor). Default: 1,024. When
-    /// the queue is full, newer rumors are lost to the reader, and one [`Delivery::Resync`](super::Delivery::Resync)
-    /// says how many. Retained rumors can be read again. Each [event loop](super::Loops) of the node has such a queue.
-    /// Rumors that were held back for their [order](crate::Order::Origin) wait for room, as long as they are retained.
+    /// The number of rumors that may wait until the program reads them, as with
+    /// [`Handle::next_rumor`](super::Handle::next_rumor). Default: 1,024. When the queue is full, newer rumors are lost
+    /// to the reader, and one [`Delivery::Resync`](super::Delivery::Resync) says how many. Retained rumors can be read
+    /// again. Each [event loop](super::Loops) of the node has such a queue. Rumors that were held back for their
+    /// [order](crate::Order::Origin) wait for room, as long as they are retained.
     ///
     /// With a longer queue readers may pause for longer. Each slot of the queue has room for
     /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been

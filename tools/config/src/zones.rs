@@ -11,7 +11,8 @@ use super::values::Setting as _;
 /// The settings in the table `[zones]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneSettings {
-    /// The interval at which the node contacts some members of every other zone.
+    /// The interval at which the node contacts some members of every other zone, to compare the data of the zones and
+    /// to find out whether the other one can be reached. If it is shorter than `protocol.probe_interval`, that applies.
     pub interval: Duration,
     /// The number of members that the node contacts in every other zone per interval.
     pub fanout: u32,
@@ -20,7 +21,8 @@ pub struct ZoneSettings {
     pub bytes_per_second: u32,
     /// The time after which the members of an unreachable zone count as dead.
     pub down_after: Duration,
-    /// Settings for single pairs of zones, which replace those above. Each has the form `ZONE ZONE key=value ...`.
+    /// Other values of `interval`, `fanout` and `bytes_per_second` for single pairs of zones. Each entry names two
+    /// zones and then the values, as in `"eu us interval=30s fanout=2"`.
     pub links: Vec<String>,
 }
 
