@@ -165,8 +165,8 @@ class Connection:
                 if not ahead:
                     raise ConnectionError(f"the agent at {self.path} has closed the connection")
                 self._partial += self._socket.recv(ahead.find(b"\n") + 1 or len(ahead))
-            line: Line = json.loads(self._partial)
-            self._partial.clear()
+            text, self._partial = self._partial, bytearray()
+        line: Line = json.loads(text)
         if "error" in line and "code" in line:
             raise Refused(line)
         return line
@@ -243,7 +243,7 @@ class Stream(Connection, Generic[_Item]):
     def __next__(self) -> _Item:
         try:
             line = self.receive()
-        except ConnectionError:
+        except OSError:
             if self.closed:
                 raise StopIteration from None
             raise

@@ -84,7 +84,8 @@ class Stream(Generic[Item]):
                 except Refused:
                     self.close()
                     raise
-                except ConnectionError:
+                except OSError:
+                    # A signal handler can close the socket in the middle of the poll.
                     if self._link.closed:
                         break
                     raise
