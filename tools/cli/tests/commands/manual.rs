@@ -16,8 +16,8 @@ use serde_json::Value;
 use crate::support;
 
 /// Commands that change nothing. They are repeated until their output is right, since gossip takes a moment.
-const READS: [&str; 12] =
-    ["agg", "ask", "conflicts", "export", "get", "info", "keys", "members", "owner", "trace", "views", "zones"];
+const READS: [&str; 13] =
+    ["agg", "ask", "conflicts", "export", "get", "info", "keys", "members", "owner", "trace", "views", "wait", "zones"];
 
 /// The words after a number that differs from run to run, and the word that replaces both.
 const UNITS: [(&[&str], &str); 4] = [
