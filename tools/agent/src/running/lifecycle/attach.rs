@@ -71,7 +71,7 @@ impl Attach {
         Self { control: Control::Nowhere, ..self }
     }
 
-    /// Serves the page, `/status.json`, `/metrics`, `/healthz` and `/readyz` at this address.
+    /// Serves the page, `/status.json`, `/metrics`, `/targets.json`, `/healthz` and `/readyz` at this address.
     pub fn http(self, addr: SocketAddr) -> Self {
         Self { http: Some(addr), ..self }
     }
