@@ -36,7 +36,8 @@ def start(
     """Runs a private agent, which ends when the node is closed or the program ends.
 
     `name` must be unique in the cluster. `seeds` are the `HOST` or `HOST:PORT` of members. With seeds, the call returns
-    when the agent has joined and holds the shared keys. Without any, the agent founds a cluster.
+    when the agent has joined and holds the shared keys. Without any, the agent founds a cluster. With seeds on other
+    hosts, it waits for one of them, so start the first node without seeds, or several at once.
 
     The other options are the flags of `bruit agent`. `bind` is `IP:PORT`, by default port 4100 of all addresses; with
     port 0, `Node.addr` has the one that the system chose. All further settings come from the TOML file `config` and
@@ -50,6 +51,8 @@ def start(
     for seed in seeds:
         if not isinstance(seed, str):
             raise TypeError(f'a seed must be a str such as "10.0.0.1:4100", not {seed!r}')
+    if not isinstance(bind, (str, type(None))):
+        raise TypeError(f'bind must be a str such as "0.0.0.0:4100", not {bind!r}')
     if any("=" in key for key in tags or ()):
         raise ValueError("the key of a tag cannot contain `=`")
     options = {"name": name, "bind": bind, "advertise": advertise, "cluster": cluster, "zone": zone, "voters": voters}
@@ -60,7 +63,7 @@ def start(
     flags += [f"--tag={key}={value}" for key, value in (tags or {}).items()]
     process = Process(flags)
     try:
-        process.wait_started(bool(seeds), timeout)
+        process.wait_started(seeds, timeout)
         return Node(process.control, process)
     except BaseException:
         process.stop()
@@ -73,6 +76,8 @@ def connect(path: str | os.PathLike[str]) -> Node:
 
 
 def _millis(seconds: float) -> int:
+    if not isinstance(seconds, (int, float)):
+        raise TypeError(f"a time must be a number of seconds, not {seconds!r}")
     if not 0 <= seconds < math.inf:
         raise ValueError(f"a time must be a number of seconds from 0 on, not {seconds!r}")
     return math.ceil(seconds * 1000)
@@ -198,6 +203,8 @@ class Node:
         """Adds to a counter. The amount can be negative."""
         if not isinstance(amount, int):
             raise TypeError(f"amount must be int, not {type(amount).__name__}")
+        if not -(2**63) <= amount < 2**63:
+            raise ValueError(f"a counter has 64 bits with a sign, so it cannot add {amount}")
         self._write(key, add=int(amount))
 
     def insert(self, key: str, element: str | bytes) -> None:

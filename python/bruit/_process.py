@@ -125,21 +125,22 @@ class Process:
                     if self._has_started or level < logging.ERROR:
                         _log.log(level, "%s", text)
 
-    def wait_started(self, has_seeds: bool, timeout: float | None) -> None:
+    def wait_started(self, seeds: Sequence[str], timeout: float | None) -> None:
         """Waits until the agent is a member and holds the keys of its cluster. A founder has none to wait for."""
         began, pause = time.monotonic(), 0.002
         while self._agent.poll() is None:
-            goal = "joined its cluster"
+            goal = f"joined its cluster through {', '.join(seeds) or 'its seeds'}"
             # The agent opens its socket a moment after its start, and refuses requests while no seed has an address.
             with contextlib.suppress(ConnectionError, Refused), Link(self.control) as link:
                 info = link.request("info")
                 if info["phase"] == "joined":
                     goal = "received the keys of its cluster"
-                    if info["ready"] or (not has_seeds and info["members"]["alive"] <= 1):
+                    if info["ready"] or (not seeds and info["members"]["alive"] <= 1):
                         self._has_started = True
                         return
             if timeout is not None and time.monotonic() - began >= timeout:
-                raise self._failure(f"the agent has not {goal} within {timeout} s; check the seeds, or raise timeout")
+                advice = "it reports:" if self._last_lines else "check that a seed runs, or raise timeout"
+                raise self._failure(f"the agent has not {goal} within {timeout} s; {advice}")
             time.sleep(pause)
             pause = min(2 * pause, 0.05)
         self._reader.join(5)

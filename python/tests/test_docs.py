@@ -18,7 +18,7 @@ def blocks(page: Path, language: str) -> list[str]:
 
 
 # A further block in the page fails here until it has a test.
-WORKER, LISTENER, FOLLOWER = blocks(PACKAGE.parent / "docs/python.md", "python")
+WORKER, JOBS, LISTENER, FOLLOWER = blocks(PACKAGE.parent / "docs/python.md", "python")
 [OUTPUT] = blocks(PACKAGE.parent / "docs/python.md", "console")
 
 
@@ -28,6 +28,16 @@ def test_the_worker_prints_what_the_page_shows() -> None:
         assert [a.line(), a.line()] == ["members: a", "starts: 1"]
         with program(WORKER, "b", address(), seed) as b:
             assert [b.line() for _ in shown] == shown
+
+
+def test_a_worker_takes_over_the_jobs_of_another(a: bruit.Node) -> None:
+    with program(JOBS, "b", address(), a.addr) as b:
+        a.wait_until(lambda view: len(view.members) == 2, LONG)
+        of_b = {job for n in range(30) if a.owners(job := f"job-{n}".encode())[0].name == "b"}
+        eventually(lambda: a.elements("done") == of_b)
+        assert 0 < len(of_b) < 30
+        a.close()
+        assert (b.line(), b.process.wait(LONG)) == ("all jobs are done", 0)
 
 
 def test_the_listener_hears_a_rumor(a: bruit.Node) -> None:
@@ -52,3 +62,11 @@ def test_the_readme_prints_its_comments() -> None:
     shown = re.findall(r"  # (.*)", code)
     with program(re.sub(r"127\.0\.0\.1:\d+", lambda _: address(), code)) as p:
         assert ([p.line(), p.line()], p.process.wait(LONG)) == (shown, 0)
+
+
+def test_the_front_page_visits_a_cluster(a: bruit.Node) -> None:
+    [code] = blocks(PACKAGE.parent / "README.md", "python")
+    a.set("color", "red")
+    with program(code.replace("127.0.0.1:4101", a.addr)) as p:
+        assert (p.line(), p.process.wait(LONG)) == ("['a', 'visitor'] b'red'", 0)
+    eventually(lambda: a.get("visits") == b"1")

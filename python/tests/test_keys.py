@@ -79,6 +79,10 @@ def test_mistakes_are_explained(a: bruit.Node) -> None:
         a.set("bruit.x", "v")
     with pytest.raises(ValueError, match="number of seconds"):
         a.set("k", "v", ttl=-1)
+    with pytest.raises(TypeError, match="number of seconds"):
+        a.set("k", "v", ttl="5")  # type: ignore[arg-type]
+    with pytest.raises(ValueError, match="64 bits"):
+        a.add("n", 2**70)
     with pytest.raises(bruit.Refused, match="merge rule") as refused:
         a.add("value")
     copy = pickle.loads(pickle.dumps(refused.value))

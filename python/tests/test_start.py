@@ -51,6 +51,11 @@ def test_a_failed_start_has_the_agents_message(options: dict[str, Any], message:
         bruit.start("a", bind=address(), **options)
 
 
+def test_a_bare_port_is_refused() -> None:
+    with pytest.raises(TypeError, match="bind must be a str"):
+        bruit.start("a", bind=4100)  # type: ignore[arg-type]
+
+
 def test_a_taken_port_is_reported(a: bruit.Node) -> None:
     with pytest.raises(bruit.StartError, match=f"exit code 1\n.*{a.addr}"):
         bruit.start("b", bind=a.addr)
@@ -61,7 +66,7 @@ def test_a_failed_join_names_its_cause(
 ) -> None:
     with tempfile.TemporaryDirectory() as folder:
         monkeypatch.setattr(tempfile, "tempdir", folder)
-        with pytest.raises(bruit.StartError, match=r"has not joined(.|\n)*belongs to another cluster"):
+        with pytest.raises(bruit.StartError, match=rf"has not joined .* {a.addr}.* reports:(.|\n)*another cluster"):
             bruit.start("b", bind=address(), seeds=[a.addr], cluster="other", timeout=3)
         assert list(Path(folder).iterdir()) == []
     assert {record.levelno for record in caplog.records if "other_cluster" in record.getMessage()} == {logging.WARNING}
