@@ -60,7 +60,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # The cluster's label. If agents with another label are running, see "Change the label" in docs/operations.md.
+            # The cluster's label. If agents with another label are running, see "Change the label" in docs/changes.md.
             - name: BRUIT_CLUSTER
               value: bruit-hosts.$(POD_NAMESPACE)
             # The name of the service exists only after a pod has started, and the cluster's resolver keeps "no such name"

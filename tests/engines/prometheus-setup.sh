@@ -89,7 +89,7 @@ stop() {
     within 120 test ! -e "/proc/$(pid "$1")"
 }
 
-# Usage: restart HOST FLAG... One step of an upgrade, as docs/operations.md describes it. The pause is for the fence.
+# Usage: restart HOST FLAG... One step of an upgrade, as docs/changes.md describes it. The pause is for the fence.
 restart() {
     stop "$1"
     start "$@"

@@ -1,4 +1,4 @@
-//! Plays the procedures of `docs/operations.md` as an operator would: rolling restarts, changes of tags and
+//! Plays the procedures of `docs/changes.md` as an operator would: rolling restarts, changes of tags and
 //! voters, and the merging of clusters.
 
 use super::{PlannedHost, Player, ProcessState, names};

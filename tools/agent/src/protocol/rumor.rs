@@ -31,8 +31,11 @@ pub fn line(doc: &Value, paint: Paint) -> String {
             paint.paint(DOUBTFUL, &format!("rumors {from} to {to} of {origin} are lost: no member has them any more"))
         }
         "resync" => {
-            let lost = number("lost");
-            paint.paint(DOUBTFUL, &format!("{lost} lines were lost because they were not read in time"))
+            let said = match number("lost") {
+                1 => "1 line was lost because it was not read in time".to_owned(),
+                lost => format!("{lost} lines were lost because they were not read in time"),
+            };
+            paint.paint(DOUBTFUL, &said)
         }
         _ => paint.paint(PLAIN, &doc.to_string()),
     }

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 /// Make a key with which the agents of a cluster encrypt and authenticate their datagrams
 ///
 /// Copy the file to all hosts, and start the agents with --key-file. Everybody who has it can read and forge all
-/// datagrams of the cluster. To replace a key while the agents run, see "Replace the key" in docs/operations.md.
+/// datagrams of the cluster. To replace a key while the agents run, see "Replace the key" in docs/encryption.md.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The new file for the key, which only its owner may read. Without it, the key goes to standard output, which must

@@ -86,7 +86,8 @@ fn without_ids(word: &str) -> String {
 /// Returns a line of output without the parts that differ from run to run.
 fn steady(line: &str, subcommand: &str) -> String {
     let mut words: Vec<String> = Vec::new();
-    for word in line.split_whitespace() {
+    // The age of a rumor is unknown if it has passed a link whose round trip is not measured yet.
+    for word in line.replace("age unknown", "0 s").split_whitespace() {
         let unit = UNITS.iter().find(|(units, _)| units.contains(&word.trim_end_matches([';', ','])));
         match (words.last_mut(), unit) {
             (Some(number), Some((_, name))) if number.parse::<f64>().is_ok() => *number = (*name).to_owned(),
@@ -358,6 +359,7 @@ fn only_what_varies_may_differ() {
         ("bruit keys", "load 0.5 -", "load 0.5 59.4 s", false),
         ("bruit publish", "e6c632b61e964e1f.97100173.1", "e6c632b61e964e1f.834fa4ee.1", true),
         ("bruit publish", "e6c632b61e964e1f.97100173.1", "e6c632b61e964e1f.97100173.2", false),
+        ("bruit publish", "a #1 107 µs 1 hop hi", "a #1 age unknown 2 hops hi", true),
         ("bruit ask", "b 1\nc 2", "c 2\nb 1", true),
         ("bruit owner", "b\nc", "c\nb", false),
         ("bruit get", "red", "red\nblue", false),

@@ -41,7 +41,7 @@ pub fn checks(status: &Status) -> Vec<Check> {
         (
             "members",
             &["stranded", "zone_unreachable", "zone_detour", "failed", "missing", "suspected", "unknown_zone"],
-            with_node(format!("{alive} up, none has failed within the last hour")),
+            with_node(format!("{alive} up, and no failure of the last hour has left one down")),
         ),
         ("voters", &["minority", "no_fence"], voters),
         ("limits", &["limit", "table_full", "setting_too_small"], with_node("no limit is nearly reached".into())),

@@ -1,4 +1,4 @@
-//! Replaces the encryption key, as `docs/operations.md` says: installs a new one at every agent, and then asks the first
+//! Replaces the encryption key, as `docs/encryption.md` says: installs a new one at every agent, and then asks the first
 //! agent to use it and to remove the old one. A request that is refused is repeated.
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! Adds, removes and replaces members and voters one at a time, as `docs/operations.md` says. The number of voters is
+//! Adds, removes and replaces members and voters one at a time, as `docs/changes.md` says. The number of voters is
 //! raised after a new voter has its seat, and lowered before one leaves. New agents have new names.
 
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Restarts all agents one after the other, as `docs/operations.md` says: each must answer `/readyz` with 200 before the
+//! Restarts all agents one after the other, as `docs/changes.md` says: each must answer `/readyz` with 200 before the
 //! next one ends, and a voter must have run for 1.25 times `fence_ttl`.
 
 use std::time::Duration;
