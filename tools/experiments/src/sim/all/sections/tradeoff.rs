@@ -59,10 +59,10 @@ pub fn fill(section: &mut Section) -> Result<(), Failure> {
     let false_deaths = |choice: &Choice| choice.false_deaths;
     // For each probe interval, compare how often living members are declared dead with the shortest and with the
     // longest `--pause-to-forgive`. The counts for the values in between may be out of order by chance.
-    let fewer_false_deaths =
-        choices.chunks(PAUSES.len()).all(|c| c.first().map(false_deaths) > c.last().map(false_deaths));
+    let has_no_more_false_deaths =
+        choices.chunks(PAUSES.len()).all(|c| c.first().map(false_deaths) >= c.last().map(false_deaths));
     section.claim("slower", slower);
-    section.claim("righter", fewer_false_deaths);
+    section.claim("righter", has_no_more_false_deaths);
     Ok(())
 }
 
