@@ -47,7 +47,8 @@ impl Unset {
         let key = self.key.as_bytes();
         if states.store.rules_of(key) == Rules::Only(MergeRule::Set) {
             let (marked, is_any_held_back) = states.store.mark_unset(key, |slot| !states.estimates.has_lapsed(slot));
-            // Within its limits, the store has room for all retractions. So they are not refused after the call.
+            // The caller cannot learn of a later refusal. Within its limits, the store has room for all retractions,
+            // unless other members fill it before the last step.
             let has_room = states.reader().is_within_limits(cx);
             return marked.saturating_mul(Budget::CHANGE) > states.jobs.step().left() && !is_any_held_back && has_room;
         }
