@@ -22,7 +22,7 @@ use gungraun::{
     Callgrind, EntryPoint, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };
 
-use long_work::{Entries, HISTORIES, History, Meter, UNSET};
+use long_work::{Entries, HISTORIES, History, Meter};
 use support::cluster::{Batch, CLAIMS_BESIDE_ACK, CLAIMS_IN_FULL, Cluster, DATAGRAM, RUMORS_IN_FULL};
 use support::read::read;
 use support::state::key_of;
@@ -391,11 +391,11 @@ fn near_call(measured: u64) -> LibraryBenchmarkConfig {
     limited(measured, EntryPoint::Custom("instructions::counted".to_owned()))
 }
 
-/// Plays a history to find the call that touches the most entries, apart from the unset of a set.
+/// Plays a history to find the call that touches the most entries.
 fn busiest(name: &str) -> (History, OneCall) {
     let (_, history) = HISTORIES.into_iter().find(|(other, _)| *other == name).expect("there is such a history");
     let calls = history(&mut Entries, KEYS).calls.into_iter().enumerate();
-    let busiest = calls.filter(|(_, call)| call.phase != UNSET).max_by_key(|(_, call)| call.cost);
+    let busiest = calls.max_by_key(|(_, call)| call.cost);
     (history, OneCall { calls_before: busiest.expect("there are calls").0 })
 }
 

@@ -7,14 +7,13 @@ from .programs import Setup, say
 
 MEMBERS = [100, 1_000]
 KEYS = [4_096, 40_960, 100_000]
-# Each row has its title, its history, and its phases. Without phases, it has all that no other row names.
-ROWS: list[tuple[str, str, list[str]]] = [
-    ("members join, half are cut off, the cut heals (100; 1,000 members)", "members", []),
-    ("writers of counters come and go, with folds; a newcomer copies all", "folds", []),
-    ("an owner of many attributes writes under loss, changes a tag and restarts; a reset", "attributes", []),
-    ("keys expire together, tombstones give way, a member returns", "removals", []),
-    ("a set grows to half as many elements, and shrinks; its entries are dropped", "sets", []),
-    ("the call that unsets this set", "sets", ["the set is unset"]),
+# Each row has its title and its history.
+ROWS: list[tuple[str, str]] = [
+    ("members join, half are cut off, the cut heals (100; 1,000 members)", "members"),
+    ("writers of counters come and go, with folds; a newcomer copies all", "folds"),
+    ("an owner of many attributes writes under loss, changes a tag and restarts; a reset", "attributes"),
+    ("keys expire together, tombstones give way, a member returns", "removals"),
+    ("a set grows to half as many elements, shrinks, and is unset", "sets"),
 ]
 
 
@@ -28,10 +27,9 @@ def longest(setup: Setup) -> str:
     """Measures the longest call of each history."""
     sizes = {"members": [8, 16] if setup.smoke else MEMBERS, "keys": [512, 768, 1_024] if setup.smoke else KEYS}
     measured = [phase for history, its_sizes in sizes.items() for phase in phases(setup, history, its_sizes)]
-    named = [phase for _, _, own in ROWS for phase in own]
     rows = []
-    for title, history, own in ROWS:
-        wanted = [m for m in measured if m["history"] == history and (m["phase"] in own if own else m["phase"] not in named)]
+    for title, history in ROWS:
+        wanted = [m for m in measured if m["history"] == history]
         of_size = [[m for m in wanted if int(m["size"]) == size] for size in sizes.get(history, sizes["keys"])]
         cells = [duration(1_000 * max(float(m["longest_us"]) for m in all_phases)) for all_phases in of_size]
         rows.append([title, *cells, *[""] * (len(KEYS) - len(cells))])

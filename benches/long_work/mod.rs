@@ -18,9 +18,6 @@ pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;
 pub const HISTORIES: [(&str, History); 4] =
     [("folds", folds), ("attributes", attributes), ("removals", removals), ("sets", sets)];
 
-/// The phase whose longest call marks each entry of a set.
-pub const UNSET: &str = "the set is unset";
-
 /// Counts the entries that a call touches.
 pub struct Entries;
 
@@ -141,9 +138,10 @@ fn sets(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     });
     network.agree();
     assert_eq!(network.node(0).shared_elements(b"blocked").count() as u32, count - count / 2);
-    network.phase = UNSET;
+    network.phase = "it is unset, and again before its entries are dropped";
     network.share(0, "blocked", SharedOp::Unset);
-    network.phase = "its entries are dropped";
+    network.run(100);
+    network.share(1, "blocked", SharedOp::Unset);
     network.run(10_000);
     network.agree();
     assert_eq!((network.node(1).shared_elements(b"blocked").count(), network.refused), (0, 0));

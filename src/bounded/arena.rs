@@ -82,6 +82,12 @@ impl<const PACE: usize> Arena<PACE> {
         self.used
     }
 
+    /// Returns the number of bytes that further values may have together.
+    #[must_use]
+    pub const fn bytes_left(&self) -> usize {
+        self.capacity - self.used
+    }
+
     /// Returns whether a value of `bytes` bytes fits once values with a total of `freed` bytes are removed.
     #[must_use]
     pub const fn has_room(&self, freed: usize, bytes: usize) -> bool {

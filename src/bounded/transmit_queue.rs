@@ -83,6 +83,12 @@ impl<const CLASSES: usize, S: Slot> TransmitQueue<CLASSES, S> {
         self.waiting[class]
     }
 
+    /// Whether any item waits that has never been sent.
+    #[must_use]
+    pub fn has_unsent(&self) -> bool {
+        self.levels.iter().any(|levels| levels & 1 != 0)
+    }
+
     /// Whether no item waits to be sent.
     #[must_use]
     pub fn is_empty(&self) -> bool {

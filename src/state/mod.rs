@@ -51,7 +51,7 @@ pub use surveys::survey::{Coverage, Inability};
 pub(crate) use keys::{
     changed::{AttributeEntry, SlotContent},
     groups::{COMMIT_KEY, MARKER_KEY},
-    write_all::{AttributeChange, check_attribute},
+    write_all::{AttributeChange, WriteAll, check_attribute},
 };
 
 use arrayvec::ArrayVec;
@@ -127,6 +127,8 @@ pub(crate) struct States {
     pub(crate) tapped: Option<Box<TappedKeys>>,
     /// Whether this process has written a [group](keys::groups) of attributes.
     writes_groups: bool,
+    /// Whether some changes of a [`WriteAll`](keys::write_all) are written, and others not yet.
+    pub is_amid_group: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
     /// fingerprint, or an entry of a shared key is checked for being obsolete.
     pub deadlines: CompactTimers<EntrySlot>,
@@ -137,7 +139,7 @@ pub(crate) struct States {
     serving: Serving,
     /// A scratch bit set, indexed by log slot.
     log_marks: Marks<LogSlot>,
-    pub unsets: Unsets,
+    unsets: Unsets,
     pub survey: Survey,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
@@ -170,6 +172,7 @@ impl States {
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
             gossip: Gossip::new(Store::log_slots(limits)),
             writes_groups: false,
+            is_amid_group: false,
             own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now, count: 0 },
             writers: WriterLogs::default(),
             installed: Installed::default(),

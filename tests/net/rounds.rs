@@ -4,9 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use bruit::net::{Handle, Loop, Options};
+use bruit::net::{Handle, Loop, Merged, Options};
 use bruit::wire::Kind;
 use bruit::{BootId, Class, Config, Input, Instant, Limits, Notice, Order, Profile, Publication, Span, Topic, Write};
+use bruit::{SharedOp, SharedWrite};
 
 use crate::common::params::{identity, params_with};
 use crate::common::real::{defaults, io, joined, local_builder};
@@ -296,4 +297,61 @@ fn only_processor_time_makes_a_round_long() {
         job
     });
     assert_eq!(notices, [Some("receiving"), None]);
+}
+
+/// Runs the loop until `call` returns on another thread. Returns the most entries that a round has touched.
+fn busiest_round(looped: &mut Loop, now: Instant, call: impl FnOnce() + Send) -> u64 {
+    std::thread::scope(|scope| {
+        let (caller, began, mut most) = (scope.spawn(call), std::time::Instant::now(), 0);
+        while !caller.is_finished() && began.elapsed() < 4 * PATIENCE {
+            let before = looped.node(0).entries_touched();
+            round(looped, now);
+            most = most.max(looped.node(0).entries_touched() - before);
+            std::thread::yield_now();
+        }
+        most
+    })
+}
+
+#[test]
+fn calls_about_many_entries_take_many_rounds() {
+    const COUNT: u32 = 20_000;
+    /// Eight steps, each with a budget of 512 looks, which touch up to two entries each.
+    const ROUND_MAX: u64 = 8 * 512 * 2;
+    let bind = ([127, 0, 0, 1], 0).into();
+    let limits = Limits { state_keys: 4 * COUNT, state_bytes: 16 << 20, state_value: 256, ..Limits::for_members(4) };
+    let (params, identity) =
+        (params_with(&Config::default(), &limits), identity("a", "steps", bind, BootId::from_u64(1)));
+    let (mut a, handle) = Loop::new(params, &identity, &[], &Options { bind, ..defaults() }).expect("a free port");
+    let now = a.begin();
+    // Each of these fills an entry.
+    for element in (0..COUNT).map(|nth| format!("{nth:0200}")) {
+        let op = SharedOp::Insert(element.as_bytes());
+        let write = SharedWrite { key: b"set", op, rule: None, class: Class::Bulk, wall_ms: 0 };
+        assert_eq!(a.node(0).handle_input(now, Input::WriteShared(write)), Ok(()));
+    }
+    let elements = |handle: &Handle| match handle.shared(b"set").expect("it runs").map(|key| key.value) {
+        Some(Merged::Set(elements)) => Some(elements.len() as u32),
+        _ => None,
+    };
+    let calls: [(&str, &(dyn Fn(&Handle) + Sync)); 6] = [
+        ("read", &|handle| assert_eq!(elements(handle), Some(COUNT))),
+        ("writes", &|handle| assert_eq!(handle.writes_to_shared(b"set").map(|all| all.len() as u32), Ok(COUNT))),
+        ("unset", &|handle| {
+            assert!(handle.views().any(|view| view.get("set").is_some()));
+            assert_eq!((handle.unset("set"), handle.get("set")), (Ok(()), None));
+        }),
+        ("second unset", &|handle| assert_eq!(handle.unset("set"), Ok(()))),
+        ("read after the unset", &|handle| assert_eq!(elements(handle), None)),
+        ("group", &|handle| {
+            assert_eq!(handle.set_attributes((0..COUNT).map(|nth| (nth.to_string(), Some("x")))), Ok(()));
+            assert_eq!(handle.view().me().attributes().count() as u32, COUNT);
+        }),
+    ];
+    let before = a.node(0).entries_touched();
+    for (name, call) in calls {
+        let most = busiest_round(&mut a, now, || call(&handle));
+        assert!(most <= ROUND_MAX, "{name}: a round has touched {most} entries");
+    }
+    assert!(a.node(0).entries_touched() - before > 4 * u64::from(COUNT), "the work is counted");
 }

@@ -2,7 +2,7 @@
 
 use std::thread::JoinHandle;
 
-use bruit::net::{Delivery, Handle, Loop, Options};
+use bruit::net::{Delivery, Handle, Loop, Options, Zone};
 use bruit::{Class, Identity, Order, Params, Profile, Topic};
 
 use crate::common::params::params;
@@ -64,6 +64,19 @@ fn copies_crossed(nodes: &[Handle]) -> f64 {
     (crossed(nodes) - before) as f64 / 1_000.0 / RUMORS as f64
 }
 
+/// The members are more than one step of a read visits.
+fn reads_cover_all_members(nodes: &[Handle]) {
+    let (first, all) = (&nodes[0], nodes.len());
+    let is_whole = |zone: &Zone| (zone.alive + zone.suspect) as usize == EACH;
+    until("each zone has its members", || first.zones().expect("it runs").iter().map(is_whole).eq([true; 3]));
+    first.set("color", "red").expect("room");
+    let surveyed = first.wait_held(1.0, PATIENCE).expect("it runs");
+    assert_eq!([surveyed.coverage.held as usize, surveyed.coverage.of as usize, surveyed.members.len()], [all; 3]);
+    until("all have answered", || first.last_heard().len() == all - 1);
+    first.survey_stored(None).expect("it runs");
+    until("none has a data folder", || first.unable_to_store().expect("it runs").len() == all);
+}
+
 #[test]
 fn two_copies_of_a_rumor_enter_each_zone() {
     let (mut nodes, mut loops) = (Vec::new(), Vec::new());
@@ -83,6 +96,7 @@ fn two_copies_of_a_rumor_enter_each_zone() {
         println!("{copies} copies of a rumor have crossed");
         (3.9..4.5).contains(&copies)
     });
+    reads_cover_all_members(&nodes);
     nodes.iter().for_each(Handle::stop);
     for running in loops {
         assert!(running.join().expect("no panic").is_ok());

@@ -4,7 +4,7 @@
 #[path = "../../benches/long_work/mod.rs"]
 mod histories;
 
-use histories::{Entries, HISTORIES, UNSET};
+use histories::{Entries, HISTORIES};
 
 const SMALL: u32 = 1_024;
 /// The entries that one step of a job may touch.
@@ -26,10 +26,8 @@ fn is_bounded(name: &str) {
     // A small store may never fill a datagram, or a step of a job.
     let longest = longest.max(STEP);
     for ((phase, _, all), (_, large_longest, large_all)) in small.into_iter().zip(large) {
-        // An unset sets one bit for each entry of the set, which counts as a touch.
-        let allowed = if phase == UNSET { 10 * longest } else { 2 * longest };
         assert!(
-            large_longest <= allowed,
+            large_longest <= 2 * longest,
             "{phase}: a call touches {large_longest} entries, and {longest} in a small store"
         );
         assert!(large_all <= 20 * all, "{phase}: the calls touch {large_all} entries, and {all} in a small store");

@@ -232,6 +232,11 @@ impl Table {
         self.used_slots(MemberSlot::FIRST).filter(|slot| self.members[slot.index()].taken)
     }
 
+    /// Returns the numbers of the slots that have ever held a member.
+    pub const fn slot_numbers(&self) -> core::ops::Range<u32> {
+        0..self.end
+    }
+
     /// Returns the slots from `first` on that have ever held a member. The table may change during the walk.
     pub fn used_slots(&self, first: MemberSlot) -> impl Iterator<Item = MemberSlot> + Clone + use<> {
         (first.number()..self.end).map(MemberSlot::new)

@@ -1,5 +1,7 @@
 //! Shows a zone to the program that embeds the node.
 
+use core::ops::Range;
+
 use super::reach::Route;
 use super::table::Zones;
 use super::topology::Topology;
@@ -48,8 +50,9 @@ impl Zones {
 }
 
 impl Topology<'_> {
-    /// Counts the members of a zone by state, or with `None` those that are in no zone. The other fields stay empty.
-    fn count_zone<'a>(&self, name: Option<&'a str>) -> ZoneView<'a> {
+    /// Counts the members of a zone in these slots by state, or with `None` those that are in no zone. The other fields stay
+    /// empty.
+    fn count_zone<'a>(&self, name: Option<&'a str>, slots: Range<u32>) -> ZoneView<'a> {
         let mut view = ZoneView {
             name: name.unwrap_or_default(),
             alive: 0,
@@ -61,7 +64,8 @@ impl Topology<'_> {
             bridges: [None; BRIDGES],
             traffic: ZoneTraffic::default(),
         };
-        for slot in self.table.slots().filter(|slot| self.zones.get(*slot).map(|zone| zone.name.as_str()) == name) {
+        let members = slots.map(MemberSlot::new).filter(|slot| self.table.at(*slot).is_some());
+        for slot in members.filter(|slot| self.zones.get(*slot).map(|zone| zone.name.as_str()) == name) {
             let count = match self.table.get(slot).state {
                 State::Alive | State::Suspect if self.zones.is_unreachable(slot) => &mut view.unreachable,
                 State::Alive => &mut view.alive,
@@ -77,7 +81,9 @@ impl Topology<'_> {
 
 impl Members {
     /// Returns all zones, and at the end the members that are in no zone, if there are any.
-    pub(crate) fn zone_views<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = ZoneView<'a>> {
+    pub(crate) fn zone_views<'a>(&'a self, cx: &'a Context, slots: Range<u32>) -> impl Iterator<Item = ZoneView<'a>> {
+        let outside =
+            ZoneView { traffic: self.zones.traffic_outside(cx), ..self.topology().count_zone(None, slots.clone()) };
         let zones = self.zones.all();
         let id = |slot: MemberSlot| self.table.at(slot).map(|member| member.id);
         let all = zones.iter().enumerate().map(move |(at, zone)| {
@@ -87,10 +93,9 @@ impl Members {
                 through: if zone.reach.route() == Route::Detour { zone.helper.and_then(id) } else { None },
                 bridges: core::array::from_fn(|nth| bridges.get(nth).copied().and_then(id)),
                 traffic: zone.traffic,
-                ..self.topology().count_zone(Some(zone.name.as_str()))
+                ..self.topology().count_zone(Some(zone.name.as_str()), slots.clone())
             }
         });
-        let outside = ZoneView { traffic: self.zones.traffic_outside(cx), ..self.topology().count_zone(None) };
         let has_members = outside.alive + outside.suspect + outside.dead > 0;
         all.chain(has_members.then_some(outside))
     }

@@ -3,8 +3,12 @@
 //! The caller allocates the call, with all that the closure captures and with room for the result. The event loop only
 //! borrows it. A caller always frees it: the same one, or a later one if the loop still had the call. So the closure
 //! must own its arguments, and must itself neither allocate nor free. `copies` has room for long results.
+//!
+//! A call may take several *steps*. The loop goes on with its other work between them, but takes no other call of the queue.
 
 use core::fmt;
+use core::sync::atomic::AtomicU64;
+use core::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::deliveries::Reread;
@@ -44,13 +48,15 @@ struct Job<F, R> {
 
 /// A [`Job`] of any type.
 pub(crate) trait AnyJob: Send {
-    fn run(&mut self, turn: &mut Turn<'_>);
+    /// Takes a step, and returns whether it was the last.
+    fn run(&mut self, turn: &mut Turn<'_>) -> bool;
 }
 
-impl<F: Work<R>, R: Send> AnyJob for Job<F, R> {
-    fn run(&mut self, turn: &mut Turn<'_>) {
-        debug_assert!(self.result.is_none(), "a call runs only once");
-        self.result = self.work.as_mut().map(|work| work(turn));
+impl<F: Work<Option<R>>, R: Send> AnyJob for Job<F, R> {
+    fn run(&mut self, turn: &mut Turn<'_>) -> bool {
+        debug_assert!(self.result.is_none(), "a call ends only once");
+        self.result = self.work.as_mut().and_then(|work| work(turn));
+        self.result.is_some()
     }
 }
 
@@ -62,9 +68,9 @@ pub(crate) struct Call<J: ?Sized = dyn AnyJob> {
 }
 
 impl Call {
-    /// Runs the closure. The caller learns of that only by [`Call::answer`].
-    pub(crate) fn run(&self, turn: &mut Turn<'_>) {
-        locked(&self.job).run(turn);
+    /// Takes a step, and returns whether it was the last. The caller learns of that only by [`Call::answer`].
+    pub(crate) fn run(&self, turn: &mut Turn<'_>) -> bool {
+        locked(&self.job).run(turn)
     }
 
     /// Lets the caller take the result.
@@ -88,27 +94,55 @@ fn locked<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct Caller {
     shared: Arc<Shared>,
     calls: Arc<Queue<Arc<Call>>>,
+    steps: Arc<AtomicU64>,
     lent: Lent<Call>,
 }
 
 /// The event loop's end of a queue of calls.
 #[derive(Debug)]
 pub(crate) struct CallQueue {
-    pub waiting: Outlet<Arc<Call>>,
+    waiting: Outlet<Arc<Call>>,
+    /// The call that needs further steps.
+    unfinished: Option<Arc<Call>>,
+    /// Counts the steps that have not ended their calls. They show the waiting callers that the loop does not hang.
+    steps: Arc<AtomicU64>,
     /// Keeps the calls alive after the last caller is gone.
     _lent: Lent<Call>,
+}
+
+impl CallQueue {
+    /// Returns the call that takes the next step.
+    pub(crate) fn pop(&mut self) -> Option<Arc<Call>> {
+        self.unfinished.take().or_else(|| self.waiting.pop())
+    }
+
+    /// Takes back a call that needs further steps.
+    pub(crate) fn continue_with(&mut self, call: Arc<Call>) {
+        self.unfinished = Some(call);
+        self.steps.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.unfinished.is_none() && self.waiting.is_empty()
+    }
 }
 
 /// Allocates a queue in which `capacity` calls can wait.
 pub(crate) fn queue(shared: &Arc<Shared>, capacity: usize) -> (Caller, CallQueue) {
     let (calls, waiting) = to_loop(capacity);
-    let lent = Lent::default();
-    (Caller { shared: Arc::clone(shared), calls, lent: lent.clone() }, CallQueue { waiting, _lent: lent })
+    let (lent, steps) = (Lent::default(), Arc::default());
+    let caller = Caller { shared: Arc::clone(shared), calls, steps: Arc::clone(&steps), lent: lent.clone() };
+    (caller, CallQueue { waiting, unfinished: None, steps, _lent: lent })
 }
 
 impl Caller {
     /// Runs `work` in the event loop, and returns its result. After [`CommandError::NoAnswer`] it may still run.
-    pub(crate) fn call<R: Send + 'static>(&self, work: impl Work<R>) -> Result<R, CommandError> {
+    pub(crate) fn call<R: Send + 'static>(&self, mut work: impl Work<R>) -> Result<R, CommandError> {
+        self.call_in_steps(move |turn| Some(work(turn)))
+    }
+
+    /// Like [`Caller::call`], but runs `work` until it has a result.
+    pub(crate) fn call_in_steps<R: Send + 'static>(&self, work: impl Work<Option<R>>) -> Result<R, CommandError> {
         let job = Mutex::new(Job { work: Some(work), result: None });
         let call = Arc::new(Call { answered: Mailbox::new(1), job });
         let result = self.send_and_wait(&(Arc::clone(&call) as _)).map(|()| {
@@ -128,6 +162,12 @@ impl Caller {
 
     fn send_and_wait(&self, call: &Arc<Call>) -> Result<(), CommandError> {
         self.shared.send(&self.calls, call)?;
-        self.shared.receive(&call.answered)
+        loop {
+            let steps = self.steps.load(Relaxed);
+            match self.shared.receive(&call.answered) {
+                Err(CommandError::NoAnswer) if self.steps.load(Relaxed) != steps => {}
+                answer => return answer,
+            }
+        }
     }
 }

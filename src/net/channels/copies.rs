@@ -36,6 +36,11 @@ impl<T, const N: usize> Copies<T, N> {
         self.is_complete()
     }
 
+    /// Whether this many further rows and bytes fit.
+    pub(crate) fn has_room(&self, rows: usize, bytes: usize) -> bool {
+        self.rows_needed + rows <= self.rows.capacity() && self.bytes_needed + bytes <= self.bytes.capacity()
+    }
+
     fn is_complete(&self) -> bool {
         self.rows_needed <= self.rows.capacity() && self.bytes_needed <= self.bytes.capacity()
     }

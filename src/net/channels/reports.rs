@@ -1,8 +1,11 @@
 //! The statistics that the event loop publishes on request: counters, histograms, and when each member was last heard
 //! from. Each kind is an [`OnDemand`] list of its own, so that a request for one does not cost the work of the others.
 
+use core::sync::atomic::AtomicUsize;
+use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 
+use crate::bounded::MemberSlot;
 use crate::measure;
 use crate::measure::{BOUNDS, Counters, Histogram, NodeHistograms, Refused, Summary};
 use crate::net::lock_free::on_demand::OnDemand;
@@ -25,6 +28,8 @@ const HISTOGRAMS: [&str; 9] = [
     "rumor_age_bulk",
     "change_age",
 ];
+/// The number of members whose times one round publishes.
+const PAGE: usize = 256;
 /// The number of words that one [`Summary`] takes.
 const SUMMARY: usize = 7;
 
@@ -111,9 +116,12 @@ pub(crate) struct Reports {
     pub figures: OnDemand,
     /// The buckets and the sum of each histogram.
     pub ranges: OnDemand,
+    /// Has no words. A request is answered when all `heard_pages` have been published, one in each round.
+    pub last_heard: OnDemand,
     /// When each member was last heard from, as an id and a time. These times change with every datagram, so the
     /// handles' copy of the member table omits them.
-    pub last_heard: OnDemand,
+    heard_pages: Box<[OnDemand]>,
+    next_page: AtomicUsize,
     /// The names of the limits.
     usage: Box<[&'static str]>,
 }
@@ -122,16 +130,20 @@ impl Reports {
     pub(crate) fn new(node: &Node) -> Self {
         let usage: Box<[&'static str]> = node.usage().iter().map(|(name, ..)| *name).collect();
         let counters = counts(node, &IoCounters::default()).count();
+        let members = node.params().limits().members as usize;
         Self {
             figures: OnDemand::new(1 + 2 * usage.len() + counters + HISTOGRAMS.len() * SUMMARY),
             ranges: OnDemand::new(HISTOGRAMS.len() * RANGES_WORDS),
-            last_heard: OnDemand::new(2 * node.params().limits().members as usize),
+            last_heard: OnDemand::new(0),
+            heard_pages: (0..members).step_by(PAGE).map(|first| OnDemand::new(2 * PAGE.min(members - first))).collect(),
+            next_page: AtomicUsize::new(0),
             usage,
         }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.figures.memory_bytes() + self.ranges.memory_bytes() + self.last_heard.memory_bytes()
+        let pages: usize = self.heard_pages.iter().map(|page| size_of::<OnDemand>() + page.memory_bytes()).sum();
+        self.figures.memory_bytes() + self.ranges.memory_bytes() + pages
     }
 
     /// Publishes the statistics that a reader has requested, or with `all` every kind. Returns whether there were any.
@@ -152,15 +164,31 @@ impl Reports {
             let summaries = summaries.flat_map(|s| [s.count, s.min, s.p50, s.p90, s.p99, s.p999, s.max]);
             self.figures.publish([now.as_nanos()].into_iter().chain(usage).chain(counts(node, io)).chain(summaries));
         }
-        if last_heard {
-            let heard = node.members().filter_map(|it| Some([it.id.as_u64(), node.last_heard(it.id)?.as_nanos()]));
-            self.last_heard.publish(heard.flatten());
+        if all {
+            self.next_page.store(0, Relaxed);
+            while !self.publish_heard_page(node) {}
+        } else if last_heard {
+            self.publish_heard_page(node);
         }
         if ranges {
             let ranges = own.with_those_of(node).map(Histogram::ranges);
             self.ranges.publish(ranges.flat_map(|(counts, sum)| counts.into_iter().chain([sum])));
         }
         figures || last_heard || ranges
+    }
+
+    /// Publishes the next page of times. Returns whether it was the last, which answers the request.
+    fn publish_heard_page(&self, node: &Node) -> bool {
+        let (page, end) = (self.next_page.load(Relaxed), node.member_slots_used() as usize);
+        let members = (page * PAGE..end).take(PAGE).filter_map(|slot| node.member_at(MemberSlot::new(slot as u32)));
+        let heard = members.filter_map(|it| Some([it.id.as_u64(), node.last_heard(it.id)?.as_nanos()]));
+        self.heard_pages[page].publish(heard.flatten());
+        let is_last = (page + 1) * PAGE >= end;
+        self.next_page.store(if is_last { 0 } else { page + 1 }, Relaxed);
+        if is_last {
+            self.last_heard.publish(core::iter::empty());
+        }
+        is_last
     }
 
     /// Returns the counters and summaries that were published last, or zeros if there are none.
@@ -197,7 +225,7 @@ impl Reports {
 
     /// Returns the members that the node has heard from, with the times that were published last.
     pub(crate) fn read_last_heard(&self) -> Vec<(NodeId, Instant)> {
-        let words = self.last_heard.read();
+        let words: Vec<_> = self.heard_pages.iter().flat_map(OnDemand::read).collect();
         words.chunks_exact(2).map(|pair| (NodeId::from_u64(pair[0]), Instant::from_nanos(pair[1]))).collect()
     }
 }

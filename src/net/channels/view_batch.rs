@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use crate::bounded::{EntrySlot, MemberSlot};
 use crate::members::MemberView;
 use crate::node::Node;
+use crate::state::shared::values::Part;
 use crate::state::{AttributeEntry, SharedValue, SlotContent};
 use crate::types::{BootId, Instant, MergeRule, NodeId, Phase, Span};
 use crate::wire::State;
@@ -49,9 +50,9 @@ pub(crate) enum SharedRecord {
     Absent,
     Bytes(Text),
     Number(i64),
-    /// The union of the contributions that are parts of a set. Absent if there are none.
-    Set,
-    /// The [values](Record::Part) precede it.
+    /// The merge of the parts with this rule. Absent if there are none.
+    Parts(MergeRule),
+    /// The [values](Record::Bytes) precede it.
     Conflict,
 }
 
@@ -66,10 +67,11 @@ pub(crate) enum Record {
     Attribute(EntrySlot, AttributeEntry, Text, Text),
     /// A slot that holds a contribution to the shared key with this name.
     Contribution(EntrySlot, Text),
-    /// Like [`Record::Contribution`], for one that is a part of a set. Its [elements](Record::Part) precede it.
-    SetPart(EntrySlot, Text),
-    /// An element of the next part of a set, or a value of the next conflict.
-    Part(Text),
+    /// Like [`Record::Contribution`], for a part with its rule, and with its amount if it is one of a counter. Otherwise
+    /// its [elements or its value](Record::Bytes) precede it.
+    Part(EntrySlot, Text, MergeRule, i128),
+    /// An element or the value of the next part, or a value of the next conflict.
+    Bytes(Text),
     /// A shared key. The records of its changed contributions precede it.
     Shared(Text, SharedRecord),
 }
@@ -145,7 +147,7 @@ impl Batch {
     }
 
     /// Adds the content of a slot of the store, and for a contribution its whole key, unless that
-    /// [has only sets](Node::has_only_sets). Returns `false` if that does not fit.
+    /// [is merged from parts](Node::rule_of_parts). Returns `false` if that does not fit.
     pub(super) fn put_slot(&mut self, node: &Node, slot: EntrySlot) -> bool {
         self.whole(|batch| match node.slot_content(slot) {
             SlotContent::Vacant => batch.push(Record::Vacant(slot)),
@@ -153,12 +155,14 @@ impl Batch {
                 let (key, value) = (batch.push_text(key), batch.push_text(value));
                 batch.push(Record::Attribute(slot, entry, key, value));
             }
-            SlotContent::Contribution(key) if node.has_only_sets(key) => {
-                let name = batch.push_text(key);
-                batch.push_contribution(node, slot, name);
-                batch.push(Record::Shared(name, SharedRecord::Set));
-            }
-            SlotContent::Contribution(key) => batch.push_shared(node, key),
+            SlotContent::Contribution(key) => match node.rule_of_parts(key) {
+                Some(rule) => {
+                    let name = batch.push_text(key);
+                    batch.push_contribution(node, slot, name);
+                    batch.push(Record::Shared(name, SharedRecord::Parts(rule)));
+                }
+                None => batch.push_shared(node, key),
+            },
         })
     }
 
@@ -168,9 +172,19 @@ impl Batch {
     }
 
     fn push_contribution(&mut self, node: &Node, slot: EntrySlot, name: Text) {
-        let Some(elements) = node.elements_in(slot) else { return self.push(Record::Contribution(slot, name)) };
-        elements.for_each(|element| self.push_part(element));
-        self.push(Record::SetPart(slot, name));
+        let (rule, amount) = match node.part_in(slot) {
+            None => return self.push(Record::Contribution(slot, name)),
+            Some(Part::Amount(amount)) => (MergeRule::Counter, amount),
+            Some(Part::Elements(elements)) => {
+                elements.for_each(|element| self.push_bytes(element));
+                (MergeRule::Set, 0)
+            }
+            Some(Part::Extreme(rule, value)) => {
+                self.push_bytes(value);
+                (rule, 0)
+            }
+        };
+        self.push(Record::Part(slot, name, rule, amount));
     }
 
     fn push_shared(&mut self, node: &Node, key: &[u8]) {
@@ -180,11 +194,11 @@ impl Batch {
             SharedValue::Absent => SharedRecord::Absent,
             SharedValue::Bytes(bytes) => SharedRecord::Bytes(self.push_text(bytes)),
             SharedValue::Number(number) => SharedRecord::Number(number),
-            SharedValue::Set => SharedRecord::Set,
+            SharedValue::Set => SharedRecord::Parts(MergeRule::Set),
             SharedValue::Conflict => {
                 let standing = node.shared_contributions(key).filter(|held| !held.dominated && !held.absent);
                 let values = standing.filter(|held| !matches!(held.rule, MergeRule::Counter | MergeRule::Set));
-                values.for_each(|held| self.push_part(held.said));
+                values.for_each(|held| self.push_bytes(held.said));
                 SharedRecord::Conflict
             }
         };
@@ -219,8 +233,8 @@ impl Batch {
         Text(start, self.bytes.len())
     }
 
-    fn push_part(&mut self, part: &[u8]) {
-        let part = self.push_text(part);
-        self.push(Record::Part(part));
+    fn push_bytes(&mut self, bytes: &[u8]) {
+        let text = self.push_text(bytes);
+        self.push(Record::Bytes(text));
     }
 }

@@ -280,7 +280,7 @@ impl FeedWriter {
 
     /// Whether all contributions to a shared key are copied together.
     fn copies_whole(&self, node: &Node, key: &[u8]) -> bool {
-        (self.copies_all || is_control(key)) && !node.has_only_sets(key)
+        (self.copies_all || is_control(key)) && node.rule_of_parts(key).is_none()
     }
 
     /// Copies a slot, but treats the program's shared keys as vacant. Returns `false` if it does not fit.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Instant;
 
-use super::Handle;
 use super::survey_turns::{Kind, Step, SurveyTurns, Waiter};
+use super::{Handle, reads};
 use crate::net::channels::calls::{Turn, Work};
 use crate::net::error::CommandError;
 use crate::net::values::keys::Surveyed;
@@ -74,8 +74,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
-        let ((), unable) = self.0.state.copy(|turn, unable| unable.extend(turn.node.unable_to_store()))?;
-        Ok(unable.into_vec())
+        reads::unable_to_store(&self.0.state)
     }
 
     /// Ends the survey that [`Handle::survey`] began: this node no longer asks the members which writes they hold. The
@@ -92,10 +91,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
-        let (coverage, members) = self.with_survey(|| {
-            self.0.state.copy(|turn, members| turn.node.coverage().inspect(|_| members.extend(turn.node.surveyed())))
-        })?;
-        Ok(coverage.map(|coverage| Surveyed { coverage, members: members.into_vec() }))
+        self.with_survey(|| reads::surveyed(&self.0.state))
     }
 
     fn survey_turns(&self) -> MutexGuard<'_, SurveyTurns> {

@@ -4,6 +4,7 @@
 // The documentation lists the methods in the order of these modules. The empty lines keep rustfmt from sorting them.
 mod views;
 
+mod large_reads;
 mod lifecycle;
 mod rumors;
 
@@ -123,6 +124,8 @@ pub(crate) struct Inner {
     desk: Arc<Desk>,
     pub viewer: Viewer,
     survey_turns: Mutex<SurveyTurns>,
+    /// The node follows one read of a large key at a time.
+    large_read: Mutex<()>,
     /// The encryption keys, if the node has any.
     pub keys: OnceLock<Arc<OwnKeys>>,
     /// The queue at which the next call of [`Handle::next`] looks first.
@@ -205,6 +208,7 @@ impl Handle {
             own_rumors,
             viewer,
             survey_turns: Mutex::default(),
+            large_read: Mutex::default(),
             keys: OnceLock::new(),
             turn: AtomicU8::new(0),
             leaves: AtomicBool::new(false),

@@ -10,10 +10,10 @@ use crate::members::MemberView;
 use crate::net::channels::calls::{Caller, Turn};
 use crate::net::channels::copies::{Copies, ROOM};
 use crate::net::error::CommandError;
-use crate::net::values::keys::Value;
+use crate::net::values::keys::{Surveyed, Value};
 use crate::net::values::stats::{Suspicion, Zone};
 use crate::node::Node;
-use crate::state::StateView;
+use crate::state::{Coverage, Inability, StateView};
 use crate::types::{Instant, Name, NodeId};
 use crate::wire::State;
 
@@ -110,22 +110,71 @@ pub(super) fn packet_counters(caller: &Caller, members: &[NodeId]) -> Result<Vec
     Ok(all)
 }
 
-pub(super) fn push_value(copies: &mut Copies<Value, 2>, view: &StateView<'_>) -> bool {
-    let StateView { owner, life, version, key, value, class, durable, shared, age, ttl } = *view;
+/// Returns a value without its key and its bytes.
+pub(super) fn row_of(view: &StateView<'_>) -> Value {
+    let StateView { owner, life, version, class, durable, shared, age, ttl, .. } = *view;
     let (age, ttl) = (age.into(), ttl.map(Into::into));
-    let row = Value { owner, life, version, key: Vec::new(), value: Vec::new(), class, durable, shared, age, ttl };
-    copies.push(row, [key, value])
+    Value { owner, life, version, key: Vec::new(), value: Vec::new(), class, durable, shared, age, ttl }
 }
 
-pub(super) fn into_values(copies: Copies<Value, 2>) -> impl Iterator<Item = Value> {
+fn push_value(copies: &mut Copies<Value, 2>, view: &StateView<'_>) -> bool {
+    copies.push(row_of(view), [view.key, view.value])
+}
+
+fn into_values(copies: Copies<Value, 2>) -> impl Iterator<Item = Value> {
     copies.into_rows().map(|(row, [key, value])| Value { key, value, ..row })
+}
+
+/// Calls `read` with the slots of the member table, some at a time, and passes each result to `collect`.
+fn by_members<R: Send + 'static, T: Send + 'static, const N: usize>(
+    caller: &Caller,
+    read: fn(&Turn<'_>, Range<u32>, &mut Copies<T, N>) -> R,
+    mut collect: impl FnMut(R, Copies<T, N>),
+) -> Result<(), CommandError> {
+    let mut next = Some(0);
+    while let Some(first) = next {
+        let ((result, after), rows) = caller.copy(move |turn, rows| {
+            let (slots, after) = step(first, MEMBERS_PER_CALL, turn.node.member_slots_used());
+            (read(turn, slots, rows), after)
+        })?;
+        collect(result, rows);
+        next = after;
+    }
+    Ok(())
+}
+
+/// Returns the answers to the last survey, or `None` if there was none.
+pub(super) fn surveyed(caller: &Caller) -> Result<Option<Surveyed>, CommandError> {
+    let (mut sum, mut members) = (None::<Coverage>, Vec::new());
+    let read = |turn: &Turn<'_>, slots, rows: &mut Copies<_, 0>| {
+        turn.node.surveyed_among(slots).map(|(coverage, answers)| (coverage, rows.extend(answers)).0)
+    };
+    by_members(caller, read, |some, rows| {
+        members.extend(rows.into_vec());
+        sum = some.map(|some| match sum {
+            Some(sum) => Coverage { held: sum.held + some.held, of: sum.of.max(some.of), ..some },
+            None => some,
+        });
+    })?;
+    // Members may have come and gone meanwhile. One that has gone must not stand in for one that has not confirmed.
+    let of = |sum: &Coverage| sum.of.max(members.len() as u32);
+    let coverage = sum.map(|sum| Coverage { of: of(&sum), running: sum.running && sum.held < of(&sum), ..sum });
+    Ok(coverage.map(|coverage| Surveyed { coverage, members }))
+}
+
+/// Returns the members that cannot confirm the last survey about their disks.
+pub(super) fn unable_to_store(caller: &Caller) -> Result<Vec<(NodeId, Inability)>, CommandError> {
+    let mut unable = Vec::new();
+    let read = |turn: &Turn<'_>, slots, rows: &mut Copies<_, 0>| rows.extend(turn.node.unable_to_store_among(slots));
+    by_members(caller, read, |(), rows| unable.extend(rows.into_vec()))?;
+    Ok(unable)
 }
 
 /// Returns what the node knows about each zone.
 pub(super) fn zones(caller: &Caller) -> Result<Vec<Zone>, CommandError> {
-    let ((), zones) = caller.copy(|turn, zones| {
+    let read = |turn: &Turn<'_>, slots, zones: &mut Copies<_, 1>| {
         let name_of = |id: Option<NodeId>| Name::new(turn.node.member(id?)?.name);
-        for zone in turn.node.zones() {
+        for zone in turn.node.zones_among(slots) {
             let row = Zone {
                 name: String::new(),
                 alive: zone.alive,
@@ -139,13 +188,22 @@ pub(super) fn zones(caller: &Caller) -> Result<Vec<Zone>, CommandError> {
             };
             zones.push((row, zone.bridges.map(name_of)), [zone.name.as_bytes()]);
         }
+    };
+    let mut all = Vec::<Zone>::new();
+    by_members(caller, read, |(), rows| {
+        for ((row, bridges), [name]) in rows.into_rows() {
+            let name = String::from_utf8_lossy(&name).into_owned();
+            match all.iter_mut().find(|zone| zone.name == name) {
+                Some(zone) => {
+                    (zone.alive, zone.suspect) = (zone.alive + row.alive, zone.suspect + row.suspect);
+                    (zone.dead, zone.unreachable) = (zone.dead + row.dead, zone.unreachable + row.unreachable);
+                }
+                None => all.push(Zone { name, bridges: bridges.into_iter().flatten().collect(), ..row }),
+            }
+        }
     })?;
-    let zones = zones.into_rows().map(|((row, bridges), [name])| Zone {
-        name: String::from_utf8_lossy(&name).into_owned(),
-        bridges: bridges.into_iter().flatten().collect(),
-        ..row
-    });
-    Ok(zones.collect())
+    all.sort_by_key(|zone| zone.name.is_empty());
+    Ok(all)
 }
 
 /// A member in a list of suspicions. The accusers follow their suspect.
@@ -156,20 +214,16 @@ enum Party {
 
 /// Returns the suspected members and their accusers.
 pub(super) fn suspicions(caller: &Caller) -> Result<Vec<Suspicion>, CommandError> {
-    let (mut parties, mut next) = (Vec::new(), Some(0));
-    while let Some(first) = next {
-        let (after, some) = caller.copy(move |turn, parties| {
-            let (members, next) = some_members(turn.node, first);
-            for suspect in members.filter(|member| member.state == State::Suspect) {
-                let Some(name) = Name::new(suspect.name) else { continue };
-                parties.push(Party::Suspect(name), []);
-                parties.extend(turn.node.accusers(suspect.id).filter_map(|it| Name::new(it.name)).map(Party::Accuser));
-            }
-            next
-        })?;
-        parties.extend(some.into_vec());
-        next = after;
-    }
+    let read = |turn: &Turn<'_>, slots: Range<u32>, parties: &mut Copies<_, 0>| {
+        let members = slots.filter_map(|slot| turn.node.member_at(MemberSlot::new(slot)));
+        for suspect in members.filter(|member| member.state == State::Suspect) {
+            let Some(name) = Name::new(suspect.name) else { continue };
+            parties.push(Party::Suspect(name), []);
+            parties.extend(turn.node.accusers(suspect.id).filter_map(|it| Name::new(it.name)).map(Party::Accuser));
+        }
+    };
+    let mut parties = Vec::new();
+    by_members(caller, read, |(), some| parties.extend(some.into_vec()))?;
     let mut suspicions = Vec::<Suspicion>::new();
     for party in parties {
         match party {

@@ -1,129 +1,101 @@
-//! Copies one shared key out of the node.
-//!
-//! A large set takes several calls. The first lists its contributions, and the next ones copy a few contributions each. The last
-//! one copies those that have changed since the first, and those from which they take elements away. So the result is the set
-//! at the time of the last call.
+//! Copies one shared key out of the node: a small one in one call, and a [large one](super::large_reads) in steps.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use super::reads::{into_values, push_value};
+use super::Inner;
+use super::large_reads::{self, Items, Row, Size};
+use super::reads::row_of;
 use crate::bounded::EntrySlot;
-use crate::net::channels::calls::{Caller, Turn};
+use crate::events::Key;
+use crate::net::channels::calls::Turn;
 use crate::net::channels::copies::Copies;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Contributed, Merged, SharedKey, Value};
 use crate::node::Node;
-use crate::state::{SharedContribution, SharedValue, Stamp};
+use crate::state::shared::values::{Part, clamped, extreme};
+use crate::state::store::Store;
+use crate::state::{SharedContribution, SharedValue};
 use crate::types::MergeRule;
 
-/// The highest number of contributions to a set that one call copies, unless they change during the read.
-const PARTS_PER_CALL: usize = 8;
-/// The highest number of writes that one call copies.
-const WRITES_PER_CALL: usize = 32;
+/// The number of entries of a set that a step copies, element by element.
+const SET_PARTS_PER_STEP: usize = 8;
+/// The number of other entries that a step copies.
+const ENTRIES_PER_STEP: usize = 64;
 
 /// The meaning of a copied byte string.
-enum Row {
-    Value,
-    Contribution(EntrySlot, Contributed),
-    /// An element that the preceding contribution gives to the set.
-    Element,
-    /// The slot has the contribution that an earlier call has copied.
-    Unchanged(EntrySlot),
+enum Item {
+    /// A contribution with its rule.
+    Contribution(Contributed, MergeRule),
+    /// An element that the contribution gives to the set, or its candidate for a maximum or a minimum.
+    Bytes,
+    Amount(i128),
 }
 
-/// The contributions that have been copied, with their elements.
-type Parts = BTreeMap<EntrySlot, (Contributed, Vec<Vec<u8>>)>;
+/// The result of the first call.
+enum First<T> {
+    Whole(T),
+    Large(Size),
+}
+
+/// Returns the size of a read, if one step is not enough for the key.
+fn size_if_large(node: &Node, key: &[u8], entries_per_step: usize) -> Option<Size> {
+    let size = Size { slots: Store::entry_slots(node.params().limits()), entries_per_step };
+    node.contribution_slots(key).nth(entries_per_step).map(|_| size)
+}
 
 /// Returns the merged value of a shared key, and its contributions.
-pub(super) fn shared(caller: &Caller, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
-    let key: Arc<[u8]> = key.into();
-    let (mut earlier, mut listed, mut is_first) = (Parts::new(), Vec::new(), true);
+pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
+    let Some(key) = Key::new(key) else { return handle.state.call(|_| None) };
     loop {
-        let known: Arc<[_]> = listed.into_iter().filter(|(slot, _)| earlier.contains_key(slot)).collect();
-        let name = Arc::clone(&key);
-        let (found, rows) = caller.copy(move |turn, rows| {
-            let is_large = || turn.node.contribution_slots(&name).nth(PARTS_PER_CALL).is_some();
-            let waits = is_first && turn.node.has_only_sets(&name) && is_large();
-            (!waits).then(|| copy_key(turn.node, &name, &known, rows))
+        let (first, rows) = handle.state.copy(move |turn, rows| {
+            let per_step = |rule| if rule == MergeRule::Set { SET_PARTS_PER_STEP } else { ENTRIES_PER_STEP };
+            let rule = turn.node.rule_of_parts(key.as_bytes());
+            match rule.and_then(|rule| size_if_large(turn.node, key.as_bytes(), per_step(rule))) {
+                Some(size) => First::Large(size),
+                None => First::Whole(copy_whole(turn.node, key.as_bytes(), rows)),
+            }
         })?;
-        if let Some(found) = found {
-            return Ok(found.map(|(rule, value)| assemble(rule, value, rows, earlier)));
+        match first {
+            First::Whole(found) => return Ok(found.map(|(rule, value)| assemble_whole(rule, value, rows))),
+            First::Large(size) => {
+                // Otherwise the key has got a value of another rule meanwhile.
+                if let (items, Some(rule)) = large_reads::read(handle, key, size, copy_part)? {
+                    return Ok(merge(rule, items));
+                }
+            }
         }
-        listed = list(caller, &key)?;
-        (earlier, is_first) = (copy_parts(caller, &key, &listed)?, false);
     }
 }
 
 /// Returns the writes to a shared key, in no particular order.
-pub(super) fn writes(caller: &Caller, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-    let key: Arc<[u8]> = key.into();
-    let name = Arc::clone(&key);
-    let (is_small, copies) = caller.copy(move |turn, copies| {
-        let is_small = turn.node.contribution_slots(&name).nth(WRITES_PER_CALL).is_none();
-        if is_small {
-            copy_writes(turn, &name, turn.node.contribution_slots(&name), copies);
+pub(super) fn writes(handle: &Inner, key: &[u8]) -> Result<Vec<Value>, CommandError> {
+    let Some(key) = Key::new(key) else { return handle.state.call(|_| Vec::new()) };
+    let (size, rows) = handle.state.copy(move |turn, rows| {
+        let size = size_if_large(turn.node, key.as_bytes(), ENTRIES_PER_STEP);
+        if size.is_none() {
+            turn.node.contribution_slots(key.as_bytes()).for_each(|slot| copy_write(turn, key.as_bytes(), slot, rows));
         }
-        is_small
+        size
     })?;
-    let mut values: Vec<_> = into_values(copies).collect();
-    if is_small {
-        return Ok(values);
+    let mut items = Items::new();
+    match size {
+        Some(size) => (items, _) = large_reads::read(handle, key, size, copy_write)?,
+        None => large_reads::collect(rows, &mut items),
     }
-    for some in list(caller, &key)?.chunks(WRITES_PER_CALL) {
-        let (key, some): (_, Arc<[_]>) = (Arc::clone(&key), some.into());
-        let ((), copies) =
-            caller.copy(move |turn, copies| copy_writes(turn, &key, some.iter().map(|(slot, _)| *slot), copies))?;
-        values.extend(into_values(copies));
-    }
-    Ok(values)
+    Ok(items.into_values().flatten().map(|(row, [key, value])| Value { key, value, ..row }).collect())
 }
 
-fn copy_writes(turn: &Turn<'_>, key: &[u8], slots: impl Iterator<Item = EntrySlot>, copies: &mut Copies<Value, 2>) {
-    let views = slots.filter_map(|slot| turn.node.state_in(turn.now, slot));
-    for view in views.filter(|view| view.shared && view.key == key) {
-        push_value(copies, &view);
+fn copy_write(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Value>, 2>) {
+    if let Some(view) = turn.node.state_in(turn.now, slot).filter(|view| view.shared && view.key == key) {
+        rows.push(Row::Item(row_of(&view)), [view.key, view.value]);
     }
 }
 
-/// Returns the entries of a shared key, sorted by slot.
-fn list(caller: &Caller, key: &Arc<[u8]>) -> Result<Vec<(EntrySlot, Stamp)>, CommandError> {
-    let key = Arc::clone(key);
-    let ((), listed) = caller.copy(move |turn, listed| listed.extend(turn.node.contribution_stamps(&key)))?;
-    let mut listed = listed.into_vec();
-    listed.sort_unstable();
-    Ok(listed)
-}
-
-/// Copies the contributions to a set in several calls.
-fn copy_parts(caller: &Caller, key: &Arc<[u8]>, listed: &[(EntrySlot, Stamp)]) -> Result<Parts, CommandError> {
-    let mut parts = Parts::new();
-    for some in listed.chunks(PARTS_PER_CALL) {
-        let (key, some): (_, Arc<[_]>) = (Arc::clone(key), some.into());
-        let ((), rows) =
-            caller.copy(move |turn, rows| some.iter().for_each(|(slot, _)| copy_part(turn.node, &key, *slot, rows)))?;
-        collect(rows, &mut Parts::new(), &mut parts);
-    }
-    Ok(parts)
-}
-
-/// Copies a key, but not the contributions that are `known`, which is sorted, unless their part in it may have changed.
-fn copy_key(
-    node: &Node,
-    key: &[u8],
-    known: &[(EntrySlot, Stamp)],
-    rows: &mut Copies<Row, 1>,
-) -> Option<(MergeRule, Merged)> {
+/// Copies all contributions to a key, and returns its value. If that has bytes, they are the last row.
+fn copy_whole(node: &Node, key: &[u8], rows: &mut Copies<Row<Item>, 1>) -> Option<(MergeRule, Merged)> {
     let (rule, value) = node.shared(key)?;
-    if known.is_empty() || !node.has_only_sets(key) {
-        node.contributions_with_slots(key).for_each(|(slot, held)| push_part(node, slot, &held, rows));
-    } else {
-        for (slot, stamp) in node.contribution_stamps(key) {
-            if known.binary_search(&(slot, stamp)).is_ok() {
-                rows.push(Row::Unchanged(slot), [&[]]);
-            } else {
-                core::iter::once(slot).chain(node.dependent_slots(slot)).for_each(|it| copy_part(node, key, it, rows));
-            }
+    for (slot, held) in node.contributions_with_slots(key) {
+        push_contribution(&held, rows);
+        if value == SharedValue::Set {
+            push_part(node, slot, rows);
         }
     }
     let merged = match value {
@@ -132,54 +104,90 @@ fn copy_key(
         SharedValue::Conflict => Merged::Conflict,
         SharedValue::Set => Merged::Set(Vec::new()),
         SharedValue::Bytes(bytes) => {
-            rows.push(Row::Value, [bytes]);
+            rows.push(Row::Item(Item::Bytes), [bytes]);
             Merged::Bytes(Vec::new())
         }
     };
     Some((rule, merged))
 }
 
-fn copy_part(node: &Node, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row, 1>) {
-    if let Some(held) = node.contribution_in(slot, key) {
-        push_part(node, slot, &held, rows);
+fn copy_part(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Item>, 1>) {
+    if let Some(held) = turn.node.contribution_in(slot, key) {
+        push_contribution(&held, rows);
+        push_part(turn.node, slot, rows);
     }
 }
 
-fn push_part(node: &Node, slot: EntrySlot, held: &SharedContribution<'_>, rows: &mut Copies<Row, 1>) {
-    let SharedContribution { stamp, absent, dominated, wall_ms, said, .. } = *held;
-    rows.push(Row::Contribution(slot, Contributed { stamp, absent, dominated, wall_ms, said: Vec::new() }), [said]);
-    for element in node.elements_in(slot).into_iter().flatten() {
-        rows.push(Row::Element, [element]);
+fn push_contribution(held: &SharedContribution<'_>, rows: &mut Copies<Row<Item>, 1>) {
+    let SharedContribution { stamp, rule, absent, dominated, wall_ms, said } = *held;
+    let contributed = Contributed { stamp, absent, dominated, wall_ms, said: Vec::new() };
+    rows.push(Row::Item(Item::Contribution(contributed, rule)), [said]);
+}
+
+fn push_part(node: &Node, slot: EntrySlot, rows: &mut Copies<Row<Item>, 1>) {
+    let mut push = |item, bytes: &[u8]| _ = rows.push(Row::Item(item), [bytes]);
+    match node.part_in(slot) {
+        Some(Part::Elements(elements)) => elements.for_each(|element| push(Item::Bytes, element)),
+        Some(Part::Amount(amount)) => push(Item::Amount(amount), &[]),
+        Some(Part::Extreme(_, value)) => push(Item::Bytes, value),
+        None => {}
     }
 }
 
-/// Adds the contributions in `rows` to `parts`, the unchanged ones from `earlier`. Returns the value, if there is one.
-fn collect(rows: Copies<Row, 1>, earlier: &mut Parts, parts: &mut Parts) -> Option<Vec<u8>> {
-    let (mut value, mut last) = (None, None);
-    for (row, [bytes]) in rows.into_rows() {
-        match row {
-            Row::Value => value = Some(bytes),
-            Row::Contribution(slot, held) => {
-                parts.insert(*last.insert(slot), (Contributed { said: bytes, ..held }, Vec::new()));
-            }
-            Row::Element => last.and_then(|slot| parts.get_mut(&slot)).expect("it comes first").1.push(bytes),
-            Row::Unchanged(slot) => {
-                parts.entry(slot).or_insert_with(|| earlier.remove(&slot).expect("it is known"));
+/// The items of a key, by their kind.
+#[derive(Default)]
+struct Sorted {
+    /// In the order of their stamps.
+    contributions: Vec<Contributed>,
+    /// The rule of an unset that counts, if there is one.
+    unset: Option<MergeRule>,
+    /// In the order of bytes, without duplicates.
+    bytes: Vec<Vec<u8>>,
+    sum: i128,
+}
+
+impl Sorted {
+    fn of(items: Items<Item, 1>) -> Self {
+        let mut sorted = Self::default();
+        for (item, [bytes]) in items.into_values().flatten() {
+            match item {
+                Item::Contribution(held, rule) => {
+                    sorted.unset = sorted.unset.or((held.absent && !held.dominated).then_some(rule));
+                    sorted.contributions.push(Contributed { said: bytes, ..held });
+                }
+                Item::Bytes => sorted.bytes.push(bytes),
+                Item::Amount(amount) => sorted.sum += amount,
             }
         }
+        sorted.contributions.sort_unstable_by_key(|held| held.stamp);
+        sorted.bytes.sort_unstable();
+        sorted.bytes.dedup();
+        sorted
     }
-    value
 }
 
-fn assemble(rule: MergeRule, merged: Merged, rows: Copies<Row, 1>, mut earlier: Parts) -> SharedKey {
-    let mut parts = Parts::new();
-    let mut value = collect(rows, &mut earlier, &mut parts).map_or(merged, Merged::Bytes);
-    let (mut contributions, elements): (Vec<_>, Vec<_>) = parts.into_values().unzip();
-    if let Merged::Set(set) = &mut value {
-        set.extend(elements.into_iter().flatten());
-        set.sort_unstable();
-        set.dedup();
-    }
-    contributions.sort_unstable_by_key(|held| held.stamp);
+fn assemble_whole(rule: MergeRule, merged: Merged, rows: Copies<Row<Item>, 1>) -> SharedKey {
+    let mut items = Items::new();
+    large_reads::collect(rows, &mut items);
+    let Sorted { contributions, mut bytes, .. } = Sorted::of(items);
+    let value = match merged {
+        Merged::Bytes(_) => Merged::Bytes(bytes.pop().unwrap_or_default()),
+        Merged::Set(_) => Merged::Set(bytes),
+        Merged::Absent | Merged::Number(_) | Merged::Conflict => merged,
+    };
     SharedKey { rule, value, contributions }
+}
+
+/// Merges the parts of a key, as the node does.
+fn merge(rule: MergeRule, items: Items<Item, 1>) -> Option<SharedKey> {
+    let Sorted { contributions, unset, bytes, sum } = Sorted::of(items);
+    if contributions.iter().all(|held| held.absent || held.dominated) {
+        return unset.map(|rule| SharedKey { rule, value: Merged::Absent, contributions });
+    }
+    let value = match rule {
+        MergeRule::Set => Merged::Set(bytes),
+        MergeRule::Counter => Merged::Number(clamped(sum)),
+        _ => Merged::Bytes(bytes.iter().map(Vec::as_slice).reduce(|a, b| extreme(rule, a, b))?.to_vec()),
+    };
+    Some(SharedKey { rule, value, contributions })
 }

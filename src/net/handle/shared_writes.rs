@@ -77,7 +77,7 @@ impl Handle {
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
     pub fn writes_to_shared(&self, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-        shared_reads::writes(&self.0.state, key)
+        shared_reads::writes(&self.0, key)
     }
 }
 
@@ -101,10 +101,12 @@ impl KeyWrite {
     }
 
     fn outcome(&self, node: &Node) -> Outcome {
-        // The contributions to a set are as many as its elements fill.
-        if matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_)) {
+        // Such a key may have thousands of parts. Only an import may have written nothing.
+        let rule = node.rule_of_parts(&self.key).filter(|_| !matches!(self.op, KeyOp::BringTo(_)));
+        let rule = if matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_)) { Some(MergeRule::Set) } else { rule };
+        if rule.is_some() {
             let stamp = node.last_shown_write();
-            return (Some(MergeRule::Set), (stamp.life, stamp.version));
+            return (rule, (stamp.life, stamp.version));
         }
         let Some((rule, _)) = node.shared(&self.key) else { return Outcome::default() };
         let me = node.me().id;

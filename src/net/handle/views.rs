@@ -94,7 +94,7 @@ impl Handle {
     /// From the first such change on, the node takes two more keys of the store, and sends one more short entry with
     /// each write of an attribute. Calls that read no view, such as [`Handle::values`], see the keys arrive one by one.
     ///
-    /// The event loop writes all changes in one round, so thousands of them delay it by milliseconds.
+    /// The event loop writes the changes in steps. Other calls about keys wait for the last one.
     ///
     /// # Errors
     /// As [`Handle::set_attribute`]. If one change is refused, none is made.

@@ -5,21 +5,21 @@ use std::collections::{BTreeSet, HashMap};
 use super::attributes::Attributes;
 use super::map::{Key, Map};
 use super::member::ViewMember;
-use super::sets::Sets;
+use super::parts::{Merges, Part};
 use super::snapshot::{Roster, View};
 use super::value::ViewValue;
 use super::{is_control, is_reserved};
 use crate::bounded::EntrySlot;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::view_batch::{Batch, MemberRecord, Moment, Record, SharedRecord};
-use crate::types::{Instant, NodeId};
+use crate::types::{Instant, MergeRule, NodeId};
 use crate::wire::State;
 
 /// The key that a slot of the store holds.
 enum SlotKey {
     Attribute(NodeId, Key),
-    /// With its elements, if it is a part of a set.
-    Contribution(Key, Option<Vec<Key>>),
+    /// With what it adds, if it is a part.
+    Contribution(Key, Option<Part>),
 }
 
 /// A member, or a former member of which the node still holds attributes.
@@ -39,9 +39,9 @@ pub(super) struct Mirror {
     member_slots: HashMap<u32, NodeId>,
     entry_slots: HashMap<u32, SlotKey>,
     owners: HashMap<NodeId, Owner>,
-    /// The number of slots with a contribution, for each shared key.
-    contributions: HashMap<Key, u32>,
-    sets: Sets,
+    /// For each shared key, the number of slots with a contribution, and its rule if its value is the merge of its parts.
+    contributions: HashMap<Key, (u32, Option<MergeRule>)>,
+    merges: Merges,
     /// The owners that have changed since the last view.
     touched: BTreeSet<NodeId>,
     deadlines: BTreeSet<(Instant, NodeId)>,
@@ -69,7 +69,7 @@ impl Mirror {
             entry_slots: HashMap::new(),
             owners: HashMap::new(),
             contributions: HashMap::new(),
-            sets: Sets::default(),
+            merges: Merges::default(),
             touched: BTreeSet::new(),
             deadlines: BTreeSet::new(),
             early: Vec::new(),
@@ -93,7 +93,7 @@ impl Mirror {
 
     /// Applies the records of a batch.
     pub(super) fn apply(&mut self, batch: &Batch) {
-        let mut parts = Vec::new();
+        let mut values = Vec::new();
         for record in &batch.records {
             match *record {
                 Record::Member(slot, member) => {
@@ -107,20 +107,24 @@ impl Mirror {
                     self.entry_slots.insert(slot.number(), SlotKey::Attribute(owner, key));
                 }
                 Record::Contribution(slot, key) => self.put_contribution(slot, batch.text(key), None),
-                Record::SetPart(slot, key) => {
-                    self.put_contribution(slot, batch.text(key), Some(core::mem::take(&mut parts)));
+                Record::Part(slot, key, rule, amount) => {
+                    let part = Part { rule, amount, values: core::mem::take(&mut values) };
+                    self.put_contribution(slot, batch.text(key), Some(part));
                 }
-                Record::Part(part) => parts.push(batch.text(part).into()),
+                Record::Bytes(bytes) => values.push(batch.text(bytes).into()),
                 Record::Shared(key, value) => {
-                    let parts = core::mem::take(&mut parts);
+                    let (key, values) = (Key::from(batch.text(key)), core::mem::take(&mut values));
+                    if let Some((_, merged_by)) = self.contributions.get_mut(&key) {
+                        *merged_by = if let SharedRecord::Parts(rule) = value { Some(rule) } else { None };
+                    }
                     let value = match value {
                         SharedRecord::Absent => None,
                         SharedRecord::Bytes(bytes) => Some(ViewValue::new(batch.text(bytes))),
                         SharedRecord::Number(number) => Some(ViewValue::new(number.to_string().as_bytes())),
-                        SharedRecord::Set => self.sets.value(batch.text(key)),
-                        SharedRecord::Conflict => Some(ViewValue::of_conflict(&parts)),
+                        SharedRecord::Parts(rule) => self.merges.value(&key, rule),
+                        SharedRecord::Conflict => Some(ViewValue::of_conflict(&values)),
                     };
-                    self.put_shared(&batch.text(key).into(), value);
+                    self.put_shared(&key, value);
                 }
             }
         }
@@ -176,38 +180,36 @@ impl Mirror {
         }
     }
 
-    fn put_contribution(&mut self, slot: EntrySlot, key: &[u8], elements: Option<Vec<Key>>) {
+    fn put_contribution(&mut self, slot: EntrySlot, key: &[u8], part: Option<Part>) {
         let entry = self.contributions.entry(key.into());
         let key = Key::clone(entry.key());
-        *entry.or_default() += 1;
+        entry.or_default().0 += 1;
         // Add before removing, so that the elements that stay are not touched.
-        elements.iter().for_each(|elements| self.sets.add_part(&key, elements));
+        part.iter().for_each(|part| self.merges.add(&key, part));
         self.vacate(slot);
-        self.entry_slots.insert(slot.number(), SlotKey::Contribution(key, elements));
+        self.entry_slots.insert(slot.number(), SlotKey::Contribution(key, part));
     }
 
     fn vacate(&mut self, slot: EntrySlot) {
         match self.entry_slots.remove(&slot.number()) {
             None => {}
             Some(SlotKey::Attribute(owner, key)) => self.touch(owner).attributes.vacate(&key, slot),
-            Some(SlotKey::Contribution(key, elements)) => {
-                elements.into_iter().for_each(|elements| self.remove_part(&key, elements));
+            Some(SlotKey::Contribution(key, part)) => {
+                part.iter().for_each(|part| self.merges.remove(&key, part));
                 match self.contributions.get_mut(&key) {
-                    Some(count) if *count > 1 => *count -= 1,
+                    Some((count, merged_by)) if *count > 1 => {
+                        *count -= 1;
+                        // The record with the value of the key may have come before the one of this slot.
+                        if let Some(rule) = merged_by.filter(|_| part.is_some()) {
+                            self.put_shared(&key, self.merges.value(&key, rule));
+                        }
+                    }
                     Some(_) | None => {
                         self.contributions.remove(&key);
                         self.put_shared(&key, None);
                     }
                 }
             }
-        }
-    }
-
-    fn remove_part(&mut self, key: &Key, elements: Vec<Key>) {
-        self.sets.remove_part(key, elements);
-        // The record with the value of the key may have come before the one of this slot.
-        if self.shared.get(key).or_else(|| self.control.get(key)).is_some_and(ViewValue::is_set) {
-            self.put_shared(key, self.sets.value(key));
         }
     }
 

@@ -12,7 +12,7 @@ use crate::net::channels::view_batch::Batch;
 use crate::net::channels::view_feed::FeedReader;
 use crate::net::error::CommandError;
 use crate::net::wakeups::mailbox::NoItem;
-use crate::state::AttributeChange;
+use crate::state::{AttributeChange, WriteAll};
 use crate::types::{Instant, Phase, Span};
 
 /// The number of records for which the first batch has room.
@@ -47,9 +47,12 @@ impl Common {
         is_group: bool,
     ) -> Result<(), CommandError> {
         let changes: Vec<_> = changes.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec))).collect();
-        self.state.request(move |turn| {
-            turn.node.write_all(turn.now, changes.iter().map(|(key, value)| (&key[..], value.as_deref())), is_group)
-        })
+        let mut write = WriteAll::new(is_group);
+        let written = self.state.call_in_steps(move |turn| {
+            let change = |nth: usize| changes.get(nth).map(|(key, value)| (&key[..], value.as_deref()));
+            turn.node.write_some(turn.now, &mut write, change)
+        });
+        written?.map_err(CommandError::Refused)
     }
 
     /// Writes the attributes that have waited for the join.

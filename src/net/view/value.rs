@@ -61,7 +61,7 @@ impl ViewValue {
         Self { bytes, parts: Some(Arc::new(Parts { is_set: false, all })) }
     }
 
-    pub(super) fn is_set(&self) -> bool {
+    fn is_set(&self) -> bool {
         self.parts.as_deref().is_some_and(|parts| parts.is_set)
     }
 

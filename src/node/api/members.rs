@@ -131,9 +131,10 @@ impl Node {
         self.members.reachable_count()
     }
 
-    /// Returns all zones, and at the end the members that are in no zone, if there are any.
+    /// Returns all zones, and at the end the members that are in no zone, if there are any. Each takes a look at all
+    /// members.
     pub fn zones(&self) -> impl Iterator<Item = ZoneView<'_>> {
-        self.members.zone_views(&self.cx)
+        self.members.zone_views(&self.cx, self.members.table.slot_numbers())
     }
 
     /// Whether a member is shown as dead only because its zone cannot be reached at present. Such a member may be

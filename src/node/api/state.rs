@@ -160,13 +160,13 @@ impl Node {
     /// Returns the members that cannot write the data of the last [`Node::survey_stored`] to disk. This node may be one
     /// of them.
     pub fn unable_to_store(&self) -> impl Iterator<Item = (NodeId, Inability)> + '_ {
-        self.states.unable_to_store(&self.cx, &self.members)
+        self.states.unable_to_store(&self.cx, &self.members, self.members.table.slot_numbers())
     }
 
-    /// Returns the progress of the last survey, or `None` if there was none.
+    /// Returns the progress of the last survey, or `None` if there was none. This takes a look at each member.
     #[must_use]
     pub fn coverage(&self) -> Option<Coverage> {
-        self.states.coverage(&self.cx, &self.members)
+        self.states.coverage(&self.cx, &self.members, self.members.table.slot_numbers())
     }
 
     /// Returns each member that is up, with its answer to the last survey, or `None` if it has not answered. This node
@@ -177,7 +177,7 @@ impl Node {
     /// shown with fingerprints of 0, and the rest as not having answered. This happens only in a large cluster whose
     /// data changes during the survey.
     pub fn surveyed(&self) -> impl Iterator<Item = (NodeId, Option<Progress>)> + '_ {
-        let others = self.states.survey_answers(&self.members);
+        let others = self.states.survey_answers(&self.members, self.members.table.slot_numbers());
         core::iter::once((self.cx.me.id, Some(self.states.own_progress(&self.members, self.rumors.root()))))
             .chain(others)
     }

@@ -1,24 +1,29 @@
 //! The calls with which the event loop keeps a copy of the members and keys for views, writes attributes for them,
 //! and reads a table in steps.
 
+use core::ops::Range;
+
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
-use crate::members::MemberView;
+use crate::members::{MemberView, ZoneView};
 use crate::node::Node;
-use crate::state::store::Rules;
-use crate::state::{AttributeChange, SharedContribution, SlotContent, Stamp, StateView, TappedKeys};
-use crate::types::{Instant, MergeRule, Refusal, Span};
+use crate::state::shared::values::Part;
+use crate::state::store::{KeyChanges, KeyWalk};
+use crate::state::{
+    AttributeChange, Coverage, Inability, SharedContribution, SlotContent, StateView, TappedKeys, WriteAll,
+};
+use crate::types::{Instant, MergeRule, NodeId, Refusal, Span};
+use crate::wire::Progress;
 
 impl Node {
-    /// Writes ephemeral attributes, whose keys must differ from each other: all of them, or none. With `is_group`, no
-    /// view shows a part of them.
-    pub(crate) fn write_all<'a>(
+    /// Takes a step of a write of several attributes. Returns the result after the last one.
+    pub(crate) fn write_some<'a>(
         &mut self,
         now: Instant,
-        changes: impl Iterator<Item = AttributeChange<'a>> + Clone,
-        is_group: bool,
-    ) -> Result<(), Refusal> {
+        write: &mut WriteAll,
+        change: impl Fn(usize) -> Option<AttributeChange<'a>>,
+    ) -> Option<Result<(), Refusal>> {
         self.set_now(now);
-        let done = self.states.on_write_all(&mut self.cx, &self.members, changes, is_group);
+        let done = write.step(&mut self.states, &mut self.cx, &self.members, change);
         self.report_changes();
         done
     }
@@ -39,8 +44,8 @@ impl Node {
     }
 
     /// Returns the number of slots of the member table that have ever been in use. They are the lowest ones.
-    pub(crate) fn member_slots_used(&self) -> u32 {
-        self.members.table.used_slots(MemberSlot::FIRST).size_hint().0 as u32
+    pub(crate) const fn member_slots_used(&self) -> u32 {
+        self.members.table.end()
     }
 
     /// Returns the key in a slot of the store, if the program sees it.
@@ -66,10 +71,11 @@ impl Node {
         store.changed = Some(marks);
     }
 
-    /// Whether a view would show half of a write: this node's attributes are being written in a new generation, or a
-    /// set is being unset.
+    /// Whether a view would show half of a write: this node's attributes are being written in a new generation or as a
+    /// group, or a key is being unset.
     pub(crate) fn is_amid_write(&self) -> bool {
-        self.states.chores.is_renewing(&self.states.store, self.cx.me.id) || self.states.unsets.is_pending()
+        let states = &self.states;
+        states.chores.is_renewing(&states.store, self.cx.me.id) || states.is_amid_group || states.store.has_marks()
     }
 
     /// Returns the content of a slot of the store that has been in use.
@@ -82,23 +88,24 @@ impl Node {
         self.states.store.contributions(key)
     }
 
-    /// Whether all values of a shared key are sets. Its contributions can then be read one by one.
-    pub(crate) fn has_only_sets(&self, key: &[u8]) -> bool {
-        self.states.store.rules_of(key) == Rules::Only(MergeRule::Set)
+    /// Returns the rule of a shared key, if it is merged from parts. These can then be read one by one.
+    pub(crate) fn rule_of_parts(&self, key: &[u8]) -> Option<MergeRule> {
+        self.states.store.rules_of(key).of_parts()
     }
 
-    /// Returns the elements that the contribution in a slot gives to a set, or `None` if it is no part of a set.
-    pub(crate) fn elements_in(&self, slot: EntrySlot) -> Option<impl Iterator<Item = &[u8]>> {
-        self.states.reader().part_of_set(slot)
+    /// Returns what the contribution in a slot adds to its key, or `None` if it is no part that counts.
+    pub(crate) fn part_in(&self, slot: EntrySlot) -> Option<Part<'_, impl Iterator<Item = &[u8]>>> {
+        self.states.reader().part(slot)
     }
 
-    /// Returns the entries of a shared key that are in effect, each with a stamp that no other write has.
-    pub(crate) fn contribution_stamps<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (EntrySlot, Stamp)> + 'a {
-        let store = &self.states.store;
-        let in_effect = move |slot: &EntrySlot| {
-            !store.is_held_back(*slot) && !store.is_entry_hidden(*slot) && !store.is_unset(*slot)
-        };
-        store.contributions(key).filter(in_effect).map(|slot| (slot, store.stamp_of(slot)))
+    /// Returns the changes of the shared key that is being read in steps. They are `None` until the reader provides them.
+    pub(crate) const fn key_changes(&mut self) -> &mut Option<Box<KeyChanges>> {
+        &mut self.states.store.read
+    }
+
+    /// Returns the slot of the next entry of a shared key.
+    pub(crate) fn walk_on(&self, walk: &mut KeyWalk) -> Option<EntrySlot> {
+        walk.next(&self.states.store)
     }
 
     /// Like [`Node::shared_contributions`], with the slot of each.
@@ -115,11 +122,6 @@ impl Node {
         is_of_key.then(|| self.states.reader().shown_contribution(slot))?
     }
 
-    /// Returns the slots of the parts of a set from which the contribution in `slot` may take elements away.
-    pub(crate) fn dependent_slots(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
-        self.states.store.dependents(slot)
-    }
-
     /// Returns the slots of the member table that hold a member.
     pub(crate) fn member_slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.members.table.slots()
@@ -128,6 +130,26 @@ impl Node {
     /// Returns the member in a slot of the member table.
     pub(crate) fn member_at(&self, slot: MemberSlot) -> Option<MemberView<'_>> {
         self.members.table.at(slot).map(|_| self.members.view(slot))
+    }
+
+    /// Like [`Node::zones`], but counts only the members in these slots.
+    pub(crate) fn zones_among(&self, slots: Range<u32>) -> impl Iterator<Item = ZoneView<'_>> {
+        self.members.zone_views(&self.cx, slots)
+    }
+
+    /// Like [`Node::coverage`] and [`Node::surveyed`], for the members in these slots.
+    pub(crate) fn surveyed_among(
+        &self,
+        slots: Range<u32>,
+    ) -> Option<(Coverage, impl Iterator<Item = (NodeId, Option<Progress>)> + '_)> {
+        let own = (slots.start == 0).then(|| self.surveyed().next()).flatten();
+        let coverage = self.states.coverage(&self.cx, &self.members, slots.clone())?;
+        Some((coverage, own.into_iter().chain(self.states.survey_answers(&self.members, slots))))
+    }
+
+    /// Like [`Node::unable_to_store`], for the members in these slots.
+    pub(crate) fn unable_to_store_among(&self, slots: Range<u32>) -> impl Iterator<Item = (NodeId, Inability)> + '_ {
+        self.states.unable_to_store(&self.cx, &self.members, slots)
     }
 
     /// Returns the last time at which a member had the same fingerprint of the state as this node.

@@ -122,7 +122,7 @@ impl Node {
             // Nor may it have half of an unset.
             let states = &mut self.states;
             let is_dropping = states.folds.is_installing() || states.store.first_garbage().is_some();
-            if writing.step == Step::State && (is_dropping || states.unsets.is_pending()) {
+            if writing.step == Step::State && (is_dropping || states.store.has_marks()) {
                 states.continue_visible_jobs(&mut self.cx, &self.members, &mut states.jobs.step());
                 break false;
             }

@@ -47,8 +47,12 @@ impl Rumors {
         let after = self.confirmed.sequence.max(self.last_own().saturating_sub(self.store.len().into()));
         let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
         // The newest rumors are sent last, so the search begins with them.
-        let for_rounds =
-            (after + 1..=last).rev().filter_map(|sequence| self.store.find(own, sequence)).filter(awaits_round);
+        let has_any = self.gossip_queue.has_unsent();
+        let for_rounds = (after + 1..=last)
+            .rev()
+            .take_while(|_| has_any)
+            .filter_map(|sequence| self.store.find(own, sequence))
+            .filter(awaits_round);
         let for_push = self.push_queue.all().iter().filter(|index| {
             let rumor = self.store.get(**index);
             rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_round(index)

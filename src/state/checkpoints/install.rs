@@ -190,6 +190,8 @@ impl States {
                         self.drop_targets(cx, &[slot], None);
                         self.store.set_doomed(slot, is_named);
                     }
+                    // The targets of a lost unset count again.
+                    self.store.note_targets(slot, false);
                 }
                 Stop::Entry(_) | Stop::EndOfLog(_) => {}
                 Stop::End => return Some(()),

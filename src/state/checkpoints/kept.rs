@@ -7,10 +7,11 @@
 use super::digests::is_covered;
 use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::config::Limits;
+use crate::events::Key;
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
-use crate::state::store::{Budget, LogKind, Rules, Stop, Store, Tour};
+use crate::state::store::{Budget, KeyWalk, LogKind, Rules, Stop, Store, Tour};
 
 /// The marks that the jobs of a fold share. Only one of these jobs runs at a time.
 #[derive(Debug)]
@@ -30,17 +31,31 @@ impl FoldMarks {
         Marks::memory_bytes(Store::log_slots(limits)) + Marks::memory_bytes(Store::entry_slots(limits))
     }
 
-    /// Marks all entries of the key of `held` as handled, and pays for a look at them. Returns `false` if that was done
-    /// before.
-    pub fn begin_key(&mut self, store: &Store, held: &Held<'_>, budget: &mut Budget) -> bool {
-        if self.handled.contains(held.slot) {
-            return false;
+    /// Returns a walk through the key of `held`, unless that key was handled before.
+    pub fn begin_key(&self, held: &Held<'_>) -> Option<KeyWalk> {
+        Key::new(held.key).filter(|_| !self.handled.contains(held.slot)).map(KeyWalk::new)
+    }
+
+    /// Marks the next entries of a walk as handled, and calls `visit` with those that count. Returns `Some` after the last.
+    pub fn walk_key<'a>(
+        &mut self,
+        keys: Reader<'a>,
+        walk: &mut KeyWalk,
+        budget: &mut Budget,
+        mut visit: impl FnMut(Held<'a>, &Marks<LogSlot>),
+    ) -> Option<()> {
+        while budget.take(1) {
+            let Some(slot) = walk.next(keys.store) else { return Some(()) };
+            if !self.handled.contains(slot) {
+                self.handled.insert(slot);
+                budget.spend(Budget::SEARCH);
+                keys.held_at(slot)
+                    .and_then(|held| keys.counted(held))
+                    .into_iter()
+                    .for_each(|held| visit(held, &self.kept));
+            }
         }
-        for slot in store.contributions(held.key) {
-            self.handled.insert(slot);
-            budget.spend(Budget::SEARCH);
-        }
-        true
+        None
     }
 }
 
@@ -71,7 +86,11 @@ impl KeptLogs {
             self.next_slot = slot.map(EntrySlot::next);
             if let Some(held) = slot.and_then(|slot| keys.held_at(slot)).filter(|held| self.is_candidate(held)) {
                 budget.spend(Budget::SEARCH);
-                if store.rules_of(held.key) == Rules::Several && marks.begin_key(store, &held, budget) {
+                if store.rules_of(held.key) == Rules::Several && !marks.handled.contains(held.slot) {
+                    for slot in store.contributions(held.key) {
+                        marks.handled.insert(slot);
+                        budget.spend(Budget::SEARCH);
+                    }
                     self.keep_other_rules(keys, held.key, &mut marks.kept);
                 }
             }

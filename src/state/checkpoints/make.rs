@@ -13,7 +13,7 @@ use crate::state::manifest::{Fate, Line, SEAL_KEY, Seal, manifest_key};
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, clamped, extreme};
-use crate::state::store::{Budget, LogCursor, LogId, LogKind, Store};
+use crate::state::store::{Budget, KeyWalk, LogCursor, LogId, LogKind, Stamp, Store};
 use crate::types::{Class, MergeRule, NodeId};
 use crate::wire::{KEY_MAX, Nature};
 
@@ -37,6 +37,8 @@ enum Stage {
     Kept(KeptLogs),
     /// The totals of the keys from this slot on come next.
     Totals(EntrySlot),
+    /// The total of one key, and the slot at which the search for keys continues.
+    Total(KeyWalk, Total, EntrySlot),
     Lineage(Selection),
     Manifest(Manifest),
     Done,
@@ -92,9 +94,20 @@ impl Maker {
                     };
                     *from = slot.next();
                     let held = keys.held_at(slot).filter(|held| is_folded(store, held, era, &marks.kept));
-                    let Some(held) = held.filter(|held| marks.begin_key(store, held, budget)) else { continue };
-                    if let total @ Some(_) = total_of(keys, held.key, (era, &marks.kept), buf) {
-                        return total;
+                    if let Some(walk) = held.and_then(|held| marks.begin_key(&held)) {
+                        self.stage = Stage::Total(walk, Total::default(), slot.next());
+                    }
+                }
+                Stage::Total(walk, total, from) => {
+                    marks.walk_key(keys, walk, budget, |held, kept| {
+                        if is_folded(store, &held, era, kept) {
+                            total.add(keys, &held);
+                        }
+                    })?;
+                    let entry = total.entry(keys, walk.key, buf);
+                    self.stage = Stage::Totals(*from);
+                    if entry.is_some() {
+                        return entry;
                     }
                 }
                 Stage::Lineage(selection) => {
@@ -122,19 +135,38 @@ fn is_folded(store: &Store, held: &Held<'_>, era: u32, kept: &Marks<LogSlot>) ->
     is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
 }
 
-/// Merges the replaced writes to a key. Returns `None` if none of them counts.
-fn total_of(keys: Reader<'_>, key: &[u8], (era, kept): (u32, &Marks<LogSlot>), buf: &mut [u8]) -> Option<Next> {
-    let mut totals = keys.counting(key).filter(|held| is_folded(keys.store, held, era, kept));
-    let first = totals.next()?;
-    let rule = first.head.rule;
-    let head = ContributionHead { rule, absent: false, retracts: false, clock: 0 };
-    let writer = if rule == MergeRule::Counter {
-        let sum = core::iter::once(first).chain(totals).map(|held| keys.counted_amount(&held)).sum();
-        ContributionWriter::with(&head, buf, &clamped(sum).to_le_bytes())
-    } else {
-        ContributionWriter::with(&head, buf, totals.fold(first.content, |best, held| extreme(rule, best, held.content)))
-    };
-    Some(writer.map_or(Next::TooLong, |writer| Next::entry(key, writer.len(), Nature { shared: true, ..PLAIN })))
+/// Merges the replaced writes to a key. One that goes meanwhile was unset, and may be part of the total or not.
+#[derive(Clone, Copy, Debug, Default)]
+struct Total {
+    rule: Option<MergeRule>,
+    sum: i128,
+    /// The write with the maximum or minimum so far.
+    best: Option<(EntrySlot, Stamp)>,
+}
+
+impl Total {
+    fn add(&mut self, keys: Reader<'_>, held: &Held<'_>) {
+        let rule = *self.rule.get_or_insert(held.head.rule);
+        if rule == MergeRule::Counter {
+            self.sum += keys.counted_amount(held);
+        } else if self.best(keys).is_none_or(|best| extreme(rule, best, held.content) != best) {
+            self.best = Some((held.slot, held.stamp));
+        }
+    }
+
+    fn best<'a>(&self, keys: Reader<'a>) -> Option<&'a [u8]> {
+        let (slot, stamp) = self.best.filter(|(slot, _)| keys.store.get(*slot).is_held())?;
+        keys.held_at(slot).filter(|held| held.stamp == stamp).map(|held| held.content)
+    }
+
+    /// Writes the value of the checkpoint's entry into `buf`. Returns `None` if no write counts.
+    fn entry(&self, keys: Reader<'_>, key: Key, buf: &mut [u8]) -> Option<Next> {
+        let head = ContributionHead { rule: self.rule?, absent: false, retracts: false, clock: 0 };
+        let sum = clamped(self.sum).to_le_bytes();
+        let content = if head.rule == MergeRule::Counter { &sum } else { self.best(keys)? };
+        let (writer, nature) = (ContributionWriter::with(&head, buf, content), Nature { shared: true, ..PLAIN });
+        Some(writer.map_or(Next::TooLong, |writer| Next::Entry { key, len: writer.len(), nature }))
+    }
 }
 
 /// The progress of merging the lines about the logs in the store with those that the parent passes on.
@@ -276,6 +308,27 @@ mod tests {
         assert_eq!(keys.held_in(new.log).count(), 0, "it counts only once it is installed");
         keys.installed.set(new);
         assert!(keys.held_in(new.log).map(|held| keys.reader().counted_amount(&held)).eq([21]));
+    }
+
+    #[cfg(feature = "sim")]
+    #[test]
+    fn a_counter_of_many_writers_is_added_up_in_steps() {
+        use crate::state::checkpoints::fixture::{checkpoint_of, finish};
+        let mut keys = Keys::new(2_048);
+        (1..=2_000).for_each(|amount| _ = keys.write_log(1, [(0, amount)]));
+        let (marks, eras) = (&mut FoldMarks::new(&keys.limits), &mut Eras::new(&keys.limits));
+        let (mut maker, mut buf) = (Maker::new(checkpoint_of(1), marks), [0; 64]);
+        let first = finish(|budget| {
+            let before = keys.store.touched();
+            let next = maker.next(keys.reader(), &keys.limits, (marks, eras), budget, &mut buf);
+            assert!(keys.store.touched() - before < 10);
+            next
+        });
+        let Next::Entry { len, .. } = first else { panic!("no total") };
+        assert_eq!(
+            crate::state::encoding::Contribution::read(&buf[..len]).map(|total| total.total()),
+            Some(2_000 * 2_001 / 2)
+        );
     }
 
     #[test]

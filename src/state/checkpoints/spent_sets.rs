@@ -13,8 +13,8 @@ use crate::state::disk::estimates::Estimates;
 use crate::state::encoding::Elements;
 use crate::state::installed::Installed;
 use crate::state::reader::Reader;
-use crate::state::shared::values::{Held, is_set};
-use crate::state::store::{Budget, Store};
+use crate::state::shared::values::is_set;
+use crate::state::store::{Budget, KeyWalk, Stamp, Store};
 
 /// The maximum number of passes in which the search for needed removals must reach a fixed point. Otherwise all entries
 /// stay until the next fold.
@@ -27,12 +27,18 @@ pub(super) struct SpentSets {
     /// The first pass spares the last entry of each set, and the others those whose removals are needed.
     pass: u8,
     has_spared: bool,
+    /// In the first pass, the walk through the present set, and its best entry so far.
+    set: Option<(KeyWalk, Option<Rank>)>,
 }
+
+/// If all entries of a set are doomed, the lowest stays, since an empty set is a value. The fields are whether the entry
+/// is doomed, and the number of its elements.
+type Rank = (bool, u8, Stamp, EntrySlot);
 
 impl SpentSets {
     pub fn new(marks: &mut FoldMarks) -> Self {
         marks.handled.clear();
-        Self { next: EntrySlot::FIRST, pass: 0, has_spared: false }
+        Self { next: EntrySlot::FIRST, pass: 0, has_spared: false, set: None }
     }
 
     /// Takes a step. After the last one, hides the entries that are still doomed, and returns whether there are any.
@@ -44,7 +50,20 @@ impl SpentSets {
         marks: &mut FoldMarks,
         budget: &mut Budget,
     ) -> Option<bool> {
-        while budget.take(1) {
+        while budget.left() > 0 {
+            if let Some((walk, best)) = &mut self.set {
+                marks.walk_key(Reader { store, estimates, installed }, walk, budget, |held, _| {
+                    let rank = || (store.is_doomed(held.slot), Elements::count_in(held.content), held.stamp, held.slot);
+                    *best = best.iter().copied().chain(is_set(&held).then(rank)).min();
+                })?;
+                if let Some((true, _, _, slot)) = best.filter(|(.., slot)| store.is_doomed(*slot)) {
+                    store.set_doomed(slot, false);
+                    self.has_spared = true;
+                }
+                self.set = None;
+                continue;
+            }
+            budget.spend(1);
             let Some(slot) = store.first_doomed_from(self.next) else {
                 if store.first_doomed_from(EntrySlot::FIRST).is_none() || self.pass == PASSES_MAX && self.has_spared {
                     store.end_doom();
@@ -54,7 +73,7 @@ impl SpentSets {
                     store.hide_doomed();
                     return Some(true);
                 }
-                *self = Self { next: EntrySlot::FIRST, pass: self.pass + 1, has_spared: false };
+                *self = Self { next: EntrySlot::FIRST, pass: self.pass + 1, has_spared: false, set: None };
                 continue;
             };
             self.next = slot.next();
@@ -62,7 +81,8 @@ impl SpentSets {
             let spared = match keys.held_at(slot) {
                 None => Some(slot),
                 Some(held) if self.pass == 0 => {
-                    marks.begin_key(store, &held, budget).then(|| last_of_set(keys, held.key)).flatten()
+                    self.set = marks.begin_key(&held).map(|walk| (walk, None));
+                    None
                 }
                 Some(held) => {
                     budget.spend_on(store, slot);
@@ -76,10 +96,4 @@ impl SpentSets {
         }
         None
     }
-}
-
-/// If all entries of a set are doomed, returns the one that stays, since an empty set is a value.
-fn last_of_set(keys: Reader<'_>, key: &[u8]) -> Option<EntrySlot> {
-    let rank = |held: &Held<'_>| (keys.store.is_doomed(held.slot), Elements::count_in(held.content), held.stamp);
-    keys.counting(key).filter(is_set).min_by_key(rank).map(|held| held.slot)
 }

@@ -235,8 +235,8 @@ impl States {
         sender: Sender,
         raw: &RawFoldRequest,
     ) {
-        // A node that is about to have another checkpoint cannot judge the request. The leader asks again.
-        if !self.folds.is_installing() && !matches!(self.folds.job, Job::Make(..)) {
+        // A node that is amid an unset, or about to have another checkpoint, cannot judge the request. The leader asks again.
+        if !self.store.has_marks() && !self.folds.is_installing() && !matches!(self.folds.job, Job::Make(..)) {
             self.answer_leader(cx, members, (sender, raw), None);
         }
     }

@@ -125,14 +125,6 @@ impl Reader<'_> {
             })
     }
 
-    /// Whether the store holds no more than members may write.
-    pub(in crate::state) fn is_within_limits(self, cx: &Context) -> bool {
-        let (limits, used) = (&cx.params.limits, self.store.used_by_writes());
-        used.entries <= with_writers(limits.state_keys)
-            && used.bytes <= with_writers(limits.state_bytes)
-            && self.store.log_count() as usize <= Store::own_logs_max(limits)
-    }
-
     /// Checks the limits for this node's own writes. A write that takes no more room than the entries that it replaces,
     /// or that were removed for it since the store used `before`, is always permitted.
     fn room_to_write(self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced, before: Used) -> Result<(), Full> {

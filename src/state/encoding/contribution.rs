@@ -131,6 +131,11 @@ impl<'a> Contribution<'a> {
         self.stamps.chunks_exact(Stamp::LEN).filter_map(|stamp| stamp.first_chunk().map(Stamp::from_bytes))
     }
 
+    /// Returns one of all stamps, which may be a mark.
+    pub fn stamp_at(&self, nth: usize) -> Option<Stamp> {
+        self.stamps.get(nth * Stamp::LEN..)?.first_chunk().map(Stamp::from_bytes)
+    }
+
     /// Returns the first mark (a stamp with version 0) with its index.
     fn first_mark(&self) -> Option<(usize, Stamp)> {
         self.all_stamps().enumerate().find(|(_, stamp)| stamp.version == 0)
@@ -237,6 +242,11 @@ impl<'b> ContributionWriter<'b> {
     /// Returns the room for the value in an entry of `len` bytes that lists `stamps` other writes.
     pub const fn content_len_max(len: usize, stamps: usize) -> usize {
         len.saturating_sub(HEAD + stamps * Stamp::LEN)
+    }
+
+    /// Returns the number of stamps that an entry of `len` bytes without content can list.
+    pub fn stamps_max(len: usize) -> usize {
+        (len.saturating_sub(HEAD) / Stamp::LEN).min(u8::MAX.into())
     }
 
     /// Adds the stamp of an overwritten write. Only the latest stamp of each log is kept. Returns `None` if there is no

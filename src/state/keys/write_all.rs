@@ -8,9 +8,12 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Full, Store, Used};
+use crate::state::store::{Budget, Full, Store, Used};
 use crate::types::{Class, Refusal};
 use crate::wire::Nature;
+
+/// The cost of forgetting a sample of tombstones.
+const FREEING: u32 = 32 * Budget::CHANGE;
 
 /// A key with its new value, or with `None` to remove it.
 pub(crate) type AttributeChange<'a> = (&'a [u8], Option<&'a [u8]>);
@@ -22,79 +25,164 @@ pub(crate) fn check_attribute(limits: &Limits, (key, value): AttributeChange<'_>
     if got > max { Err(Refusal::ValueTooLong { got, max }) } else { Ok(()) }
 }
 
-impl States {
-    /// Writes ephemeral attributes, whose keys must differ from each other. Removing a missing key does nothing. With
-    /// `is_group`, the writes are a [group](super::groups).
-    pub(crate) fn on_write_all<'a>(
+/// A write of ephemeral attributes, whose keys must differ from each other. Removing a missing key does nothing.
+///
+/// The driver takes steps until there is a result, and writes no other attribute meanwhile. The first steps add up the room
+/// that the changes need. That room is then reserved, and views and the [commit](super::groups) wait for the last change.
+#[derive(Debug)]
+pub(crate) struct WriteAll {
+    /// Whether the changes are a [group](super::groups).
+    is_group: bool,
+    stage: Stage,
+    /// The index of the next change in the present stage.
+    next: usize,
+    need: Need,
+    /// The room that was in use at the first step. The changes may always take what was freed for them.
+    at_first: Option<Used>,
+    /// The room that was in use when the present measurement began.
+    at_measure: Option<Used>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Measure,
+    /// Forgets tombstones until the changes seem to fit. They are then measured again, since they may replace some of these.
+    Free,
+    Write,
+}
+
+/// The room that changes need, in whatever order they are written.
+#[derive(Clone, Copy, Debug, Default)]
+struct Need {
+    new_keys: usize,
+    grown: usize,
+    shrunk: usize,
+}
+
+impl WriteAll {
+    pub fn new(is_group: bool) -> Self {
+        Self { is_group, stage: Stage::Measure, next: 0, need: Need::default(), at_first: None, at_measure: None }
+    }
+
+    /// Takes a step, and returns the result after the last one. `change` returns the change with an index, if there is one.
+    pub fn step<'a>(
         &mut self,
+        states: &mut States,
         cx: &mut Context,
         members: &Members,
-        changes: impl Iterator<Item = AttributeChange<'a>> + Clone,
-        is_group: bool,
-    ) -> Result<(), Refusal> {
-        changes.clone().try_for_each(|change| check_attribute(&cx.params.limits, change))?;
+        change: impl Fn(usize) -> Option<AttributeChange<'a>>,
+    ) -> Option<Result<(), Refusal>> {
+        states.store.reserved = Used::default();
+        let result = self.work(states, cx, members, change).map(|is_done| is_done.then_some(())).transpose();
+        if self.stage == Stage::Write {
+            states.is_amid_group = result.is_none();
+            if states.is_amid_group {
+                states.store.reserved = Used { entries: self.need.new_keys, bytes: self.need.grown };
+            } else {
+                states.commit(cx, members, Class::Urgent);
+            }
+        }
+        result
+    }
+
+    /// Works until the budget of a step is spent. Returns whether all changes are written.
+    fn work<'a>(
+        &mut self,
+        states: &mut States,
+        cx: &mut Context,
+        members: &Members,
+        change: impl Fn(usize) -> Option<AttributeChange<'a>>,
+    ) -> Result<bool, Refusal> {
         check_phase(cx)?;
-        let log = self.own_log(cx, members)?;
-        let reserved: [AttributeChange<'a>; 2] = [(MARKER_KEY, Some(&[])), (COMMIT_KEY, Some(&[0; 8]))];
-        let reserved = &reserved[..if is_group || self.writes_groups { 2 } else { 0 }];
-        let before = self.store.used_by_writes();
-        while let Err(full) = room_for_all(&self.store, cx, before, changes.clone().chain(reserved.iter().copied())) {
-            if !self.free_room(cx, members, &Replaced::new()) {
-                self.note_refusal(cx, members);
-                return Err(full_refusal(cx, full));
+        let (log, mut budget) = (states.own_log(cx, members)?, states.jobs.step());
+        let at_first = *self.at_first.get_or_insert(states.store.used_by_writes());
+        while budget.take(Budget::SEARCH) {
+            match (self.stage, change(self.next)) {
+                (Stage::Measure, Some(change)) => {
+                    check_attribute(&cx.params.limits, change)?;
+                    self.at_measure.get_or_insert(states.store.used_by_writes());
+                    self.need.apply(&states.store, cx, change, usize::saturating_add);
+                    self.next += 1;
+                }
+                (Stage::Measure, None) => {
+                    if self.is_group || states.writes_groups {
+                        for reserved in [(MARKER_KEY, Some(&[][..])), (COMMIT_KEY, Some(&[0; 8][..]))] {
+                            self.need.apply(&states.store, cx, reserved, usize::saturating_add);
+                        }
+                    }
+                    let at_most = self.need.with_losses(&states.store, self.at_measure.take());
+                    let fits = at_most.check(&states.store, &cx.params.limits, at_first).is_ok();
+                    (self.stage, self.next) = (if fits { Stage::Write } else { Stage::Free }, 0);
+                    if fits && self.is_group && !core::mem::replace(&mut states.writes_groups, true) {
+                        states.commit(cx, members, Class::Urgent);
+                    }
+                }
+                (Stage::Free, _) => match self.need.check(&states.store, &cx.params.limits, at_first) {
+                    Ok(()) => (self.stage, self.need) = (Stage::Measure, Need::default()),
+                    Err(_) if states.free_room(cx, members, &Replaced::new()) => budget.spend(FREEING),
+                    Err(full) => {
+                        states.note_refusal(cx, members);
+                        return Err(full_refusal(cx, full));
+                    }
+                },
+                (Stage::Write, Some(change @ (key, value))) => {
+                    budget.spend(Budget::CHANGE);
+                    self.need.apply(&states.store, cx, change, usize::saturating_sub);
+                    self.next += 1;
+                    let nature = Nature { removed: value.is_none(), ..plain(Class::Urgent) };
+                    match states.append(cx, members, log, (key, value.unwrap_or(&[])), (nature, None), Room::ToHold) {
+                        Ok(()) | Err(Refusal::NoSuchKey) => {}
+                        // The room is reserved, so only the versions can have run out.
+                        Err(refusal) => return Err(refusal),
+                    }
+                }
+                (Stage::Write, None) => return Ok(true),
             }
         }
-        if is_group && !self.writes_groups {
-            self.writes_groups = true;
-            self.commit(cx, members, Class::Urgent);
-        }
-        for (key, value) in changes {
-            let nature = Nature { removed: value.is_none(), ..plain(Class::Urgent) };
-            match self.append(cx, members, log, (key, value.unwrap_or(&[])), (nature, None), Room::ToHold) {
-                Ok(()) | Err(Refusal::NoSuchKey) => {}
-                // There is room, so only the versions can have run out.
-                Err(refusal) => return Err(refusal),
-            }
-        }
-        self.commit(cx, members, Class::Urgent);
-        Ok(())
+        Ok(false)
     }
 }
 
-/// Whether the limits permit this node to write this many new attributes.
-fn permits_new_keys(store: &Store, limits: &Limits, new: usize) -> bool {
-    let max = limits.state_keys as usize;
-    store.key_count() as usize + new <= max && store.used_by_writes().entries + new <= max * WITH_WRITERS_EIGHTHS / 8
-}
-
-/// Checks that the limits permit the changes together, and that the store has room for them in any order. They
-/// may always take the room that was freed for them, since the store used `at_first`.
-fn room_for_all<'a>(
-    store: &Store,
-    cx: &Context,
-    at_first: Used,
-    changes: impl Iterator<Item = AttributeChange<'a>>,
-) -> Result<(), Full> {
-    let limits = &cx.params.limits;
-    let (mut new_keys, mut grown, mut shrunk) = (0, 0, 0);
-    for (key, value) in changes {
+impl Need {
+    /// Adds the room that a change needs, or subtracts it.
+    fn apply(
+        &mut self,
+        store: &Store,
+        cx: &Context,
+        (key, value): AttributeChange<'_>,
+        apply: fn(usize, usize) -> usize,
+    ) {
         let held = store.find(cx.me.id, key).map(|slot| store.stored_len(slot));
-        if held.is_none() && value.is_none() {
-            continue;
+        if held.is_some() || value.is_some() {
+            let (before, after) = (held.unwrap_or(0), key.len() + value.map_or(0, <[u8]>::len));
+            self.new_keys = apply(self.new_keys, held.is_none().into());
+            self.grown = apply(self.grown, after.saturating_sub(before));
+            self.shrunk = apply(self.shrunk, before.saturating_sub(after));
         }
-        let (before, after) = (held.unwrap_or(0), key.len() + value.map_or(0, <[u8]>::len));
-        new_keys += usize::from(held.is_none());
-        grown += after.saturating_sub(before);
-        shrunk += before.saturating_sub(after);
     }
-    let used = store.used_by_writes();
-    if used.entries + new_keys > at_first.entries && !permits_new_keys(store, limits, new_keys) {
-        Err(Full::Entries)
-    } else if used.bytes + grown > shrunk + at_first.bytes.max(limits.state_bytes as usize)
-        || grown > store.bytes_left(limits)
-    {
-        Err(Full::Bytes)
-    } else {
-        Ok(())
+
+    /// Adds the room that the store has freed since it used `before`. The changes may have counted on replacing those entries.
+    fn with_losses(self, store: &Store, before: Option<Used>) -> Self {
+        let (before, used) = (before.unwrap_or_default(), store.used_by_writes());
+        let new_keys = self.new_keys + before.entries.saturating_sub(used.entries);
+        Self { new_keys, grown: self.grown + before.bytes.saturating_sub(used.bytes), ..self }
+    }
+
+    /// Checks that the limits permit the changes together, and that the store has room for them.
+    fn check(self, store: &Store, limits: &Limits, at_first: Used) -> Result<(), Full> {
+        let (used, max) = (store.used_by_writes(), limits.state_keys as usize);
+        let entries = used.entries + self.new_keys;
+        let is_permitted =
+            store.key_count() as usize + self.new_keys <= max && entries <= max * WITH_WRITERS_EIGHTHS / 8;
+        if self.new_keys > 0 && entries > at_first.entries && !is_permitted || !store.has_room_for(self.new_keys, 0) {
+            Err(Full::Entries)
+        } else if self.grown > self.shrunk
+            && used.bytes + self.grown > self.shrunk + at_first.bytes.max(limits.state_bytes as usize)
+            || !store.has_room_for(0, self.grown)
+        {
+            Err(Full::Bytes)
+        } else {
+            Ok(())
+        }
     }
 }

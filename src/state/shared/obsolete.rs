@@ -127,7 +127,8 @@ impl States {
         });
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
-        let copiers = store.contributions_with(key, |shape| shape.has_stamps && !shape.is_indexed).filter(has_copies);
+        let copiers =
+            store.contributions_with(key, |shape| shape.has_stamps() && !shape.is_indexed()).filter(has_copies);
         for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }
@@ -274,7 +275,8 @@ impl States {
         };
         let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
         let (Some(key), true) = (Key::new(held.key), is_needed) else { return };
-        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
+        let proposals = self.folds.open_proposals(&self.installed).collect();
+        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), &proposals, |states, writer| {
             let mut targets = states
                 .reader()
                 .held_at(expired)

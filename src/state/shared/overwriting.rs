@@ -4,20 +4,26 @@
 //! If the account's writer has added more concurrently, the unset says which part is removed. If a checkpoint was made
 //! without the unset, the stored unset reveals that.
 
+use arrayvec::ArrayVec;
+
 use super::values::{Held, has_part_upto};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::value_len_max;
+use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Mention, Stamp};
+use crate::state::store::{LogId, LogKind, Mention, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
 
 /// Besides the writes that it overwrites, a write lists up to this many that those had overwritten, if there is room. A
 /// member that has missed a few writes of a key then still sees that they were not concurrent.
 const EARLIER_WANTED: usize = 8;
+
+/// The proposed checkpoints that a retraction lists.
+pub(super) type Proposals = ArrayVec<LogId, PLEDGES_MAX>;
 
 /// Says whether a write to a shared key could list all the writes that it overwrites.
 pub(in crate::state) struct Overwritten {
@@ -89,14 +95,16 @@ impl Reader<'_> {
             result.has_all &= has_former;
         } else {
             // The program has not seen a lapsed value, so the write is concurrent with it.
-            let is_seen = |held: &Held<'_>| !held.head.absent && !self.estimates.has_lapsed(held.slot);
-            for held in
-                self.contributions_to(key).filter(|held| is_other(&held.stamp) && may_name(held) && is_seen(held))
-            {
+            let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
+            let is_wanted =
+                move |shape: Shape| shape.rule.is_some_and(|rule| rule.replaces() || log.kind() != LogKind::Values);
+            for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
                 name(&held, writer);
             }
             let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
-            let of_values = self.contributions_to(key).filter(|held| held.stamp.log().kind() != LogKind::Totals);
+            // An indexed entry without a value is in a log of totals.
+            let listing = self.shaped(key, |shape| shape.has_stamps() && (shape.rule.is_some() || !shape.is_indexed()));
+            let of_values = listing.filter(|held| held.stamp.log().kind() != LogKind::Totals);
             let earlier = of_values.flat_map(|held| held.named_stamps()).filter(is_other);
             for stamp in earlier.filter(|stamp| self.may_be_held_elsewhere(members, key, stamp)) {
                 if writer.stamp_count() >= stamps_max || writer.add_stamp(stamp).is_none() {
@@ -176,14 +184,14 @@ impl States {
         cx: &mut Context,
         members: &Members,
         (key, class): (&[u8], Class),
+        proposals: &Proposals,
         name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
     ) -> Result<(), Refusal> {
         let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
         let mut scratch = self.take_scratch();
         let max = value_len_max(cx, key);
         let len = ContributionWriter::with(&head, &mut scratch[..max], &[]).and_then(|mut writer| {
-            let proposals = self.folds.open_proposals(&self.installed);
-            (name_proposals(proposals, &mut writer) && name(self, &mut writer)).then(|| writer.len())
+            (name_proposals(proposals.iter().copied(), &mut writer) && name(self, &mut writer)).then(|| writer.len())
         });
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };

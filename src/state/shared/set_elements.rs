@@ -45,13 +45,13 @@ fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
 impl<'a> Reader<'a> {
     /// Returns the additions to a set that were not removed, grouped by contribution.
     pub(crate) fn elements(self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
-        let has_removals = self.store.contributions_with(key, |shape| shape.has_removals).next().is_some();
+        let has_removals = self.store.contributions_with(key, |shape| shape.has_removals()).next().is_some();
         self.counting(key).filter(is_set).flat_map(move |holder| self.elements_in(holder, has_removals))
     }
 
     /// Returns the additions that were not removed in a contribution that [counts](Self::counted). `has_removals` may
     /// be `false` if no entry of the set has any.
-    fn elements_in(self, holder: Held<'a>, has_removals: bool) -> impl Iterator<Item = Element<'a>> + 'a {
+    pub(super) fn elements_in(self, holder: Held<'a>, has_removals: bool) -> impl Iterator<Item = Element<'a>> + 'a {
         let removed = if has_removals { self.removed_in(&holder) } else { Bits::NONE };
         elements_of(holder.stamp.owner, holder.content).enumerate().filter_map(move |(nth, (dot, element))| {
             let is_removed = removed.get(nth)
@@ -67,13 +67,6 @@ impl<'a> Reader<'a> {
     /// Like [`Self::elements_in`], for any entry.
     fn elements_left(self, held: Held<'a>) -> impl Iterator<Item = Element<'a>> + 'a {
         self.counted(held).filter(is_set).into_iter().flat_map(move |holder| self.elements_in(holder, true))
-    }
-
-    /// Returns the elements that the entry in a slot gives to its set, or `None` if it has no part in a set.
-    #[cfg(feature = "net")]
-    pub(crate) fn part_of_set(self, slot: crate::bounded::EntrySlot) -> Option<impl Iterator<Item = &'a [u8]> + 'a> {
-        let holder = self.counted(self.held_at(slot).filter(is_set)?)?;
-        Some(self.elements_in(holder, true).map(|found| found.element))
     }
 
     /// Whether an entry of a set counts, but has no element left.
@@ -96,8 +89,10 @@ impl<'a> Reader<'a> {
             return removed;
         }
         // The elements were taken over from other logs.
-        for by in
-            self.store.contributions_with(holder.key, |shape| shape.has_removals).filter_map(|slot| self.held_at(slot))
+        for by in self
+            .store
+            .contributions_with(holder.key, |shape| shape.has_removals())
+            .filter_map(|slot| self.held_at(slot))
         {
             dots.iter()
                 .enumerate()
@@ -110,7 +105,7 @@ impl<'a> Reader<'a> {
     /// Returns the entries of a set that may have additions of a log: its own, and those that have taken some over.
     fn holders_of(self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         let others =
-            self.store.contributions_with(key, |shape| shape.rule == Some(MergeRule::Set) && !shape.is_indexed);
+            self.store.contributions_with(key, |shape| shape.rule == Some(MergeRule::Set) && !shape.is_indexed());
         let has_taken_over = move |held: &Held<'_>| {
             held.stamp.log().kind() == LogKind::Named
                 && held.stamp.log() != log

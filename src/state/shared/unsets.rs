@@ -1,12 +1,11 @@
 //! Completes a write whose entry had no room to list all that it overwrites, by *retractions*: entries without a value.
 //!
-//! For a large set this is a [job](crate::state::jobs). The unset marks the entries that it has seen, and from then on they do
-//! not count here. Each step lists some of them in a retraction. Views, snapshots and surveys wait for the last one.
-
-use arrayvec::ArrayVec;
+//! For a key with many [parts](crate::state::store::Rules::of_parts) this is a [job](crate::state::jobs). The unset marks
+//! the entries that it has seen, and from then on they do not count here. Each step lists some of them in a retraction.
+//! Views, snapshots, surveys and folds wait for the last one.
 
 use super::SharedWrite;
-use super::overwriting::{is_decided_by_clock, name};
+use super::overwriting::{Proposals, is_decided_by_clock, name};
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
@@ -14,140 +13,76 @@ use crate::events::Key;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::encoding::ContributionWriter;
+use crate::state::keys::write::value_len_max;
 use crate::state::reader::Reader;
-use crate::state::store::{Budget, LogId, Rules};
-use crate::types::{Class, MergeRule, Refusal};
+use crate::state::store::{Budget, Stamp, Store};
+use crate::types::{Class, MergeRule, NodeId, Refusal};
 
-/// The number of sets that can be unset in steps at the same time. A further one is unset in its call.
-const JOBS_MAX: usize = 8;
+/// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
+const NAME: u32 = 2 * Budget::CHANGE;
+/// An upper bound for the bytes that a retraction and the header of its log take, without the key and the names.
+const RETRACTION_LEN: usize = 64;
 
-/// The retractions that one write still needs.
-#[derive(Clone, Copy, Debug)]
-struct Unset {
-    key: Key,
+/// The settings of the retractions that the marked entries wait for.
+#[derive(Clone, Debug)]
+pub(crate) struct Unsets {
     class: Class,
-    /// The marked entries before this slot are of other keys.
-    next: EntrySlot,
+    /// The proposals that the last unset has listed. The node may have taken over others since, whose input it lacks.
+    proposals: Proposals,
 }
 
-/// The unsets that are not complete.
-#[derive(Debug, Default)]
-pub(crate) struct Unsets(ArrayVec<Unset, JOBS_MAX>);
+impl Default for Unsets {
+    fn default() -> Self {
+        Self { class: Class::Bulk, proposals: Proposals::new() }
+    }
+}
 
 impl Unsets {
-    pub fn is_pending(&self) -> bool {
-        !self.0.is_empty()
+    /// Whether the store has room for all retractions of a key, unless other members fill it before the last step.
+    fn fit(&self, store: &Store, cx: &Context, key: &[u8]) -> bool {
+        // Each part is in a log of its own, and its name takes up to two stamps.
+        let (parts, stamps) = (store.log_count() as usize, ContributionWriter::stamps_max(value_len_max(cx, key)));
+        let count = parts.div_ceil((stamps.saturating_sub(self.proposals.len()) / 2).max(1));
+        let bytes = count * (RETRACTION_LEN + key.len() + self.proposals.len() * Stamp::LEN) + 2 * parts * Stamp::LEN;
+        parts + count <= Store::log_slots(&cx.params.limits) && store.has_room_for(2 * count, bytes)
     }
-}
 
-impl Unset {
-    /// Marks the entries that the last write should have listed. Returns whether they may be retracted in steps: they
-    /// are parts of a set, need more than one step, and no entry that waits for a gap can replace them.
-    fn mark(&self, states: &mut States, cx: &Context, rule: MergeRule) -> bool {
-        let key = self.key.as_bytes();
-        if states.store.rules_of(key) == Rules::Only(MergeRule::Set) {
-            let (marked, is_any_held_back) = states.store.mark_unset(key, |slot| !states.estimates.has_lapsed(slot));
-            // The caller cannot learn of a later refusal. Within its limits, the store has room for all retractions,
-            // unless other members fill it before the last step.
-            let has_room = states.reader().is_within_limits(cx);
-            return marked.saturating_mul(Budget::CHANGE) > states.jobs.step().left() && !is_any_held_back && has_room;
-        }
-        let is_left = |held: &Held<'_>| {
-            Some(held.stamp.log()) != states.writers.last_contribution
-                && !is_decided_by_clock(rule, held)
-                && (rule.replaces() || !held.head.absent)
+    /// Writes a retraction of up to `most` marked entries from `first` on, or takes the mark from `first` if it needs
+    /// none. Returns the cost. After a refusal, the remaining entries of the key count again.
+    fn retract_from(states: &mut States, cx: &mut Context, members: &Members, first: EntrySlot, most: usize) -> u32 {
+        let Some(key) = needs_name(states.reader(), first).and_then(|held| Key::new(held.key)) else {
+            states.store.unmark(first);
+            return Budget::CHANGE;
         };
-        let mut rest = core::mem::take(&mut states.store.unset);
-        states.reader().counting(key).filter(is_left).for_each(|held| rest.insert(held.slot));
-        states.store.unset = rest;
-        false
-    }
-
-    /// Writes retractions until the budget is spent. Returns whether the unset is complete. After a refusal, its
-    /// remaining entries count again.
-    fn step(
-        &mut self,
-        states: &mut States,
-        cx: &mut Context,
-        members: &Members,
-        budget: &mut Budget,
-    ) -> Result<bool, Refusal> {
-        let (key, class) = (self.key, self.class);
-        while budget.take(1) {
-            let Some(first) = self.next_marked(states.reader(), budget) else {
-                return Ok(states.store.unset.first_from(self.next).is_none());
-            };
-            if needs_name(states.reader(), first).is_none() {
-                budget.spend(Budget::SEARCH);
-                states.store.unset.remove(first);
-                continue;
-            }
-            let mut named = Named::new();
-            let written = states.retract(cx, members, (key.as_bytes(), class), |states, writer| {
-                self.name_next(states.reader(), writer, &mut named, budget)
-            });
-            named.into_iter().for_each(|slot| states.store.unset.remove(slot));
-            written.inspect_err(|_| states.store.unmark_unset(key.as_bytes()))?;
-        }
-        Ok(false)
-    }
-
-    /// Retracts the marked entry of one log, if it has any.
-    fn retract_in(&self, states: &mut States, cx: &mut Context, members: &Members, log: LogId) {
-        let slot = states.reader().contribution_in(log, self.key.as_bytes()).map(|held| held.slot);
-        let Some(slot) = slot.filter(|slot| states.store.is_unset(*slot)) else { return };
-        let written = states.retract(cx, members, (self.key.as_bytes(), self.class), |states, writer| {
-            states.reader().held_at(slot).is_some_and(|held| name(&held, writer))
+        let (Self { class, proposals }, mut count) = (states.unsets.clone(), 1);
+        let written = states.retract(cx, members, (key.as_bytes(), class), &proposals, |states, writer| {
+            let keys = states.reader();
+            count = name_some(keys.store.list_from(first).take(most).map_while(|slot| needs_name(keys, slot)), writer);
+            count > 0
         });
-        cx.counters.state_refused += u64::from(written.is_err());
-        states.store.unset.remove(slot);
-    }
-
-    /// Lists the next marked entries, as far as they fit, and adds their slots to `named`. Returns whether any was
-    /// listed, or none is left to list.
-    fn name_next(
-        &mut self,
-        keys: Reader<'_>,
-        writer: &mut ContributionWriter<'_>,
-        named: &mut Named,
-        budget: &mut Budget,
-    ) -> bool {
-        let before = writer.stamp_count();
-        while let Some(slot) = self.next_marked(keys, budget).filter(|_| !named.is_full()) {
-            let is_first = writer.stamp_count() == before;
-            let fits = needs_name(keys, slot).is_none_or(|held| name(&held, writer));
-            // If not even one entry fits with all its copies, its own stamp has to do.
-            if !(fits || is_first && writer.stamp_count() > before) {
-                return !is_first;
-            }
-            // Each name is stored and indexed, so one full retraction takes a step.
-            budget.spend(2 * Budget::CHANGE);
-            named.push(slot);
-            self.next = slot.next();
+        if written.is_err() {
+            cx.counters.state_refused += 1;
+            states.store.unmark_key(key.as_bytes());
+        } else if states.store.is_marked(first) {
+            // A memory error has changed its key, so the retraction has not found it.
+            states.store.unmark(first);
         }
-        true
-    }
-
-    /// Returns the next marked entry of the key. Returns `None` after the last one, or if the marks of other keys have
-    /// taken the whole budget.
-    fn next_marked(&mut self, keys: Reader<'_>, budget: &mut Budget) -> Option<EntrySlot> {
-        loop {
-            self.next = keys.store.unset.first_from(self.next)?;
-            if keys.store.key(self.next) == self.key.as_bytes() {
-                return Some(self.next);
-            }
-            budget.take(1).then_some(())?;
-            self.next = self.next.next();
-        }
+        NAME * count
     }
 }
 
-/// The slots that one retraction has dealt with.
-type Named = ArrayVec<EntrySlot, 64>;
+/// Lists entries as far as they fit, and returns their number.
+fn name_some<'a>(entries: impl Iterator<Item = Held<'a>>, writer: &mut ContributionWriter<'_>) -> u32 {
+    let before = writer.stamp_count();
+    let count = entries.take_while(|held| name(held, writer)).count() as u32;
+    // If not even one entry fits with all its copies, its own stamp has to do.
+    count.max((writer.stamp_count() > before).into())
+}
 
-/// Returns a marked entry, unless another write has overwritten it.
+/// Returns a marked entry, unless the unset has not seen it. It may be superseded, because a member of a protocol version
+/// below 4 has taken it over since. Its name then removes that copy.
 fn needs_name(keys: Reader<'_>, slot: EntrySlot) -> Option<Held<'_>> {
-    keys.held_at(slot).filter(|held| !keys.is_superseded(held))
+    keys.held_at(slot).filter(|_| !keys.estimates.has_lapsed(slot))
 }
 
 impl States {
@@ -159,37 +94,55 @@ impl States {
         write: &SharedWrite<'_>,
         rule: MergeRule,
     ) -> Result<(), Refusal> {
-        let key = Key::new(write.key).expect("the write has checked its length");
-        let mut unset = Unset { key, class: write.class, next: EntrySlot::FIRST };
-        self.unsets.0.retain(|other| other.key != key);
-        if unset.mark(self, cx, rule)
-            && self.writers.older_member(members).is_none()
-            && self.unsets.0.try_push(unset).is_ok()
+        let (key, store) = (write.key, &self.store);
+        let proposals = self.folds.open_proposals(&self.installed).collect();
+        let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
+        let class = if is_more_urgent { self.unsets.class } else { write.class };
+        let unsets = Unsets { class, proposals };
+        let is_long = store.contributions_left(key).nth((self.jobs.step().left() / NAME) as usize + 1).is_some();
+        // The caller cannot learn of a later refusal.
+        if is_long
+            && store.rules_of(key).of_parts() == Some(rule)
+            && unsets.fit(store, cx, key)
+            && self.store.mark_unset(key)
         {
+            self.unsets = unsets;
             self.jobs.wake(cx);
             return Ok(());
         }
-        unset.step(self, cx, members, &mut Budget::new(u32::MAX)).map(|_| ())
+        let own = self.writers.last_contribution;
+        let is_left = move |held: &Held<'_>| {
+            Some(held.stamp.log()) != own && !is_decided_by_clock(rule, held) && (rule.replaces() || !held.head.absent)
+        };
+        // The loop ends, because each retraction overwrites something or is refused.
+        while self.reader().each_counting(key).any(|held| is_left(&held)) {
+            self.retract(cx, members, (key, write.class), &unsets.proposals, |states, writer| {
+                name_some(states.reader().each_counting(key).filter(is_left), writer) > 0
+            })?;
+        }
+        Ok(())
     }
 
-    /// Takes a step of the unsets.
+    /// Takes a step of the unsets. Each entry that a retraction lists leaves its marked list.
     pub(crate) fn continue_unsets(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
-        while let Some(mut unset) = self.unsets.0.first().copied() {
-            let written = unset.step(self, cx, members, budget);
-            if written == Ok(false) {
-                return self.unsets.0[0] = unset;
-            }
-            cx.counters.state_refused += u64::from(written.is_err());
-            self.unsets.0.remove(0);
+        while self.store.has_marks() {
+            let Some(first) = self.store.marked_list_from(EntrySlot::FIRST).filter(|_| budget.take(1)) else { return };
+            budget.spend(Unsets::retract_from(self, cx, members, first, usize::MAX));
         }
         self.resume_survey(cx, members);
     }
 
-    /// Retracts the marked entries of a log now, because a page may replace them by ones that still have their elements.
-    pub(in crate::state) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, log: LogId) {
-        for index in 0..self.unsets.0.len() {
-            let unset = self.unsets.0[index];
-            unset.retract_in(self, cx, members, log);
+    /// Retracts the marked entries of an owner now, because its page may replace them by ones that still have their content.
+    /// An entry that waits for a gap loses its mark, since the unset has not seen it.
+    pub(in crate::state) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, owner: NodeId) {
+        let mut from = EntrySlot::FIRST;
+        while let Some(first) = self.store.has_marks().then(|| self.store.marked_list_from(from)).flatten() {
+            let store = &self.store;
+            let marked = store.contributions_by(owner, store.key(first)).find(|slot| store.is_marked(*slot));
+            match marked {
+                Some(slot) => _ = Unsets::retract_from(self, cx, members, slot, 1),
+                None => from = first.next(),
+            }
         }
     }
 }

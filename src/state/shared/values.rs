@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::events::Event;
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Mention, Rules, Stamp};
+use crate::state::store::{LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 
 /// A read of a shared key compares this many writers' entries with all others in one pass.
@@ -76,6 +76,15 @@ pub struct SharedContribution<'a> {
     pub said: &'a [u8],
 }
 
+/// What one entry adds to a key that is [merged from parts](Rules::of_parts).
+#[cfg(feature = "net")]
+pub(crate) enum Part<'a, Elements> {
+    Elements(Elements),
+    Amount(i128),
+    /// A candidate for a maximum or a minimum.
+    Extreme(MergeRule, &'a [u8]),
+}
+
 /// One writer's decoded entry for a shared key, with its place in the store.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) struct Held<'a> {
@@ -97,12 +106,12 @@ impl<'a> Deref for Held<'a> {
 }
 
 /// Converts to `i64`, saturating.
-pub(in crate::state) fn clamped(amount: i128) -> i64 {
+pub(crate) fn clamped(amount: i128) -> i64 {
     i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
 }
 
 /// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
-pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
+pub(crate) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
     if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
 }
 
@@ -147,7 +156,16 @@ impl<'a> Reader<'a> {
 
     /// Returns the entries of a shared key that list any stamps.
     pub(super) fn with_stamps(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.store.contributions_with(key, |shape| shape.has_stamps).filter_map(move |slot| self.held_at(slot))
+        self.shaped(key, Shape::has_stamps)
+    }
+
+    /// Returns the entries of a shared key whose shape is wanted. The others take no time.
+    pub(super) fn shaped(
+        self,
+        key: &'a [u8],
+        is_wanted: impl Fn(Shape) -> bool + 'a,
+    ) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.contributions_with(key, is_wanted).filter_map(move |slot| self.held_at(slot))
     }
 
     /// Returns the entries of all writers of a shared key.
@@ -168,10 +186,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns one entry as [`Self::counting`] would, or `None` if it has no part in the value.
-    pub(super) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
+    pub(in crate::state) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
         let counts = !held.head.retracts
             && !self.estimates.has_lapsed(held.slot)
-            && !self.store.is_unset(held.slot)
+            && !self.store.is_marked(held.slot)
             && !self.is_superseded(&held);
         counts.then(|| Held { unset_upto: self.unset_upto(&held), ..held })
     }
@@ -187,11 +205,11 @@ impl<'a> Reader<'a> {
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
     /// [is superseded](Self::is_superseded).
     fn judged(self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
-        let all_count = self.with_stamps(key).next().is_none() && self.store.unset.is_empty();
+        let all_count = self.with_stamps(key).next().is_none();
         let (mut named, mut partly_unset) = (BatchBits::NONE, BatchBits::NONE);
         let all = self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
             if all_count {
-                return (held, false);
+                return (held, self.store.is_marked(held.slot));
             }
             if nth % BATCH == 0 {
                 (named, partly_unset) = self.named_in_batch(key, nth);
@@ -199,7 +217,7 @@ impl<'a> Reader<'a> {
             if partly_unset.get(nth) {
                 held.unset_upto = self.unset_upto(&held);
             }
-            (held, named.get(nth) || self.store.is_unset(held.slot) || self.has_only_outdated_copies(&held, |_| true))
+            (held, named.get(nth) || self.store.is_marked(held.slot) || self.has_only_outdated_copies(&held, |_| true))
         });
         all.filter(move |(held, _)| !self.estimates.has_lapsed(held.slot))
     }
@@ -236,21 +254,25 @@ impl<'a> Reader<'a> {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
 
-    /// Like [`Self::counting`], for a caller that takes only the first few. The parts of a set, which may be thousands,
-    /// are judged one by one.
+    /// Like [`Self::counting`], but judges the entries one by one.
+    pub(super) fn each_counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.store.contributions_left(key).filter_map(move |slot| self.counted(self.held_at(slot)?))
+    }
+
+    /// Like [`Self::counting`], for a caller that takes only the first few of what may be thousands of
+    /// [parts](Rules::of_parts).
     pub(in crate::state) fn first_counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        let is_set = self.store.rules_of(key) == Rules::Only(MergeRule::Set);
-        let parts = is_set.then(|| self.contributions_to(key).filter_map(move |held| self.counted(held)));
-        parts.into_iter().flatten().chain((!is_set).then(|| self.counting(key)).into_iter().flatten())
+        let has_parts = self.store.rules_of(key).of_parts().is_some();
+        let parts = has_parts.then(|| self.each_counting(key));
+        parts.into_iter().flatten().chain((!has_parts).then(|| self.counting(key)).into_iter().flatten())
     }
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
-        // One part is enough for a set, which may have thousands.
-        let mut parts = self.store.contributions_with(key, |shape| shape.rule.is_some());
-        if self.store.rules_of(key) == Rules::Only(MergeRule::Set)
-            && parts.any(|slot| self.held_at(slot).and_then(|held| self.counted(held)).is_some())
-        {
-            return Some((MergeRule::Set, SharedValue::Set));
+        // One part is enough for a set.
+        if self.store.rules_of(key) == Rules::Only(MergeRule::Set) {
+            let mut unset = None;
+            let part = self.each_counting(key).inspect(|held| unset = Some(held.head.rule)).find(is_set);
+            return part.map(|_| (MergeRule::Set, SharedValue::Set)).or(unset.map(|rule| (rule, SharedValue::Absent)));
         }
         let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
         let (mut latest_at, mut latest) = (None, SharedValue::Absent);
@@ -300,7 +322,18 @@ impl<'a> Reader<'a> {
     #[cfg(feature = "net")]
     pub(crate) fn shown_contribution(self, slot: EntrySlot) -> Option<SharedContribution<'a>> {
         let held = self.held_at(slot).filter(|held| !self.estimates.has_lapsed(held.slot))?;
-        Some(self.shown(&held, self.store.is_unset(slot) || self.is_superseded(&held)))
+        Some(self.shown(&held, self.store.is_marked(slot) || self.is_superseded(&held)))
+    }
+
+    /// Returns what the entry in a slot adds to the value of its key, or `None` if it is no part that counts.
+    #[cfg(feature = "net")]
+    pub(crate) fn part(self, slot: EntrySlot) -> Option<Part<'a, impl Iterator<Item = &'a [u8]> + 'a>> {
+        let held = self.counted(self.held_at(slot).filter(|held| !held.head.absent && !held.head.rule.replaces())?)?;
+        Some(match held.head.rule {
+            MergeRule::Set => Part::Elements(self.elements_in(held, true).map(|found| found.element)),
+            MergeRule::Counter => Part::Amount(self.counted_amount(&held)),
+            rule => Part::Extreme(rule, held.content),
+        })
     }
 
     fn shown(self, held: &Held<'a>, is_superseded: bool) -> SharedContribution<'a> {

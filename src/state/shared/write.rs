@@ -150,12 +150,13 @@ impl<'a> Reader<'a> {
             held.stamp.log() != log
                 && held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
         };
-        let copiers = self.store.contributions_with(key, |shape| shape.has_stamps && !shape.is_indexed);
+        let copiers = self.store.contributions_with(key, |shape| shape.has_stamps() && !shape.is_indexed());
         let all = self
             .contribution_in(log, key)
             .into_iter()
             .chain(copiers.filter_map(move |slot| self.held_at(slot)).filter(has_copy));
-        all.filter(move |held| held.head.rule == rule && !held.head.absent && !self.is_superseded(held))
+        all.filter(move |held| held.head.rule == rule && !held.head.absent)
+            .filter(move |held| !self.store.is_marked(held.slot) && !self.is_superseded(held))
     }
 
     /// Returns the amount that a log has added to a counter.

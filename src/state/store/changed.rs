@@ -1,8 +1,20 @@
-//! Follows the changes of the store for two users: a copy outside of the node, which needs the slots that have changed,
-//! and [groups of writes](crate::state::keys::groups), which need a sum over this node's own log.
+//! Follows the changes of the store for copies outside of the node, which need the slots that have changed,
+//! and for [groups of writes](crate::state::keys::groups), which need a sum over this node's own log.
 
 use super::Store;
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::{EntrySlot, LogSlot, SlotSet};
+use crate::events::Key;
+
+/// The changes of one shared key since a reader has begun to copy it.
+#[derive(Debug)]
+pub struct KeyChanges {
+    pub key: Key,
+    pub slots: SlotSet<EntrySlot>,
+    /// Counts the slots that are added.
+    pub count: usize,
+    /// Whether any entry may have changed, so that the copy has to begin again.
+    pub is_void: bool,
+}
 
 impl Store {
     /// Whether an entry is *plain*: an attribute with a value that is neither durable nor has a time to live. Only a
@@ -28,14 +40,36 @@ impl Store {
 
     /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store.
     pub fn mark_changed(&mut self, slot: EntrySlot) {
+        if self.read.is_some() {
+            self.mark_for_read(slot);
+        }
         let Some(mut changed) = self.changed.take() else { return };
+        self.mark_count += self.mark_in(&mut changed, slot) as u64;
+        self.changed = Some(changed);
+    }
+
+    #[cold]
+    fn mark_for_read(&mut self, slot: EntrySlot) {
+        let Some(mut read) = self.read.take() else { return };
+        if self.records.siblings[slot.index()].shape.is_some() && self.key(slot) == read.key.as_bytes() {
+            read.count += self.mark_in(&mut read.slots, slot);
+        }
+        self.read = Some(read);
+    }
+
+    /// Adds an entry and its dependents to `marks`. Returns how many were not there before.
+    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot) -> usize {
         let mut count = 0;
         for slot in core::iter::once(slot).chain(self.dependents(slot)) {
-            count += u64::from(!changed.contains(slot));
-            changed.insert(slot);
+            count += usize::from(!marks.contains(slot));
+            marks.insert(slot);
         }
-        self.changed = Some(changed);
-        self.mark_count += count;
+        count
+    }
+
+    /// Notes that any entry of the key that is being read may have changed.
+    pub(super) fn restart_read(&mut self) {
+        self.read.iter_mut().for_each(|read| read.is_void = true);
     }
 
     /// Returns the number of slots that have ever been in use. They are the lowest ones.
@@ -46,6 +80,7 @@ impl Store {
 
     /// Marks all slots as changed.
     pub fn mark_all_changed(&mut self) {
+        self.restart_read();
         if let Some(changed) = &mut self.changed {
             changed.insert_below(self.records.entries.len());
         }
@@ -61,7 +96,7 @@ impl Store {
     pub(super) fn note_removed(&mut self, slot: EntrySlot) {
         self.update_plain_sum(slot, u64::wrapping_sub);
         // The slots of a log were marked when it was hidden.
-        if self.changed.is_none() || self.is_in_hidden_log(slot) {
+        if self.changed.is_none() && self.read.is_none() || self.is_in_hidden_log(slot) {
             return;
         }
         self.mark_changed(slot);

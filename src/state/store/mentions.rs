@@ -47,8 +47,8 @@ impl Mention<'_> {
     fn fits(self, shape: Shape) -> bool {
         match self {
             Self::Element(_) => shape.rule == Some(MergeRule::Set),
-            Self::Target(_) => shape.has_stamps,
-            Self::Removal(_) => shape.has_removals,
+            Self::Target(_) => shape.has_stamps(),
+            Self::Removal(_) => shape.has_removals(),
         }
     }
 }
@@ -68,7 +68,7 @@ impl Store {
     /// Returns the slots of the entries of a shared key that may have a mention. A slot may occur repeatedly.
     pub fn mentioning<'a>(&'a self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = EntrySlot> + 'a {
         // Most keys have no indexed entry, and should not load the memory of the index.
-        let has_any = self.siblings(key, move |shape| shape.is_indexed && mention.fits(shape)).next().is_some();
+        let has_any = self.siblings(key, move |shape| shape.is_indexed() && mention.fits(shape)).next().is_some();
         let indexed = has_any.then(|| self.mentions.get(mention.hash(shared_hash(key)))).into_iter().flatten();
         let is_of_key = move |slot: &EntrySlot| {
             self.touch(1);
@@ -78,22 +78,26 @@ impl Store {
         };
         indexed
             .filter(is_of_key)
-            .chain(self.contributions_with(key, move |shape| !shape.is_indexed && mention.fits(shape)))
+            .chain(self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape)))
     }
 
-    /// Returns the entries of a set from which the entry in `slot` may take elements away, some of them repeatedly.
+    /// Returns the [parts](super::Rules::of_parts) from which the entry in `slot` may take something away, some of them
+    /// repeatedly.
     pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
-        let is_set = |shape: Shape| shape.rule == Some(MergeRule::Set);
+        let is_part = |shape: Shape| shape.rule.is_some_and(|rule| !rule.replaces());
         let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
-        let of_set = entry.map(|_| self.key_value(slot)).filter(|(key, _)| self.siblings(key, is_set).next().is_some());
-        of_set.into_iter().flat_map(move |(key, value)| {
+        let of_parts =
+            entry.map(|_| self.key_value(slot)).filter(|(key, _)| self.siblings(key, is_part).next().is_some());
+        of_parts.into_iter().flat_map(move |(key, value)| {
             let logs = Contribution::read(value).into_iter().flat_map(|contribution| {
                 let content = (contribution.head.rule == MergeRule::Set).then_some(contribution.content);
                 let removed = content.into_iter().flat_map(Removals::of).map(|dot| dot.log());
                 contribution.named_stamps().map(|stamp| stamp.log()).chain(removed)
             });
-            // The entries of protocol versions below 4 may have the elements of other logs. They are not indexed.
-            let takers = self.contributions_with(key, move |shape| is_set(shape) && !shape.is_indexed);
+            // The entries of protocol versions below 4 may have what other logs have added. They are not indexed.
+            let may_take = |shape: Shape| shape.rule == Some(MergeRule::Set) || shape.has_stamps();
+            let takers =
+                self.contributions_with(key, move |shape| is_part(shape) && may_take(shape) && !shape.is_indexed());
             logs.flat_map(move |log| self.contributions_by(log.owner, key))
                 .chain(takers.filter(move |slot| self.stamp_of(*slot).log().kind() == LogKind::Named))
         })
@@ -123,7 +127,7 @@ impl Store {
     pub(super) fn unindex_contribution(&mut self, slot: EntrySlot) {
         let sibling = self.records.siblings[slot.index()];
         let Some(shape) = sibling.shape else { return };
-        if let Some(old) = shape.is_indexed.then(|| Contribution::read(self.records.content(slot).2)).flatten() {
+        if let Some(old) = shape.is_indexed().then(|| Contribution::read(self.records.content(slot).2)).flatten() {
             for_each_mention(&old, |mention| self.mentions.remove(mention.hash(sibling.key_hash()), slot));
         }
         self.remove_sibling(slot);

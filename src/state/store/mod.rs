@@ -1,7 +1,7 @@
 //! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`
 //! and `mentions` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking` records
-//! changes for snapshots, and `changed` for views. `cursors` and `hidden` serve the [jobs](crate::state::jobs).
-//! `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
+//! changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
+//! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. A shared key has one entry for each contribution.
@@ -16,6 +16,7 @@ mod changed;
 mod cursors;
 mod entry;
 mod hidden;
+mod key_walk;
 mod log;
 mod logs;
 #[cfg(feature = "sim")]
@@ -31,20 +32,23 @@ mod sums;
 #[cfg(test)]
 mod tests;
 mod tracking;
+mod unset_marks;
 mod writers;
 
 pub use super::encoding::Stamp;
 pub(crate) use super::encoding::{LogId, LogKind};
 pub(crate) use born::Born;
+pub(crate) use changed::KeyChanges;
 pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
 pub(crate) use entry::{Entry, EntryStage, SENDS_DONE};
+pub(crate) use key_walk::KeyWalk;
 pub(crate) use log::Log;
 #[cfg(feature = "sim")]
 pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
 pub(crate) use pages::{ENTRIES_MAX, MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, Used};
-pub(crate) use siblings::Rules;
+pub(crate) use siblings::{Rules, Shape};
 pub(crate) use sums::SumCheck;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;
@@ -120,6 +124,8 @@ pub struct Store {
     durable_count: u32,
     /// The log of the latest checkpoint until it is installed, and the room that it takes.
     arriving: Option<(LogSlot, Used)>,
+    /// The room that a [group](crate::state::keys::groups) of this node still needs. No other entry may take it.
+    pub reserved: Used,
     /// The time of the earliest write that the store has ever held.
     oldest: Option<Born>,
     records: Records,
@@ -142,8 +148,8 @@ pub struct Store {
     /// For each slot of a log: the number under which it was [archived](Store::archive), or 0.
     archived_as: Vec<u64>,
     hidden: Hidden,
-    /// The entries that this node has [unset](crate::state::shared::unsets), and has yet to list in a retraction.
-    pub unset: SlotSet<EntrySlot>,
+    /// The first entry of each list that [is marked as unset](unset_marks).
+    unset: SlotSet<EntrySlot>,
     /// Finds the slots of logs by the id of their owner.
     owner_index: Index<LogSlot>,
     /// The head of the free list of entry slots: a slot plus one, or 0 if the list is empty.
@@ -160,6 +166,8 @@ pub struct Store {
     pub tracker: Option<Box<tracking::Tracker>>,
     /// The slots whose entries have changed. `None` unless a copy outside of the node follows the store.
     pub changed: Option<Box<SlotSet<EntrySlot>>>,
+    /// The changes of the shared key that is being read in steps, if any.
+    pub read: Option<Box<KeyChanges>>,
     /// Counts the slots that are added to `changed` one by one.
     pub mark_count: u64,
     /// The log for which [`Store::plain_sum`] was called last, and its present sum.
@@ -205,6 +213,7 @@ impl Store {
             shared_count: 0,
             durable_count: 0,
             arriving: None,
+            reserved: Used::default(),
             oldest: None,
             settling_count: 0,
             entries_max: entries_max(limits) as u32,
@@ -214,6 +223,7 @@ impl Store {
             root: 0,
             tracker: None,
             changed: None,
+            read: None,
             mark_count: 0,
             summed: None,
             checked: None,
@@ -493,6 +503,7 @@ impl Store {
     /// arena. Returns whether a [ghost](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
     fn retire(&mut self, slot: EntrySlot) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
+        self.note_targets(slot, false);
         self.track_removed(slot);
         self.note_removed(slot);
         self.take_out(slot);
@@ -516,7 +527,7 @@ impl Store {
         self.unlink(slot);
         self.unindex_contribution(slot);
         self.count_arriving(slot, usize::saturating_sub);
-        for set in [&mut self.held, &mut self.removals, &mut self.unset, &mut self.hidden.doomed_entries] {
+        for set in [&mut self.held, &mut self.removals, &mut self.hidden.doomed_entries] {
             set.remove(slot);
         }
         self.checked.take_if(|log| *log == entry.log());

@@ -94,11 +94,12 @@ impl Store {
         self.records.arena.used()
     }
 
-    /// Returns the number of bytes that further keys and values may have together.
-    #[cfg(feature = "net")]
+    /// Whether there is room for this many further entries and bytes.
     #[must_use]
-    pub const fn bytes_left(&self, limits: &crate::config::Limits) -> usize {
-        super::sizes::arena_capacity(limits).saturating_sub(self.bytes_used())
+    pub fn has_room_for(&self, entries: usize, bytes: usize) -> bool {
+        let Used { entries: reserved, bytes: reserved_bytes } = self.reserved;
+        self.held_count as usize + reserved + entries <= self.entries_max as usize
+            && reserved_bytes + bytes <= self.records.arena.bytes_left()
     }
 
     /// Checks whether there is room for one more entry with `bytes` bytes of key and value.
@@ -110,9 +111,9 @@ impl Store {
     /// with `freed` bytes are removed before.
     pub fn check_room_replacing(&self, replaced: u32, freed: usize, bytes: usize) -> Result<(), Full> {
         let arena = &self.records.arena;
-        if self.held_count - replaced >= self.entries_max {
+        if self.held_count - replaced + self.reserved.entries as u32 >= self.entries_max {
             Err(Full::Entries)
-        } else if arena.has_room(freed, bytes) {
+        } else if arena.has_room(freed, bytes) && bytes + self.reserved.bytes <= freed + arena.bytes_left() {
             Ok(())
         } else {
             Err(Full::Bytes)

@@ -9,24 +9,51 @@ use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::shared_hash;
 
+/// The [group](Shape::group) of retractions, and of the entries that they or unsets list.
+pub(super) const RETRACTED: u8 = u8::MAX;
+
 /// The properties by which the entries of a shared key are selected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shape {
     /// The merge rule. `None` if the entry has no value: it is a tombstone, an unset or malformed.
     pub rule: Option<MergeRule>,
-    pub has_stamps: bool,
-    /// Whether the entry removes elements of a set.
-    pub has_removals: bool,
-    /// Whether the index of [mentions](super::mentions) has the entry.
-    pub is_indexed: bool,
+    flags: u8,
+    /// Separates the entries that are [unset](super::unset_marks) from later ones of the same shape.
+    pub(super) group: u8,
 }
 
 impl Shape {
+    const STAMPS: u8 = 1;
+    const REMOVALS: u8 = 2;
+    const INDEXED: u8 = 4;
+
     pub(super) fn of(contribution: Option<&Contribution<'_>>, is_indexed: bool) -> Self {
         let Some(contribution) = contribution else { return Self::default() };
         let rule = (!contribution.head.absent).then_some(contribution.head.rule);
         let has_removals = rule == Some(MergeRule::Set) && Removals::any_in(contribution.content);
-        Self { rule, has_stamps: contribution.has_stamps(), has_removals, is_indexed }
+        let flags = (u8::from(contribution.has_stamps()) * Self::STAMPS)
+            | (u8::from(has_removals) * Self::REMOVALS)
+            | (u8::from(is_indexed) * Self::INDEXED);
+        Self { rule, flags, group: if contribution.head.retracts { RETRACTED } else { 0 } }
+    }
+
+    pub const fn has_stamps(self) -> bool {
+        self.flags & Self::STAMPS != 0
+    }
+
+    /// Whether the entry removes elements of a set.
+    pub const fn has_removals(self) -> bool {
+        self.flags & Self::REMOVALS != 0
+    }
+
+    /// Whether the index of [mentions](super::mentions) has the entry.
+    pub const fn is_indexed(self) -> bool {
+        self.flags & Self::INDEXED != 0
+    }
+
+    /// Returns a number that orders the lists of a key.
+    pub(super) fn rank(self) -> u32 {
+        u32::from_le_bytes([self.rule.map_or(0, |rule| rule as u8 + 1), self.flags, self.group, 0])
     }
 }
 
@@ -38,17 +65,30 @@ pub enum Rules {
     Several,
 }
 
+impl Rules {
+    /// Returns the rule if each entry is a *part*, which adds to the value whatever the others have: the key is a counter,
+    /// a set, a maximum or a minimum. Such a key may have thousands of entries, and is read and unset in steps.
+    pub const fn of_parts(self) -> Option<MergeRule> {
+        match self {
+            Self::Only(rule) if !rule.replaces() => Some(rule),
+            Self::None | Self::Only(_) | Self::Several => None,
+        }
+    }
+}
+
 /// The place of an entry in its list. A link is a slot plus one, or 0 for none.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sibling {
     previous: u32,
-    next: u32,
+    pub next: u32,
     /// The upper half of the hash of the key, which is all that an index uses. With it, an entry can be removed even
     /// if a memory error has changed its key.
     hash: u32,
     /// `None` unless the slot has an entry of a shared key.
     pub shape: Option<Shape>,
 }
+
+const _: () = assert!(size_of::<Sibling>() == 16);
 
 impl Sibling {
     pub const fn key_hash(&self) -> NodeId {
@@ -90,34 +130,6 @@ impl Store {
         })
     }
 
-    /// Adds the visible values of a shared key that `is_seen` accepts to [`Store::unset`]. Returns their number, and
-    /// whether any other is [held back](Store::is_held_back).
-    pub fn mark_unset(&mut self, key: &[u8], is_seen: impl Fn(EntrySlot) -> bool) -> (u32, bool) {
-        let (mut unset, mut count, mut is_any_held_back) = (core::mem::take(&mut self.unset), 0, false);
-        for slot in self.siblings(key, |shape| shape.rule.is_some()).filter(|slot| !self.is_entry_hidden(*slot)) {
-            if self.is_held_back(slot) {
-                is_any_held_back = true;
-            } else if is_seen(slot) {
-                unset.insert(slot);
-                count += 1;
-            }
-        }
-        self.unset = unset;
-        (count, is_any_held_back)
-    }
-
-    /// Whether an entry is in [`Store::unset`].
-    pub fn is_unset(&self, slot: EntrySlot) -> bool {
-        !self.unset.is_empty() && self.unset.contains(slot)
-    }
-
-    /// Removes the entries of a shared key from [`Store::unset`].
-    pub fn unmark_unset(&mut self, key: &[u8]) {
-        let mut unset = core::mem::take(&mut self.unset);
-        self.siblings(key, |_| true).for_each(|slot| unset.remove(slot));
-        self.unset = unset;
-    }
-
     /// Returns the merge rules of the values of a shared key. Entries that are hidden or held back are included.
     pub fn rules_of(&self, key: &[u8]) -> Rules {
         let mut rules = self.lists(shared_hash(key), key).filter_map(|(_, shape)| shape.rule);
@@ -134,10 +146,18 @@ impl Store {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = EntrySlot> + 'a {
-        let (mut lists, mut link) = (self.lists(shared_hash(key), key), 0);
+        self.entries_of(self.lists(shared_hash(key), key).filter(move |(_, shape)| is_wanted(*shape)))
+    }
+
+    /// Returns the entries of lists, each from the given one on.
+    pub(super) fn entries_of<'a>(
+        &'a self,
+        mut lists: impl Iterator<Item = (EntrySlot, Shape)> + 'a,
+    ) -> impl Iterator<Item = EntrySlot> + 'a {
+        let mut link = 0;
         core::iter::from_fn(move || {
             let slot = match link {
-                0 => lists.find(|(_, shape)| is_wanted(*shape))?.0,
+                0 => lists.next()?.0,
                 _ => EntrySlot::new(link - 1),
             };
             self.touch(1);
@@ -147,7 +167,7 @@ impl Store {
     }
 
     /// Returns the first entry and the shape of each list of a key.
-    fn lists<'a>(&'a self, hash: NodeId, key: &'a [u8]) -> impl Iterator<Item = (EntrySlot, Shape)> + 'a {
+    pub(super) fn lists<'a>(&'a self, hash: NodeId, key: &'a [u8]) -> impl Iterator<Item = (EntrySlot, Shape)> + 'a {
         self.first_siblings.alike(hash, u32::BITS).filter_map(move |first| {
             let sibling = &self.records.siblings[first.index()];
             // A memory error in the key of the first entry must not hide the others.
@@ -159,10 +179,16 @@ impl Store {
 
     /// Adds an entry that has just been stored to the list of its key and shape.
     pub(super) fn add_sibling(&mut self, slot: EntrySlot, key: &[u8], hash: NodeId, shape: Shape) {
+        let shape = if self.unset.is_empty() { shape } else { self.unmarked_shape(hash, key, shape) };
         let first = self.lists(hash, key).find(|(_, other)| *other == shape);
+        self.link_sibling(slot, hash, shape, first.map(|(first, _)| first));
+    }
+
+    /// Puts an entry behind the first one of a list, or begins a list with it.
+    pub(super) fn link_sibling(&mut self, slot: EntrySlot, hash: NodeId, shape: Shape, first: Option<EntrySlot>) {
         let (siblings, link) = (&mut self.records.siblings, slot.number() + 1);
         let mut new = Sibling { hash: (hash.as_u64() >> 32) as u32, shape: Some(shape), ..Sibling::default() };
-        if let Some((first, _)) = first {
+        if let Some(first) = first {
             (new.previous, new.next) =
                 (first.number() + 1, core::mem::replace(&mut siblings[first.index()].next, link));
         } else {
@@ -180,6 +206,10 @@ impl Store {
         let old @ Sibling { previous, next, .. } = core::mem::take(&mut siblings[slot.index()]);
         if next != 0 {
             siblings[next as usize - 1].previous = previous;
+        }
+        if previous == 0 && self.unset.contains(slot) {
+            self.unset.remove(slot);
+            next.checked_sub(1).into_iter().for_each(|next| self.unset.insert(EntrySlot::new(next)));
         }
         match (previous, next) {
             (0, 0) => self.first_siblings.remove_slot(old.key_hash(), slot, |other| siblings[other.index()].key_hash()),

@@ -5,6 +5,8 @@ mod pages;
 pub(crate) mod survey;
 mod survey_answers;
 
+use core::ops::Range;
+
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -38,7 +40,7 @@ impl States {
         let (logs, is_own) = logs_to_survey(self.reader(), &self.writers, cx, members, write);
         let archived = Archived { writer: cx.me.id, last: self.writers.archived };
         self.survey.begin(cx.rng.next_u32(), logs, is_own.then_some(archived), asks_for_disk);
-        if is_own && self.unsets.is_pending() {
+        if is_own && self.store.has_marks() {
             self.survey.postpone();
             cx.disarm(Timer::Survey);
         } else {
@@ -49,7 +51,7 @@ impl States {
 
     /// Begins the survey that has waited for this node's unsets, if these are complete now.
     pub(in crate::state) fn resume_survey(&mut self, cx: &mut Context, members: &Members) {
-        let Some(write) = self.survey.postponed().filter(|_| !self.unsets.is_pending()) else { return };
+        let Some(write) = self.survey.postponed().filter(|_| !self.store.has_marks()) else { return };
         if self.on_survey_command(cx, members, write, self.survey.asks_for_disk()).is_err() {
             self.end_survey(cx);
         }
@@ -138,37 +140,41 @@ impl States {
         follow_up(cx, &self.store, sender, reply);
     }
 
-    /// Returns the members that cannot confirm the last survey about their disks.
+    /// Returns the members in these slots that cannot confirm the last survey about their disks.
     pub(crate) fn unable_to_store<'a>(
         &'a self,
         cx: &'a Context,
         members: &'a Members,
+        slots: Range<u32>,
     ) -> impl Iterator<Item = (NodeId, Inability)> + 'a {
         let own = match self.own_status() {
             Status::NoFolder => Some((cx.me.id, Inability::NoFolder)),
             Status::DiskFails => Some((cx.me.id, Inability::DiskFails)),
             Status::Lacks | Status::Confirmed | Status::Storing => None,
         };
-        let slots = self.survey.asks_for_disk().then(|| surveyed_slots(members)).into_iter().flatten();
+        let own = own.filter(|_| slots.contains(&LOCAL_SLOT.number()));
+        let slots = self.survey.asks_for_disk().then(|| surveyed_slots(members, slots)).into_iter().flatten();
         own.into_iter().chain(slots.filter_map(|slot| {
             Some((members.table.get(slot).id, self.survey.inability_of(slot, answers_about_logs(members, slot))?))
         }))
     }
 
-    /// Returns the progress of the last survey.
-    pub(crate) fn coverage(&self, cx: &Context, members: &Members) -> Option<Coverage> {
+    /// Returns the progress of the last survey. Only the members in these slots count as holders.
+    pub(crate) fn coverage(&self, cx: &Context, members: &Members, slots: Range<u32>) -> Option<Coverage> {
+        let own = if slots.contains(&LOCAL_SLOT.number()) { self.own_status() } else { Status::Lacks };
         let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
-        let coverage = self.survey.coverage(self.own_status(), surveyed_slots(members), of, members.timing.settle)?;
+        let coverage = self.survey.coverage(own, surveyed_slots(members, slots), of, members.timing.settle)?;
         // A node that has left runs no timer that could end the survey.
         Some(Coverage { running: coverage.running && cx.phase() != Phase::Left, ..coverage })
     }
 
-    /// Returns the other members that are up, each with its answer to the last survey.
+    /// Returns the other members in these slots that are up, each with its answer to the last survey.
     pub(crate) fn survey_answers<'a>(
         &'a self,
         members: &'a Members,
+        slots: Range<u32>,
     ) -> impl Iterator<Item = (NodeId, Option<Progress>)> + 'a {
-        surveyed_slots(members).map(|slot| (members.table.get(slot).id, self.survey.answer_of(slot)))
+        surveyed_slots(members, slots).map(|slot| (members.table.get(slot).id, self.survey.answer_of(slot)))
     }
 }
 
@@ -226,7 +232,7 @@ fn is_surveyed(members: &Members, slot: MemberSlot) -> bool {
     slot != LOCAL_SLOT && members.table.at(slot).is_some() && members.is_reachable(slot)
 }
 
-/// Returns the slots of the other members that are up.
-fn surveyed_slots(members: &Members) -> impl Iterator<Item = MemberSlot> + '_ {
-    members.table.used_slots(LOCAL_SLOT.next()).filter(|slot| is_surveyed(members, *slot))
+/// Returns those of the slots that have another member that is up.
+fn surveyed_slots(members: &Members, slots: Range<u32>) -> impl Iterator<Item = MemberSlot> + '_ {
+    slots.map(MemberSlot::new).filter(|slot| is_surveyed(members, *slot))
 }

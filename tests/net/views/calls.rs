@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use bruit::net::{CommandError, Handle, Loop, Merged, Options, ViewValue};
 use bruit::testing::{self, Network};
-use bruit::{Class, Identity, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
+use bruit::{Class, Identity, Limits, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
 use super::{attribute, ready, wait, with_keys, with_views};
+use crate::common::params::params_with;
 use crate::common::real::defaults;
 use crate::common::waiting::{PATIENCE, until};
 
@@ -68,6 +69,39 @@ fn a_large_set_is_read_as_of_one_moment() {
     });
     a.unset("run").expect("room");
     assert_eq!(a.get("run"), None);
+}
+
+/// Each process leaves an entry for each key, and they are more than one step copies.
+#[test]
+fn keys_of_many_writers_are_merged_from_their_parts() {
+    const WRITERS: i64 = 70;
+    let network = Network::new();
+    let params = || params_with(&testing::config(), &Limits { state_owners: 512, ..Limits::for_members(128) });
+    let a = ready(network.builder("a").params(params()));
+    let extremes = [("max", MergeRule::Max), ("min", MergeRule::Min)];
+    for nth in 1..=WRITERS {
+        let writer = ready(network.builder(&format!("w{nth}")).params(params()));
+        extremes.iter().for_each(|(key, rule)| writer.set_with(key, nth.to_string(), *rule, None).expect("room"));
+        writer.add("sum", nth).expect("room");
+        writer.shutdown(PATIENCE);
+    }
+    let sum = WRITERS * (WRITERS + 1) / 2;
+    wait(&a, "all have arrived", |view| view.get("sum").and_then(ViewValue::parse) == Some(sum));
+    let bytes = |number: i64| Merged::Bytes(number.to_string().into());
+    for (key, value, text) in
+        [("max", bytes(WRITERS), WRITERS), ("min", bytes(1), 1), ("sum", Merged::Number(sum), sum)]
+    {
+        let read = a.shared(key.as_bytes()).expect("it runs").expect("it is written");
+        assert_eq!((read.value, read.contributions.len() as i64), (value, WRITERS));
+        assert_eq!(a.get(key).and_then(|value| value.parse()), Some(text));
+        a.unset(key).expect("room");
+        assert_eq!(
+            (a.get(key), a.shared(key.as_bytes()).expect("it runs").map(|key| key.value)),
+            (None, Some(Merged::Absent))
+        );
+    }
+    a.add("sum", 5).expect("room");
+    assert_eq!(a.shared(b"sum").expect("it runs").map(|key| key.value), Some(Merged::Number(5)));
 }
 
 #[test]

@@ -75,3 +75,42 @@ fn a_change_is_refused_as_a_whole() {
     assert_eq!(a.view().me().attributes().count(), 13);
     assert_eq!(a.attribute("a", "0").expect("set"), "last");
 }
+
+/// Each change takes dozens of steps, between which the node takes new generations.
+#[test]
+fn no_view_shows_a_part_of_a_change_in_steps() {
+    const MANY: usize = 1_500;
+    let network = Network::new();
+    let nodes = with_views(&network, ["a", "b"]);
+    let round_in = |view: &View| {
+        let rounds: Vec<_> = view.member("a")?.attributes().map(|(_, value)| value.as_bytes()[0]).collect();
+        assert!(rounds.is_empty() || rounds == [rounds[0]; MANY], "{} sees a part", view.me().name());
+        rounds.first().copied()
+    };
+    std::thread::scope(|scope| {
+        for node in &nodes {
+            scope.spawn(move || wait(node, "the last round arrives", |view| round_in(view) == Some(4)));
+        }
+        for round in 1..=4 {
+            let writer = &nodes[0];
+            let written =
+                scope.spawn(move || writer.set_attributes((0..MANY).map(|key| (key.to_string(), Some([round])))));
+            std::thread::sleep(Duration::from_millis(round.into()));
+            writer.set_tags([("round", &*round.to_string())]).expect("short");
+            assert_eq!(written.join().expect("no panic"), Ok(()));
+        }
+    });
+}
+
+#[test]
+fn a_large_change_takes_the_room_of_tombstones() {
+    let network = Network::new();
+    let a = ready(network.builder("a").params(with_keys(1_024)));
+    let set = |keys: core::ops::Range<u32>, value| a.set_attributes(keys.map(|key| (key.to_string(), value)));
+    assert_eq!([set(0..1_000, Some("old")), set(0..900, None)], [Ok(()); 2]);
+    let full = Refusal::StateFull { what: "limits.state_keys", max: 1_024 };
+    assert_eq!(set(450..1_500, Some("too many")), Err(CommandError::Refused(full)));
+    assert_eq!(a.values(b"").expect("it runs").len(), 100);
+    assert_eq!(set(500..1_500, Some("new")), Ok(()));
+    assert!(a.view().me().attributes().map(|(_, value)| value.as_str()).eq([Some("new"); 1_000]));
+}

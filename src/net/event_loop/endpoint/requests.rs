@@ -15,7 +15,7 @@ use crate::types::{Instant, Phase, Refusal, Span};
 
 /// The highest number of commands that a node carries out in one round of the event loop.
 const COMMANDS_PER_ROUND: usize = 16;
-/// The highest number of requests of handles to read or write keys that a node answers in one round of the event loop.
+/// The highest number of requests of handles to read or write keys, or of their steps, in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;
 /// A round that has taken this long begins no further one of these requests.
 const STATE_CALLS_TIME: Span = Span::millis(1);
@@ -26,10 +26,12 @@ impl Endpoint {
     /// Carries out commands of the handles, up to [`COMMANDS_PER_ROUND`].
     pub(super) fn take_commands(&mut self, now: Instant, buffers: &mut Buffers) {
         for _ in 0..COMMANDS_PER_ROUND {
-            let Some(call) = self.commands.waiting.pop() else { return };
-            self.carry_out(now, &call, buffers);
+            let Some(call) = self.commands.pop() else { return };
+            if !self.carry_out(now, &call, buffers) {
+                self.commands.continue_with(call);
+            }
         }
-        self.pending.work |= !self.commands.waiting.is_empty();
+        self.pending.work |= !self.commands.is_empty();
     }
 
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
@@ -37,27 +39,33 @@ impl Endpoint {
         // After a suspension of the machine, keys expire in steps. None of them must be returned meanwhile.
         let is_behind = self.node.next_key_deadline().is_some_and(|at| now.since(at) > OVERDUE);
         for _ in 0..if is_behind { 0 } else { STATE_CALLS_PER_ROUND } {
-            let Some(call) = self.state.waiting.pop() else { return };
-            self.carry_out(now, &call, buffers);
+            let Some(call) = self.state.pop() else { return };
+            if !self.carry_out(now, &call, buffers) {
+                self.state.continue_with(call);
+            }
             if self.laps.ended.since(now) > STATE_CALLS_TIME {
                 break;
             }
         }
-        self.pending.work |= !self.state.waiting.is_empty();
+        self.pending.work |= !self.state.is_empty();
     }
 
-    /// Runs a call, publishes its effects, and only then answers it.
-    fn carry_out(&mut self, now: Instant, call: &Call, buffers: &mut Buffers) {
-        self.io.commands += 1;
-        call.run(&mut Turn { now, node: &mut self.node, shared: &self.shared, rereading: &mut self.rereading });
+    /// Takes a step of a call, and publishes its effects. If it was the last, answers the call then, and returns `true`.
+    fn carry_out(&mut self, now: Instant, call: &Call, buffers: &mut Buffers) -> bool {
+        let is_done =
+            call.run(&mut Turn { now, node: &mut self.node, shared: &self.shared, rereading: &mut self.rereading });
         if let Some(snapshots) = &self.snapshots {
             // Otherwise a handle could read that everything is stored right after its own write.
             snapshots.publish(&self.node);
         }
         self.publish_members();
         self.take_output(now, buffers);
-        call.answer();
+        if is_done {
+            self.io.commands += 1;
+            call.answer();
+        }
         self.end_lap(Job::Calls);
+        is_done
     }
 
     /// Carries out the calls of handles about questions.
@@ -153,7 +161,7 @@ impl Endpoint {
         let Some((end, within)) = self.waiting_handover else { return };
         let now = self.take_publications(now, buffers);
         // Otherwise another round follows, or a thread that is filling a slot wakes the event loop.
-        if self.publications.has_taken(end) {
+        if self.publications.has_taken(end) && !self.node.is_amid_write() {
             self.waiting_handover = None;
             self.node.hand_over(now, within);
             self.take_output(now, buffers);
@@ -167,6 +175,8 @@ impl Endpoint {
             return;
         }
         match self.node.phase() {
+            // The node would complete an unset at once, and leave a group incomplete.
+            Phase::Joined if self.node.is_amid_write() => self.pending.work = true,
             Phase::Idle | Phase::Joining | Phase::Joined => {
                 let left = self.node.handle_input(now, Input::Leave);
                 debug_assert!(left.is_ok(), "only a node that is leaving or has left refuses this");

@@ -230,6 +230,7 @@ impl Endpoint {
         self.tell_others();
         self.traces.report_sums(now, &self.node, &self.io);
         if self.shared.reports.publish(false, now, &self.node, &mut self.io, &self.histograms) {
+            self.pending.work |= self.shared.reports.last_heard.is_requested();
             self.end_lap(Job::Statistics);
         }
         self.wake_readers();

@@ -1,0 +1,118 @@
+//! Marks the entries of a shared key as [unset](crate::state::shared::unsets) in one step, however many they are.
+//!
+//! The mark is on the first entry of a [list](super::siblings), and stands for the whole list. Later entries go to a list
+//! with another group number. While an unset or a retraction lists an entry, that entry is in a list of *retracted* ones,
+//! like the retractions themselves. So a search for a value skips both kinds without a look at them.
+
+use super::siblings::{RETRACTED, Shape};
+use super::{LogKind, Store};
+use crate::bounded::EntrySlot;
+use crate::state::encoding::Contribution;
+use crate::types::NodeId;
+use crate::wire::shared_hash;
+
+/// A key with this many lists gets no further marks, so the group numbers never run out.
+const LISTS_MAX: usize = 64;
+
+impl Store {
+    /// Marks all values of a shared key. Returns `false` and marks none if the key has too many lists.
+    pub fn mark_unset(&mut self, key: &[u8]) -> bool {
+        let may_mark = self.lists(shared_hash(key), key).count() < LISTS_MAX;
+        if may_mark {
+            let mut marks = core::mem::take(&mut self.unset);
+            let lists = self.lists(shared_hash(key), key);
+            lists
+                .filter(|(_, it)| it.rule.is_some() && it.group != RETRACTED)
+                .for_each(|(first, _)| marks.insert(first));
+            self.unset = marks;
+            self.restart_read();
+        }
+        may_mark
+    }
+
+    /// Lets the marked entries of a shared key count again.
+    pub fn unmark_key(&mut self, key: &[u8]) {
+        let mut marks = core::mem::take(&mut self.unset);
+        self.lists(shared_hash(key), key).for_each(|(first, _)| marks.remove(first));
+        self.unset = marks;
+        self.restart_read();
+    }
+
+    /// Lets one marked entry count again.
+    pub fn unmark(&mut self, slot: EntrySlot) {
+        self.regroup(slot, 0);
+    }
+
+    /// Notes that an entry has taken effect, or is about to go or to be hidden. If it is an unset or a retraction, its targets are
+    /// retracted meanwhile.
+    pub fn note_targets(&mut self, slot: EntrySlot, has_effect: bool) {
+        let has_stamps = self.records.siblings[slot.index()].shape.is_some_and(Shape::has_stamps);
+        if !has_stamps || self.stamp_of(slot).log().kind() != LogKind::Totals {
+            return;
+        }
+        let mut nth = 0;
+        while let Some(named) = Contribution::read(self.value(slot)).and_then(|namer| namer.stamp_at(nth)) {
+            let must_move = |other: &EntrySlot| {
+                let is_retracted = self.records.siblings[other.index()].shape.is_some_and(|it| it.group == RETRACTED);
+                *other != slot && named.covers(&self.stamp_of(*other)) && is_retracted != has_effect
+            };
+            let target = self.contributions_by(named.owner, self.key(slot)).find(must_move);
+            match target {
+                Some(target) => self.regroup(target, if has_effect { RETRACTED } else { 0 }),
+                None => nth += 1,
+            }
+        }
+    }
+
+    /// Whether any entry is marked.
+    pub fn has_marks(&self) -> bool {
+        !self.unset.is_empty()
+    }
+
+    /// Returns the first entry of the next marked list.
+    pub fn marked_list_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
+        self.touch(1);
+        self.unset.first_from(slot)
+    }
+
+    /// Returns an entry and those that follow it in its list.
+    pub fn list_from(&self, first: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
+        self.entries_of(core::iter::once((first, Shape::default())))
+    }
+
+    /// Whether an entry is marked, and waits for its retraction.
+    pub fn is_marked(&self, slot: EntrySlot) -> bool {
+        let sibling = &self.records.siblings[slot.index()];
+        let is_its_list = |(first, shape)| Some(shape) == sibling.shape && self.unset.contains(first);
+        self.has_marks() && sibling.shape.is_some() && self.lists(sibling.key_hash(), self.key(slot)).any(is_its_list)
+    }
+
+    /// Like [`Store::contributions`], but leaves out marked and retracted entries, and spends no time on them.
+    pub fn contributions_left<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
+        let is_left = |(first, shape): &(EntrySlot, Shape)| shape.group != RETRACTED && !self.unset.contains(*first);
+        self.entries_of(self.lists(shared_hash(key), key).filter(is_left)).filter(|slot| !self.is_in_hidden_log(*slot))
+    }
+
+    /// Returns the shape of a new entry, with the lowest group number whose list is not marked.
+    #[cold]
+    pub(super) fn unmarked_shape(&self, hash: NodeId, key: &[u8], mut shape: Shape) -> Shape {
+        while self.lists(hash, key).any(|(first, other)| other == shape && self.unset.contains(first)) {
+            shape.group += 1;
+        }
+        shape
+    }
+
+    /// Moves an entry to the first list from this group number on that is not marked.
+    fn regroup(&mut self, slot: EntrySlot, group: u8) {
+        let old = self.records.siblings[slot.index()];
+        let Some(shape) = old.shape else { return };
+        self.remove_sibling(slot);
+        let (hash, key) = (old.key_hash(), self.key(slot));
+        let mut wanted = shape;
+        wanted.group = group;
+        let shape = self.unmarked_shape(hash, key, wanted);
+        let first = self.lists(hash, key).find(|(_, other)| *other == shape);
+        self.link_sibling(slot, hash, shape, first.map(|(first, _)| first));
+        self.mark_changed(slot);
+    }
+}
