@@ -17,6 +17,11 @@ impl Node {
         self.states.store.touched()
     }
 
+    /// Whether an unset waits for further steps.
+    pub(crate) fn is_amid_unset(&self) -> bool {
+        self.states.store.has_marks()
+    }
+
     /// Returns the name of the step of a fold that is in progress and takes several calls, if any.
     pub(crate) const fn fold_job(&self) -> Option<&'static str> {
         self.states.folds.job_name()

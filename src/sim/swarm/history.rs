@@ -32,6 +32,8 @@ const ATTRIBUTES_SALT: u64 = 0x7669_6577;
 const MISSED_WRITE_ONE_IN: u32 = 4;
 /// Gives the pace of long work random numbers of its own.
 const STEPS_SALT: u64 = 0x7374_6570;
+/// Gives the unsets that take several entries random numbers of their own.
+const UNSETS_SALT: u64 = 0x756e_7365;
 /// Gives read errors random numbers of their own.
 const READ_SALT: u64 = 0x7265_6164;
 /// One in this many restarts from a data folder meets a read error.
@@ -128,6 +130,9 @@ impl History {
             history.features.draw_steps(&mut Rng::from_seed(seed ^ STEPS_SALT << 32));
             history.draw_missed_write(Rng::from_seed(seed ^ ATTRIBUTES_SALT << 32));
             history.draw_read_errors(&mut Rng::from_seed(seed ^ READ_SALT << 32));
+        }
+        if is_about_keys {
+            history.draw_large_unsets(&mut Rng::from_seed(seed ^ UNSETS_SALT << 32));
         }
         history.steps.sort_by_key(|(at, _)| *at);
         history

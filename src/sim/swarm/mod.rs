@@ -20,6 +20,7 @@ mod act;
 mod features;
 mod forge;
 mod history;
+mod large_unsets;
 mod orderly;
 mod plan;
 mod play;

@@ -1,6 +1,7 @@
 //! Plays the writes of shared keys that the oracle can tell apart.
 
 use super::{Player, ProcessState};
+use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::swarm::script::time;
 use crate::sim::swarm::{Share, SharedDeed};
@@ -35,6 +36,7 @@ impl Player<'_> {
             Some(ttl) => self.stage.world.write_shared_with_ttl(host, &write, ttl),
             None => self.stage.world.write_shared(host, write),
         };
+        let takes_steps = self.stage.world.node(host).is_some_and(Node::is_amid_unset);
         let coverage = &mut self.stage.world.observer.1;
         if let Err(Refusal::StateFull { .. }) = written {
             coverage.count("shared", "store_full");
@@ -43,6 +45,9 @@ impl Player<'_> {
         let kinds =
             [Some(share.rule.name()), Some(verb), share.ttl.map(|_| "ttl"), (padding > 1_400).then_some("long")];
         kinds.into_iter().flatten().for_each(|kind| coverage.count("shared", kind));
+        if takes_steps && share.deed == SharedDeed::Unset {
+            coverage.count("shared", "unset_in_steps");
+        }
         if share.stored_by > 0 {
             self.await_disks(number, host, share.stored_by.into());
         }
