@@ -9,7 +9,6 @@ use crate::members::TagsError;
 use crate::types::{ConfigError, Refusal};
 
 /// The reason why a node did not start. The failed start leaves no socket and no thread behind.
-#[derive(Debug)]
 pub enum StartError {
     /// A value in the options, the identity or the parameters is wrong.
     Config(ConfigError),
@@ -33,6 +32,13 @@ pub enum StartError {
         /// The error that the system returned.
         error: io::Error,
     },
+}
+
+/// Shows the cause and the remedy, since this is what a `main` prints when it returns the error.
+impl fmt::Debug for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
 }
 
 impl fmt::Display for StartError {
