@@ -127,8 +127,6 @@ pub(crate) struct States {
     pub(crate) tapped: Option<Box<TappedKeys>>,
     /// Whether this process has written a [group](keys::groups) of attributes.
     writes_groups: bool,
-    /// Whether some changes of a [`WriteAll`](keys::write_all) are written, and others not yet.
-    pub is_amid_group: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
     /// fingerprint, or an entry of a shared key is checked for being obsolete.
     pub deadlines: CompactTimers<EntrySlot>,
@@ -172,7 +170,6 @@ impl States {
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
             gossip: Gossip::new(Store::log_slots(limits)),
             writes_groups: false,
-            is_amid_group: false,
             own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now, count: 0 },
             writers: WriterLogs::default(),
             installed: Installed::default(),

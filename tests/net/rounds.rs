@@ -315,6 +315,7 @@ fn busiest_round(looped: &mut Loop, now: Instant, call: impl FnOnce() + Send) ->
 
 #[test]
 fn calls_about_many_entries_take_many_rounds() {
+    type Call<'a> = &'a (dyn Fn(&Handle) + Sync);
     const COUNT: u32 = 20_000;
     /// Eight steps, each with a budget of 512 looks, which touch up to two entries each.
     const ROUND_MAX: u64 = 8 * 512 * 2;
@@ -330,11 +331,14 @@ fn calls_about_many_entries_take_many_rounds() {
         let write = SharedWrite { key: b"set", op, rule: None, class: Class::Bulk, wall_ms: 0 };
         assert_eq!(a.node(0).handle_input(now, Input::WriteShared(write)), Ok(()));
     }
+    // The entries settle. Calls would wait for that.
+    let now = now + Span::secs(60);
+    (0..COUNT / 8).for_each(|_| round(&mut a, now));
     let elements = |handle: &Handle| match handle.shared(b"set").expect("it runs").map(|key| key.value) {
         Some(Merged::Set(elements)) => Some(elements.len() as u32),
         _ => None,
     };
-    let calls: [(&str, &(dyn Fn(&Handle) + Sync)); 6] = [
+    let calls: [(&str, Call<'_>); 6] = [
         ("read", &|handle| assert_eq!(elements(handle), Some(COUNT))),
         ("writes", &|handle| assert_eq!(handle.writes_to_shared(b"set").map(|all| all.len() as u32), Ok(COUNT))),
         ("unset", &|handle| {

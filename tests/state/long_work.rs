@@ -4,7 +4,8 @@
 #[path = "../../benches/long_work/mod.rs"]
 mod histories;
 
-use histories::{Entries, HISTORIES};
+use bruit::{Config, Limits, SharedOp};
+use histories::{Entries, HISTORIES, Network};
 
 const SMALL: u32 = 1_024;
 /// The entries that one step of a job may touch.
@@ -52,4 +53,18 @@ fn removals_take_steps() {
 #[test]
 fn an_element_costs_the_same_in_a_large_set() {
     is_bounded("sets");
+}
+
+#[test]
+fn a_refused_element_costs_the_same_in_a_large_set() {
+    let [small, large] = [SMALL, 10 * SMALL].map(|keys| {
+        let (mut meter, limits) = (Entries, Limits { state_keys: keys, state_bytes: keys * 64, ..Limits::default() });
+        let mut network = Network::new(&mut meter, 1, &Config::default(), &limits);
+        for nth in 0..keys {
+            network.share(0, "set", SharedOp::Insert(format!("{nth:0200}").as_bytes()));
+        }
+        assert!(network.refused > 0);
+        network.calls.last().expect("there are calls").cost
+    });
+    assert!(large <= 2 * small, "{large} entries, and {small} in a small store");
 }

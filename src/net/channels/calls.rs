@@ -119,6 +119,11 @@ impl CallQueue {
     /// Takes back a call that needs further steps.
     pub(crate) fn continue_with(&mut self, call: Arc<Call>) {
         self.unfinished = Some(call);
+        self.note_step();
+    }
+
+    /// Notes a step of work for which the calls wait.
+    pub(crate) fn note_step(&self) {
         self.steps.fetch_add(1, Relaxed);
     }
 

@@ -116,7 +116,8 @@ pub(crate) struct Reports {
     pub figures: OnDemand,
     /// The buckets and the sum of each histogram.
     pub ranges: OnDemand,
-    /// Has no words. A request is answered when all `heard_pages` have been published, one in each round.
+    /// Has no words. A request is answered when all `heard_pages` have been published, one in each round. If it comes
+    /// amid them, the first pages are from the rounds before it.
     pub last_heard: OnDemand,
     /// When each member was last heard from, as an id and a time. These times change with every datagram, so the
     /// handles' copy of the member table omits them.

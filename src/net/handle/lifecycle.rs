@@ -118,7 +118,8 @@ impl Handle {
     /// When the node refuses the request, or the loop does not accept or answer it.
     pub fn leave(&self) -> Result<(), CommandError> {
         hand_over_briefly(&self.0.shared);
-        self.0.commands.request(|turn| turn.input(Input::Leave))
+        let left = self.0.commands.call_in_steps(|turn| (!turn.node.is_amid_write()).then(|| turn.input(Input::Leave)));
+        left?.map_err(CommandError::Refused)
     }
 
     /// Ends the node at once, without telling the other members. To them, the node seems to have crashed. The event

@@ -93,8 +93,10 @@ fn copy_write(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Ro
 fn copy_whole(node: &Node, key: &[u8], rows: &mut Copies<Row<Item>, 1>) -> Option<(MergeRule, Merged)> {
     let (rule, value) = node.shared(key)?;
     for (slot, held) in node.contributions_with_slots(key) {
-        push_contribution(&held, rows);
-        if value == SharedValue::Set {
+        let is_encoded = matches!(held.rule, MergeRule::Counter | MergeRule::Set) && !held.absent;
+        let is_spelled = is_encoded && value == SharedValue::Conflict;
+        push_contribution(&SharedContribution { said: if is_spelled { &[] } else { held.said }, ..held }, rows);
+        if is_spelled || value == SharedValue::Set {
             push_part(node, slot, rows);
         }
     }
@@ -169,6 +171,9 @@ impl Sorted {
 fn assemble_whole(rule: MergeRule, merged: Merged, rows: Copies<Row<Item>, 1>) -> SharedKey {
     let mut items = Items::new();
     large_reads::collect(rows, &mut items);
+    if merged == Merged::Conflict {
+        items.values_mut().for_each(|items| spell_parts(items));
+    }
     let Sorted { contributions, mut bytes, .. } = Sorted::of(items);
     let value = match merged {
         Merged::Bytes(_) => Merged::Bytes(bytes.pop().unwrap_or_default()),
@@ -176,6 +181,19 @@ fn assemble_whole(rule: MergeRule, merged: Merged, rows: Copies<Row<Item>, 1>) -
         Merged::Absent | Merged::Number(_) | Merged::Conflict => merged,
     };
     SharedKey { rule, value, contributions }
+}
+
+/// Writes the amount or the elements of each part into its contribution, as text. In a conflict of rules, the reader could not
+/// tell how to decode them.
+fn spell_parts(items: &mut [(Item, [Vec<u8>; 1])]) {
+    for same in items.chunk_by_mut(|_, (next, _)| !matches!(next, Item::Contribution(..))) {
+        let [(_, [said]), parts @ ..] = same else { continue };
+        let texts = parts.iter().map(|(item, [bytes])| match item {
+            Item::Amount(amount) => amount.to_string().into_bytes(),
+            Item::Contribution(..) | Item::Bytes => bytes.clone(),
+        });
+        said.extend(texts.collect::<Vec<_>>().join(&b'\n'));
+    }
 }
 
 /// Merges the parts of a key, as the node does.

@@ -96,7 +96,8 @@ pub struct Contributed {
     /// The time of the write by a hybrid clock, in milliseconds of wall time; 0 when the merge rule of the key needs no
     /// time.
     pub wall_ms: u64,
-    /// The contributed bytes.
+    /// The contributed bytes. In a [conflict](Merged::Conflict), a counter has its amount in decimal digits, and a set its
+    /// elements, one in each line.
     pub said: Vec<u8>,
 }
 

@@ -75,7 +75,17 @@ impl Node {
     /// group, or a key is being unset.
     pub(crate) fn is_amid_write(&self) -> bool {
         let states = &self.states;
-        states.chores.is_renewing(&states.store, self.cx.me.id) || states.is_amid_group || states.store.has_marks()
+        states.chores.is_renewing(&states.store, self.cx.me.id)
+            || states.store.reserved_by.is_some()
+            || states.store.has_marks()
+    }
+
+    /// Whether so many unsets are in progress that the driver should begin no further one. Each takes time for each page.
+    pub(crate) fn has_many_unsets(&self) -> bool {
+        const LISTS: usize = 4;
+        let store = &self.states.store;
+        let first = store.has_marks().then(|| store.marked_list_from(EntrySlot::FIRST)).flatten();
+        core::iter::successors(first, |first| store.marked_list_from(first.next())).nth(LISTS - 1).is_some()
     }
 
     /// Returns the content of a slot of the store that has been in use.

@@ -75,7 +75,7 @@ impl States {
                         break Some(false);
                     }
                 }
-                Some(Next::TooLong) => break Some(false),
+                Some(Next::GiveUp) => break Some(false),
                 Some(Next::Done) => break Some(true),
                 None => break None,
             }

@@ -190,7 +190,7 @@ impl States {
                         self.drop_targets(cx, &[slot], None);
                         self.store.set_doomed(slot, is_named);
                     }
-                    // The targets of a lost unset count again.
+                    // If this is an unset, it may be about to be hidden, and its targets to count again.
                     self.store.note_targets(slot, false);
                 }
                 Stop::Entry(_) | Stop::EndOfLog(_) => {}

@@ -52,14 +52,14 @@ pub(super) enum Next {
         len: usize,
         nature: Nature,
     },
-    /// Give up, since a total does not fit the buffer.
-    TooLong,
+    /// A total does not fit the buffer, or the write with a maximum or minimum has gone.
+    GiveUp,
     Done,
 }
 
 impl Next {
     fn entry(key: &[u8], len: usize, nature: Nature) -> Self {
-        Key::new(key).map_or(Self::TooLong, |key| Self::Entry { key, len, nature })
+        Key::new(key).map_or(Self::GiveUp, |key| Self::Entry { key, len, nature })
     }
 }
 
@@ -135,7 +135,7 @@ fn is_folded(store: &Store, held: &Held<'_>, era: u32, kept: &Marks<LogSlot>) ->
     is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
 }
 
-/// Merges the replaced writes to a key. One that goes meanwhile was unset, and may be part of the total or not.
+/// Merges the replaced writes to a key.
 #[derive(Clone, Copy, Debug, Default)]
 struct Total {
     rule: Option<MergeRule>,
@@ -149,7 +149,7 @@ impl Total {
         let rule = *self.rule.get_or_insert(held.head.rule);
         if rule == MergeRule::Counter {
             self.sum += keys.counted_amount(held);
-        } else if self.best(keys).is_none_or(|best| extreme(rule, best, held.content) != best) {
+        } else if self.best.is_none() || self.best(keys).is_some_and(|best| extreme(rule, best, held.content) != best) {
             self.best = Some((held.slot, held.stamp));
         }
     }
@@ -163,9 +163,10 @@ impl Total {
     fn entry(&self, keys: Reader<'_>, key: Key, buf: &mut [u8]) -> Option<Next> {
         let head = ContributionHead { rule: self.rule?, absent: false, retracts: false, clock: 0 };
         let sum = clamped(self.sum).to_le_bytes();
-        let content = if head.rule == MergeRule::Counter { &sum } else { self.best(keys)? };
+        let content = if head.rule == MergeRule::Counter { Some(&sum[..]) } else { self.best(keys) };
+        let Some(content) = content else { return Some(Next::GiveUp) };
         let (writer, nature) = (ContributionWriter::with(&head, buf, content), Nature { shared: true, ..PLAIN });
-        Some(writer.map_or(Next::TooLong, |writer| Next::Entry { key, len: writer.len(), nature }))
+        Some(writer.map_or(Next::GiveUp, |writer| Next::Entry { key, len: writer.len(), nature }))
     }
 }
 
@@ -329,6 +330,18 @@ mod tests {
             crate::state::encoding::Contribution::read(&buf[..len]).map(|total| total.total()),
             Some(2_000 * 2_001 / 2)
         );
+    }
+
+    #[cfg(feature = "sim")]
+    #[test]
+    fn a_damaged_key_does_not_keep_a_fold_from_ending() {
+        for damaged in 0..4 {
+            let mut keys = Keys::new(64);
+            (0..4).for_each(|_| _ = keys.write_log(1, [(0, 1)]));
+            keys.store.flip(EntrySlot::new(damaged), crate::state::store::PROTECTED_BITS);
+            assert_ne!(keys.store.key(EntrySlot::new(damaged)), Keys::key(0).as_bytes());
+            assert_eq!(keys.make(1).seal.lines, 4);
+        }
     }
 
     #[test]

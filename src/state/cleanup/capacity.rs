@@ -20,7 +20,6 @@ use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal, ttl_ms};
 use crate::state::reader::Reader;
-use crate::state::shared::values::Held;
 use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Budget, Full, LogId, Store, Used};
 use crate::types::{NodeId, Refusal, Span};
@@ -117,11 +116,12 @@ impl Reader<'_> {
     fn overwrites_value(self, draft: &Draft<'_>) -> bool {
         draft.nature.shared
             && Contribution::read(draft.value).is_some_and(|new| {
-                let is_freed = |held: &Held<'_>| {
-                    new.head.absent
-                        || new.supersedes(&held.stamp) && new.content.len() <= held.content.len().max(LEEWAY)
-                };
-                new.head.retracts || self.first_counting(draft.key).any(|held| !held.head.absent && is_freed(&held))
+                if new.head.absent {
+                    return new.head.retracts || self.first_counting(draft.key).any(|held| !held.head.absent);
+                }
+                let listed = new.named_stamps().filter_map(|named| self.contribution_in(named.log(), draft.key));
+                let mut freed = listed.filter(|held| new.supersedes(&held.stamp)).filter_map(|held| self.counted(held));
+                freed.any(|held| !held.head.absent && new.content.len() <= held.content.len().max(LEEWAY))
             })
     }
 

@@ -72,11 +72,13 @@ impl WriteAll {
         members: &Members,
         change: impl Fn(usize) -> Option<AttributeChange<'a>>,
     ) -> Option<Result<(), Refusal>> {
-        states.store.reserved = Used::default();
+        if states.store.reserved_by.take().is_some() {
+            Used { entries: self.need.new_keys, bytes: self.need.grown } = core::mem::take(&mut states.store.reserved);
+        }
         let result = self.work(states, cx, members, change).map(|is_done| is_done.then_some(())).transpose();
         if self.stage == Stage::Write {
-            states.is_amid_group = result.is_none();
-            if states.is_amid_group {
+            if result.is_none() {
+                states.store.reserved_by = Some(cx.me.id);
                 states.store.reserved = Used { entries: self.need.new_keys, bytes: self.need.grown };
             } else {
                 states.commit(cx, members, Class::Urgent);
@@ -93,7 +95,10 @@ impl WriteAll {
         members: &Members,
         change: impl Fn(usize) -> Option<AttributeChange<'a>>,
     ) -> Result<bool, Refusal> {
-        check_phase(cx)?;
+        // A node that has begun to leave still completes the write.
+        if self.stage != Stage::Write || !cx.is_member() {
+            check_phase(cx)?;
+        }
         let (log, mut budget) = (states.own_log(cx, members)?, states.jobs.step());
         let at_first = *self.at_first.get_or_insert(states.store.used_by_writes());
         while budget.take(Budget::SEARCH) {

@@ -99,7 +99,10 @@ impl Reader<'_> {
             let is_wanted =
                 move |shape: Shape| shape.rule.is_some_and(|rule| rule.replaces() || log.kind() != LogKind::Values);
             for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
-                name(&held, writer);
+                // The parts of a key may be thousands.
+                if !name(&held, writer) && !held.head.rule.replaces() {
+                    break;
+                }
             }
             let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
             // An indexed entry without a value is in a log of totals.

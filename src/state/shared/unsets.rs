@@ -27,7 +27,8 @@ const RETRACTION_LEN: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct Unsets {
     class: Class,
-    /// The proposals that the last unset has listed. The node may have taken over others since, whose input it lacks.
+    /// The proposals that the last unset has listed, of whichever key. The node may have taken over others since, whose input
+    /// it lacks.
     proposals: Proposals,
 }
 
@@ -38,18 +39,28 @@ impl Default for Unsets {
 }
 
 impl Unsets {
-    /// Whether the store has room for all retractions of a key, unless other members fill it before the last step.
+    /// Whether the store has room for the retractions of a key and of all marked ones, unless other members fill it before the last step.
     fn fit(&self, store: &Store, cx: &Context, key: &[u8]) -> bool {
-        // Each part is in a log of its own, and its name takes up to two stamps.
-        let (parts, stamps) = (store.log_count() as usize, ContributionWriter::stamps_max(value_len_max(cx, key)));
-        let count = parts.div_ceil((stamps.saturating_sub(self.proposals.len()) / 2).max(1));
+        // Each part of one key is in a log of its own. A name takes up to two stamps.
+        let parts = if store.has_marks() { store.len() } else { store.log_count() } as usize;
+        let names = ContributionWriter::stamps_max(value_len_max(cx, key)).saturating_sub(self.proposals.len()) / 2;
+        if names == 0 {
+            return false;
+        }
+        let count = parts.div_ceil(names);
         let bytes = count * (RETRACTION_LEN + key.len() + self.proposals.len() * Stamp::LEN) + 2 * parts * Stamp::LEN;
-        parts + count <= Store::log_slots(&cx.params.limits) && store.has_room_for(2 * count, bytes)
+        store.log_count() as usize + count <= Store::log_slots(&cx.params.limits)
+            && store.has_room_for(2 * count, bytes)
     }
 
-    /// Writes a retraction of up to `most` marked entries from `first` on, or takes the mark from `first` if it needs
-    /// none. Returns the cost. After a refusal, the remaining entries of the key count again.
-    fn retract_from(states: &mut States, cx: &mut Context, members: &Members, first: EntrySlot, most: usize) -> u32 {
+    /// Writes a retraction of the marked entry `first`, and fills it from a marked list of its key. Only takes the mark
+    /// if `first` needs none. Returns the cost. After a refusal, the remaining entries of the key count again.
+    fn retract_from(
+        states: &mut States,
+        cx: &mut Context,
+        members: &Members,
+        (first, list): (EntrySlot, EntrySlot),
+    ) -> u32 {
         let Some(key) = needs_name(states.reader(), first).and_then(|held| Key::new(held.key)) else {
             states.store.unmark(first);
             return Budget::CHANGE;
@@ -57,7 +68,8 @@ impl Unsets {
         let (Self { class, proposals }, mut count) = (states.unsets.clone(), 1);
         let written = states.retract(cx, members, (key.as_bytes(), class), &proposals, |states, writer| {
             let keys = states.reader();
-            count = name_some(keys.store.list_from(first).take(most).map_while(|slot| needs_name(keys, slot)), writer);
+            let slots = core::iter::once(first).chain(keys.store.list_from(list).filter(|slot| *slot != first));
+            count = name_some(slots.map_while(|slot| needs_name(keys, slot)), writer);
             count > 0
         });
         if written.is_err() {
@@ -127,7 +139,7 @@ impl States {
     pub(crate) fn continue_unsets(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         while self.store.has_marks() {
             let Some(first) = self.store.marked_list_from(EntrySlot::FIRST).filter(|_| budget.take(1)) else { return };
-            budget.spend(Unsets::retract_from(self, cx, members, first, usize::MAX));
+            budget.spend(Unsets::retract_from(self, cx, members, (first, first)));
         }
         self.resume_survey(cx, members);
     }
@@ -140,7 +152,7 @@ impl States {
             let store = &self.store;
             let marked = store.contributions_by(owner, store.key(first)).find(|slot| store.is_marked(*slot));
             match marked {
-                Some(slot) => _ = Unsets::retract_from(self, cx, members, slot, 1),
+                Some(slot) => _ = Unsets::retract_from(self, cx, members, (slot, first)),
                 None => from = first.next(),
             }
         }

@@ -205,11 +205,11 @@ impl<'a> Reader<'a> {
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
     /// [is superseded](Self::is_superseded).
     fn judged(self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
-        let all_count = self.with_stamps(key).next().is_none();
+        let all_count = self.with_stamps(key).next().is_none() && !self.store.has_marks();
         let (mut named, mut partly_unset) = (BatchBits::NONE, BatchBits::NONE);
         let all = self.contributions_to(key).enumerate().map(move |(nth, mut held)| {
             if all_count {
-                return (held, self.store.is_marked(held.slot));
+                return (held, false);
             }
             if nth % BATCH == 0 {
                 (named, partly_unset) = self.named_in_batch(key, nth);
@@ -256,7 +256,9 @@ impl<'a> Reader<'a> {
 
     /// Like [`Self::counting`], but judges the entries one by one.
     pub(super) fn each_counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.store.contributions_left(key).filter_map(move |slot| self.counted(self.held_at(slot)?))
+        // A memory error may have changed the key of an entry, which no retraction could then overwrite.
+        let all = self.store.contributions_left(key).filter_map(move |slot| self.held_at(slot));
+        all.filter(move |held| held.key == key).filter_map(move |held| self.counted(held))
     }
 
     /// Like [`Self::counting`], for a caller that takes only the first few of what may be thousands of
@@ -269,7 +271,7 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
         // One part is enough for a set.
-        if self.store.rules_of(key) == Rules::Only(MergeRule::Set) {
+        if self.store.rules_of(key).of_parts() == Some(MergeRule::Set) {
             let mut unset = None;
             let part = self.each_counting(key).inspect(|held| unset = Some(held.head.rule)).find(is_set);
             return part.map(|_| (MergeRule::Set, SharedValue::Set)).or(unset.map(|rule| (rule, SharedValue::Absent)));

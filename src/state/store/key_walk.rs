@@ -4,6 +4,7 @@ use super::Store;
 use super::siblings::Shape;
 use crate::bounded::EntrySlot;
 use crate::events::Key;
+use crate::types::NodeId;
 use crate::wire::shared_hash;
 
 /// Goes through the [lists](super::siblings) of a shared key. The store may change between any two calls. The walk returns
@@ -11,6 +12,7 @@ use crate::wire::shared_hash;
 #[derive(Clone, Copy, Debug)]
 pub struct KeyWalk {
     pub key: Key,
+    hash: NodeId,
     /// The list that the walk has reached.
     shape: Option<Shape>,
     /// The next entry of this list, or `None` after its last one.
@@ -18,18 +20,19 @@ pub struct KeyWalk {
 }
 
 impl KeyWalk {
-    pub const fn new(key: Key) -> Self {
-        Self { key, shape: None, next: None }
+    pub fn new(key: Key) -> Self {
+        Self { key, hash: shared_hash(key.as_bytes()), shape: None, next: None }
     }
 
     /// Returns the next entry, which may be hidden, or `None` after the last one.
     pub fn next(&mut self, store: &Store) -> Option<EntrySlot> {
         let (key, siblings) = (self.key.as_bytes(), &store.records.siblings);
         // Another entry of the list may have taken the slot. That is no harm, since new entries come before the old ones.
-        let is_there = |slot: &EntrySlot| siblings[slot.index()].shape == self.shape && store.key(*slot) == key;
+        // The stored hash tells the list even if a memory error has changed the key.
+        let is_there = |slot: &EntrySlot| siblings[slot.index()].is_in(self.hash, self.shape);
         let next_list = || {
             let lowest = self.shape.map_or(0, |shape| shape.rank() + u32::from(self.next.is_none()));
-            let lists = store.lists(shared_hash(key), key).filter(|(_, shape)| shape.rank() >= lowest);
+            let lists = store.lists(self.hash, key).filter(|(_, shape)| shape.rank() >= lowest);
             lists.min_by_key(|(_, shape)| shape.rank()).map(|(first, _)| first)
         };
         let slot = self.next.filter(is_there).or_else(next_list)?;

@@ -124,8 +124,10 @@ pub struct Store {
     durable_count: u32,
     /// The log of the latest checkpoint until it is installed, and the room that it takes.
     arriving: Option<(LogSlot, Used)>,
-    /// The room that a [group](crate::state::keys::groups) of this node still needs. No other entry may take it.
+    /// The room that a [write in steps](crate::state::keys::write_all) still needs. No other entry may take it.
     pub reserved: Used,
+    /// This node's id, between two such steps. The room of its attributes that go meanwhile is reserved too.
+    pub reserved_by: Option<NodeId>,
     /// The time of the earliest write that the store has ever held.
     oldest: Option<Born>,
     records: Records,
@@ -214,6 +216,7 @@ impl Store {
             durable_count: 0,
             arriving: None,
             reserved: Used::default(),
+            reserved_by: None,
             oldest: None,
             settling_count: 0,
             entries_max: entries_max(limits) as u32,
@@ -539,6 +542,10 @@ impl Store {
 
     /// Removes an entry, and its hash from the state fingerprint at once.
     pub fn remove(&mut self, slot: EntrySlot) {
+        if self.reserved_by.is_some_and(|me| self.stamp_of(slot).owner == me) {
+            self.reserved =
+                Used { entries: self.reserved.entries + 1, bytes: self.reserved.bytes + self.stored_len(slot) };
+        }
         if self.supersede(slot) {
             self.release_ghost(slot);
         }
@@ -557,6 +564,7 @@ impl Store {
         self.free_slot(slot);
         self.track_loss(log);
         self.note_damage();
+        self.forget_retractions();
         let mut record = self.records.logs[log.index()];
         let before = record.sum();
         (record.sum, record.ephemeral_sum) = (0, 0);

@@ -67,11 +67,13 @@ pub enum Rules {
 
 impl Rules {
     /// Returns the rule if each entry is a *part*, which adds to the value whatever the others have: the key is a counter,
-    /// a set, a maximum or a minimum. Such a key may have thousands of entries, and is read and unset in steps.
+    /// a set, a maximum or a minimum. Such a key may have thousands of entries, and is read and unset in steps. A
+    /// key that has only unsets is like a set without parts.
     pub const fn of_parts(self) -> Option<MergeRule> {
         match self {
             Self::Only(rule) if !rule.replaces() => Some(rule),
-            Self::None | Self::Only(_) | Self::Several => None,
+            Self::None => Some(MergeRule::Set),
+            Self::Only(_) | Self::Several => None,
         }
     }
 }
@@ -91,6 +93,11 @@ pub(super) struct Sibling {
 const _: () = assert!(size_of::<Sibling>() == 16);
 
 impl Sibling {
+    /// Whether the entry is in the list with this shape, of the key with this hash.
+    pub fn is_in(&self, hash: NodeId, shape: Option<Shape>) -> bool {
+        self.shape == shape && u64::from(self.hash) == hash.as_u64() >> 32
+    }
+
     pub const fn key_hash(&self) -> NodeId {
         NodeId::from_u64((self.hash as u64) << 32)
     }

@@ -1,8 +1,9 @@
 //! Marks the entries of a shared key as [unset](crate::state::shared::unsets) in one step, however many they are.
 //!
 //! The mark is on the first entry of a [list](super::siblings), and stands for the whole list. Later entries go to a list
-//! with another group number. While an unset or a retraction lists an entry, that entry is in a list of *retracted* ones,
-//! like the retractions themselves. So a search for a value skips both kinds without a look at them.
+//! with another group number. When an unset or a retraction in a log of totals takes effect, the entries that it lists move
+//! to a list of *retracted* ones, where the retractions are too. They move back when it goes. So a search for a value skips
+//! both kinds without a look at them. Other entries may be superseded as well.
 
 use super::siblings::{RETRACTED, Shape};
 use super::{LogKind, Store};
@@ -64,6 +65,15 @@ impl Store {
         }
     }
 
+    /// Takes all values out of the lists of retracted entries, because a memory error may have destroyed a retraction.
+    pub(super) fn forget_retractions(&mut self) {
+        for slot in (0..self.records.siblings.len() as u32).map(EntrySlot::new) {
+            if self.records.siblings[slot.index()].shape.is_some_and(|it| it.group == RETRACTED && it.rule.is_some()) {
+                self.regroup(slot, 0);
+            }
+        }
+    }
+
     /// Whether any entry is marked.
     pub fn has_marks(&self) -> bool {
         !self.unset.is_empty()
@@ -81,10 +91,16 @@ impl Store {
     }
 
     /// Whether an entry is marked, and waits for its retraction.
+    #[inline]
     pub fn is_marked(&self, slot: EntrySlot) -> bool {
+        self.has_marks() && self.is_in_marked_list(slot)
+    }
+
+    #[cold]
+    fn is_in_marked_list(&self, slot: EntrySlot) -> bool {
         let sibling = &self.records.siblings[slot.index()];
         let is_its_list = |(first, shape)| Some(shape) == sibling.shape && self.unset.contains(first);
-        self.has_marks() && sibling.shape.is_some() && self.lists(sibling.key_hash(), self.key(slot)).any(is_its_list)
+        sibling.shape.is_some() && self.lists(sibling.key_hash(), self.key(slot)).any(is_its_list)
     }
 
     /// Like [`Store::contributions`], but leaves out marked and retracted entries, and spends no time on them.

@@ -105,6 +105,21 @@ fn keys_of_many_writers_are_merged_from_their_parts() {
 }
 
 #[test]
+fn a_conflict_of_rules_is_readable() {
+    let network = Network::new();
+    let [a, b, c] = with_views(&network, ["a", "b", "c"]);
+    ["a", "b"].into_iter().for_each(|name| network.isolate(name));
+    assert_eq!([a.add("k", 1_000), b.insert("k", "x"), b.insert("k", "y"), c.set("k", "plain")], [Ok(()); 4]);
+    network.heal();
+    until("all have arrived", || {
+        let read = a.shared(b"k").expect("it runs").expect("it is written");
+        let mut said: Vec<_> = read.contributions.into_iter().map(|held| held.said).collect();
+        said.sort_unstable();
+        read.value == Merged::Conflict && said == [&b"1000"[..], b"plain", b"x\ny"]
+    });
+}
+
+#[test]
 fn shared_keys_are_copied_only_for_a_program_that_reads_views() {
     let network = Network::new();
     let a = ready(network.builder("a").params(with_keys(2_048)).views_from_start(false));

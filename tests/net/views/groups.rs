@@ -8,6 +8,7 @@ use bruit::net::{CommandError, Handle, View};
 use bruit::testing::Network;
 
 use super::{ready, wait, with_keys, with_views};
+use crate::common::real::counter;
 
 /// A change of this many keys takes several datagrams.
 const KEYS: usize = 12;
@@ -113,4 +114,19 @@ fn a_large_change_takes_the_room_of_tombstones() {
     assert_eq!(a.values(b"").expect("it runs").len(), 100);
     assert_eq!(set(500..1_500, Some("new")), Ok(()));
     assert!(a.view().me().attributes().map(|(_, value)| value.as_str()).eq([Some("new"); 1_000]));
+}
+
+#[test]
+fn a_node_that_leaves_writes_all_of_a_change_or_none() {
+    for pause in [0, 300, 1_000, 3_000].map(Duration::from_micros) {
+        let network = Network::new();
+        let a = ready(network.builder("a"));
+        let written = std::thread::scope(|scope| {
+            let written = scope.spawn(|| a.set_attributes((0..3_000).map(|key| (key.to_string(), Some("x")))));
+            std::thread::sleep(pause);
+            a.leave().expect("it is a member");
+            written.join().expect("no panic")
+        });
+        assert_eq!(counter(&a.stats(), "state_written") > 0, written.is_ok(), "{written:?}");
+    }
 }

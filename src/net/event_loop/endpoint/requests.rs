@@ -39,6 +39,10 @@ impl Endpoint {
         // After a suspension of the machine, keys expire in steps. None of them must be returned meanwhile.
         let is_behind = self.node.next_key_deadline().is_some_and(|at| now.since(at) > OVERDUE);
         for _ in 0..if is_behind { 0 } else { STATE_CALLS_PER_ROUND } {
+            if self.node.has_many_unsets() {
+                self.state.note_step();
+                break;
+            }
             let Some(call) = self.state.pop() else { return };
             if !self.carry_out(now, &call, buffers) {
                 self.state.continue_with(call);
