@@ -33,7 +33,7 @@ const INK: &str = "#222222";
 const SOFT_INK: &str = "#555555";
 const GRID: &str = "#e4e4e4";
 /// Colours that people with colour blindness can tell apart (Okabe, Ito 2008), the darker ones first.
-const COLOURS: [&str; 7] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#222222"];
+const COLOURS: [&str; 8] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#222222", "#999999"];
 
 /// The way in which a curve is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
