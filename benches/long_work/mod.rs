@@ -138,7 +138,15 @@ fn sets(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     });
     network.agree();
     assert_eq!(network.node(0).shared_elements(b"blocked").count() as u32, count - count / 2);
-    network.phase = "it is unset, and again before its entries are dropped";
+    network.phase = "another set meets a concurrent value, grows, and is replaced";
+    network.share(1, "mixed", SharedOp::Set(b"plain"));
+    steadily(&mut network, count, |network, nth| network.share(0, "mixed", SharedOp::Insert(element(nth).as_bytes())));
+    network.agree();
+    assert!(matches!(network.node(2).shared(b"mixed"), Some((_, SharedValue::Conflict))));
+    network.share(2, "mixed", SharedOp::Set(b"settled"));
+    network.agree();
+    assert!(matches!(network.node(0).shared(b"mixed"), Some((_, SharedValue::Bytes(b"settled")))));
+    network.phase = "the first is unset, and again before its entries are dropped";
     network.share(0, "blocked", SharedOp::Unset);
     network.run(100);
     network.share(1, "blocked", SharedOp::Unset);

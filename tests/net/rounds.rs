@@ -338,7 +338,7 @@ fn calls_about_many_entries_take_many_rounds() {
         Some(Merged::Set(elements)) => Some(elements.len() as u32),
         _ => None,
     };
-    let calls: [(&str, Call<'_>); 6] = [
+    let calls: [(&str, Call<'_>); 7] = [
         ("read", &|handle| assert_eq!(elements(handle), Some(COUNT))),
         ("writes", &|handle| assert_eq!(handle.writes_to_shared(b"set").map(|all| all.len() as u32), Ok(COUNT))),
         ("unset", &|handle| {
@@ -347,6 +347,12 @@ fn calls_about_many_entries_take_many_rounds() {
         }),
         ("second unset", &|handle| assert_eq!(handle.unset("set"), Ok(()))),
         ("read after the unset", &|handle| assert_eq!(elements(handle), None)),
+        ("a value in its place", &|handle| {
+            assert_eq!(handle.set("set", "plain"), Ok(()));
+            assert_eq!(handle.get("set").expect("it is written"), "plain");
+            let read = handle.shared(b"set").expect("it runs").expect("it is written");
+            assert!(read.value == Merged::Bytes(b"plain".to_vec()) && read.contributions.len() as u32 > COUNT);
+        }),
         ("group", &|handle| {
             assert_eq!(handle.set_attributes((0..COUNT).map(|nth| (nth.to_string(), Some("x")))), Ok(()));
             assert_eq!(handle.view().me().attributes().count() as u32, COUNT);

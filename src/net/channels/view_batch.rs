@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use crate::bounded::{EntrySlot, MemberSlot};
 use crate::members::MemberView;
 use crate::node::Node;
-use crate::state::shared::values::Part;
+use crate::state::shared::values::{Outline, Part};
 use crate::state::{AttributeEntry, SharedValue, SlotContent};
 use crate::types::{BootId, Instant, MergeRule, NodeId, Phase, Span};
 use crate::wire::State;
@@ -49,7 +49,6 @@ impl<T> MemberRecord<T> {
 pub(crate) enum SharedRecord {
     Absent,
     Bytes(Text),
-    Number(i64),
     /// The merge of the parts with this rule. Absent if there are none.
     Parts(MergeRule),
     /// The [values](Record::Bytes) precede it.
@@ -146,8 +145,8 @@ impl Batch {
         })
     }
 
-    /// Adds the content of a slot of the store, and for a contribution its whole key, unless that
-    /// [is merged from parts](Node::rule_of_parts). Returns `false` if that does not fit.
+    /// Adds the content of a slot of the store, and for a contribution the value of its key. Returns `false` if that does
+    /// not fit.
     pub(super) fn put_slot(&mut self, node: &Node, slot: EntrySlot) -> bool {
         self.whole(|batch| match node.slot_content(slot) {
             SlotContent::Vacant => batch.push(Record::Vacant(slot)),
@@ -155,14 +154,7 @@ impl Batch {
                 let (key, value) = (batch.push_text(key), batch.push_text(value));
                 batch.push(Record::Attribute(slot, entry, key, value));
             }
-            SlotContent::Contribution(key) => match node.rule_of_parts(key) {
-                Some(rule) => {
-                    let name = batch.push_text(key);
-                    batch.push_contribution(node, slot, name);
-                    batch.push(Record::Shared(name, SharedRecord::Parts(rule)));
-                }
-                None => batch.push_shared(node, key),
-            },
+            SlotContent::Contribution(key) => batch.push_shared(node, slot, key),
         })
     }
 
@@ -187,20 +179,17 @@ impl Batch {
         self.push(Record::Part(slot, name, rule, amount));
     }
 
-    fn push_shared(&mut self, node: &Node, key: &[u8]) {
+    fn push_shared(&mut self, node: &Node, slot: EntrySlot, key: &[u8]) {
         let name = self.push_text(key);
-        node.contribution_slots(key).for_each(|slot| self.push_contribution(node, slot, name));
-        let value = match node.shared(key).map_or(SharedValue::Absent, |(_, value)| value) {
-            SharedValue::Absent => SharedRecord::Absent,
-            SharedValue::Bytes(bytes) => SharedRecord::Bytes(self.push_text(bytes)),
-            SharedValue::Number(number) => SharedRecord::Number(number),
-            SharedValue::Set => SharedRecord::Parts(MergeRule::Set),
-            SharedValue::Conflict => {
-                let standing = node.shared_contributions(key).filter(|held| !held.dominated && !held.absent);
-                let values = standing.filter(|held| !matches!(held.rule, MergeRule::Counter | MergeRule::Set));
-                values.for_each(|held| self.push_bytes(held.said));
+        node.plain_values_with(slot).chain([slot]).for_each(|slot| self.push_contribution(node, slot, name));
+        let value = match node.outline(key) {
+            Some(Outline::Parts(rule)) => SharedRecord::Parts(rule),
+            Some(Outline::Value(_, SharedValue::Bytes(bytes))) => SharedRecord::Bytes(self.push_text(bytes)),
+            Some(Outline::Value(_, SharedValue::Conflict)) => {
+                node.conflict_values(key).for_each(|value| self.push_bytes(value));
                 SharedRecord::Conflict
             }
+            Some(Outline::Value(..)) | None => SharedRecord::Absent,
         };
         self.push(Record::Shared(name, value));
     }

@@ -272,25 +272,20 @@ impl FeedWriter {
         let fits = if self.copies_all { batch.put_slot(node, slot) } else { self.copy_if_needed(node, slot, batch) };
         if !fits {
             node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
-        } else if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_whole(node, key)) {
-            node.unmark_contributions(slot);
+        } else if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_all || is_control(key))
+        {
+            node.unmark_plain_values(slot);
         }
         fits
-    }
-
-    /// Whether all contributions to a shared key are copied together.
-    fn copies_whole(&self, node: &Node, key: &[u8]) -> bool {
-        (self.copies_all || is_control(key)) && node.rule_of_parts(key).is_none()
     }
 
     /// Copies a slot, but treats the program's shared keys as vacant. Returns `false` if it does not fit.
     fn copy_if_needed(&mut self, node: &Node, slot: EntrySlot, batch: &mut Batch) -> bool {
         match node.slot_content(slot) {
             SlotContent::Attribute(..) => self.copied.insert(slot),
-            SlotContent::Contribution(key) if self.copies_whole(node, key) => {
-                node.contribution_slots(key).for_each(|slot| self.copied.insert(slot));
+            SlotContent::Contribution(key) if is_control(key) => {
+                node.plain_values_with(slot).chain([slot]).for_each(|slot| self.copied.insert(slot));
             }
-            SlotContent::Contribution(key) if is_control(key) => self.copied.insert(slot),
             SlotContent::Vacant | SlotContent::Contribution(_) => {
                 let fits = !self.copied.contains(slot) || batch.put_vacant(slot);
                 if fits {

@@ -13,7 +13,6 @@ use crate::net::channels::calls::Turn;
 use crate::net::channels::copies::{Copies, ROOM};
 use crate::net::error::CommandError;
 use crate::state::store::{KeyChanges, KeyWalk};
-use crate::types::MergeRule;
 
 /// An upper bound for the rows of one entry. Those of a set have up to 255 elements.
 const ROWS_OF_ENTRY: usize = 260;
@@ -34,6 +33,9 @@ pub(super) type Items<T, const N: usize> = BTreeMap<EntrySlot, Vec<(T, [Vec<u8>;
 
 /// Pushes the items of a slot, if it has an entry of the key.
 pub(super) type CopySlot<T, const N: usize> = fn(&Turn<'_>, &[u8], EntrySlot, &mut Copies<Row<T>, N>);
+
+/// Pushes a last item, if any, and returns a result. It sees the key at the moment that the copy shows.
+pub(super) type Finish<T, R, const N: usize> = fn(&Turn<'_>, &[u8], &mut Copies<Row<T>, N>) -> R;
 
 /// The size of a read.
 #[derive(Clone, Copy, Debug)]
@@ -79,13 +81,13 @@ impl<T, const N: usize> Read<T, N> {
     }
 }
 
-/// Returns the items of all entries of a key, and its rule if it was merged from parts at the end.
-pub(super) fn read<T: Send + 'static, const N: usize>(
+/// Returns the items of all entries of a key, and the result of `finish`.
+pub(super) fn read<T: Send + 'static, R: Send + 'static, const N: usize>(
     handle: &Inner,
     key: Key,
     size: Size,
-    copy: CopySlot<T, N>,
-) -> Result<(Items<T, N>, Option<MergeRule>), CommandError> {
+    (copy, finish): (CopySlot<T, N>, Finish<T, R, N>),
+) -> Result<(Items<T, N>, R), CommandError> {
     let _only_one = handle.large_read.lock().unwrap_or_else(PoisonError::into_inner);
     let changes = Some(Box::new(KeyChanges { key, slots: SlotSet::new(size.slots), count: 0, is_void: false }));
     let mut read = Read { walk: KeyWalk::new(key), changes, has_begun: false, rows: Copies::new(0, 0) };
@@ -97,13 +99,14 @@ pub(super) fn read<T: Send + 'static, const N: usize>(
         let end;
         (read, end) = handle.state.call_in_steps(move |turn| {
             let catches_up = core::mem::replace(&mut catches_up, true);
-            let is_whole = lent.as_mut()?.step(turn, copy, size.entries_per_step, catches_up)?;
-            let end = is_whole.then(|| (turn.node.key_changes().take(), turn.node.rule_of_parts(key.as_bytes())));
+            let read = lent.as_mut()?;
+            let is_whole = read.step(turn, copy, size.entries_per_step, catches_up)?;
+            let end = is_whole.then(|| (turn.node.key_changes().take(), finish(turn, key.as_bytes(), &mut read.rows)));
             Some((lent.take()?, end))
         })?;
         collect(read.rows.take(), &mut items);
-        if let Some((_changes, rule)) = end {
-            return Ok((items, rule));
+        if let Some((_changes, result)) = end {
+            return Ok((items, result));
         }
         factor *= 2;
     }

@@ -4,7 +4,6 @@
 // The documentation lists the methods in the order of these modules. The empty lines keep rustfmt from sorting them.
 mod views;
 
-mod large_reads;
 mod lifecycle;
 mod rumors;
 
@@ -19,6 +18,7 @@ mod keyring;
 mod stats;
 
 mod keys;
+mod large_reads;
 mod reads;
 mod rumor_reader;
 mod shared_reads;

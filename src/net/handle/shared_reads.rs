@@ -10,7 +10,7 @@ use crate::net::channels::copies::Copies;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Contributed, Merged, SharedKey, Value};
 use crate::node::Node;
-use crate::state::shared::values::{Part, clamped, extreme};
+use crate::state::shared::values::{Outline, Part, clamped, extreme};
 use crate::state::store::Store;
 use crate::state::{SharedContribution, SharedValue};
 use crate::types::MergeRule;
@@ -22,18 +22,17 @@ const ENTRIES_PER_STEP: usize = 64;
 
 /// The meaning of a copied byte string.
 enum Item {
-    /// A contribution with its rule.
+    /// A contribution with its rule. The items of its part follow.
     Contribution(Contributed, MergeRule),
     /// An element that the contribution gives to the set, or its candidate for a maximum or a minimum.
     Bytes,
     Amount(i128),
+    /// The value of the key, unless that is merged from parts.
+    Value,
 }
 
-/// The result of the first call.
-enum First<T> {
-    Whole(T),
-    Large(Size),
-}
+/// The rule of a key, and its value without the bytes. That is `None` if it is merged from parts.
+type Found = Option<(MergeRule, Option<Merged>)>;
 
 /// Returns the size of a read, if one step is not enough for the key.
 fn size_if_large(node: &Node, key: &[u8], entries_per_step: usize) -> Option<Size> {
@@ -45,22 +44,37 @@ fn size_if_large(node: &Node, key: &[u8], entries_per_step: usize) -> Option<Siz
 pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
     let Some(key) = Key::new(key) else { return handle.state.call(|_| None) };
     loop {
-        let (first, rows) = handle.state.copy(move |turn, rows| {
-            let per_step = |rule| if rule == MergeRule::Set { SET_PARTS_PER_STEP } else { ENTRIES_PER_STEP };
-            let rule = turn.node.rule_of_parts(key.as_bytes());
-            match rule.and_then(|rule| size_if_large(turn.node, key.as_bytes(), per_step(rule))) {
-                Some(size) => First::Large(size),
-                None => First::Whole(copy_whole(turn.node, key.as_bytes(), rows)),
+        let (whole_or_size, rows) = handle.state.copy(move |turn, rows| {
+            let (node, key) = (&*turn.node, key.as_bytes());
+            let per_step = if node.has_set(key) { SET_PARTS_PER_STEP } else { ENTRIES_PER_STEP };
+            if let Some(size) = size_if_large(node, key, per_step).filter(|_| node.has_parts(key)) {
+                return Err(size);
             }
+            for (slot, held) in node.contributions_with_slots(key) {
+                rows.push(Row::Slot(slot), [&[]]);
+                push_contribution(&held, rows);
+                push_part(node, slot, rows);
+            }
+            Ok(copy_value(turn, key, rows))
         })?;
-        match first {
-            First::Whole(found) => return Ok(found.map(|(rule, value)| assemble_whole(rule, value, rows))),
-            First::Large(size) => {
-                // Otherwise the key has got a value of another rule meanwhile.
-                if let (items, Some(rule)) = large_reads::read(handle, key, size, copy_part)? {
-                    return Ok(merge(rule, items));
-                }
+        let mut items = Items::new();
+        let found = match whole_or_size {
+            Ok(found) => {
+                large_reads::collect(rows, &mut items);
+                Some(found)
             }
+            Err(size) => {
+                // The node follows the changes of a key only while it has parts.
+                let finish = |turn: &Turn<'_>, key: &[u8], rows: &mut _| {
+                    turn.node.has_parts(key).then(|| copy_value(turn, key, rows))
+                };
+                let found;
+                (items, found) = large_reads::read(handle, key, size, (copy_entry, finish))?;
+                found
+            }
+        };
+        if let Some(found) = found {
+            return Ok(found.map(|(rule, value)| assemble(rule, value, items)));
         }
     }
 }
@@ -77,7 +91,7 @@ pub(super) fn writes(handle: &Inner, key: &[u8]) -> Result<Vec<Value>, CommandEr
     })?;
     let mut items = Items::new();
     match size {
-        Some(size) => (items, _) = large_reads::read(handle, key, size, copy_write)?,
+        Some(size) => (items, ()) = large_reads::read(handle, key, size, (copy_write, |_, _, _| ()))?,
         None => large_reads::collect(rows, &mut items),
     }
     Ok(items.into_values().flatten().map(|(row, [key, value])| Value { key, value, ..row }).collect())
@@ -89,31 +103,19 @@ fn copy_write(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Ro
     }
 }
 
-/// Copies all contributions to a key, and returns its value. If that has bytes, they are the last row.
-fn copy_whole(node: &Node, key: &[u8], rows: &mut Copies<Row<Item>, 1>) -> Option<(MergeRule, Merged)> {
-    let (rule, value) = node.shared(key)?;
-    for (slot, held) in node.contributions_with_slots(key) {
-        let is_encoded = matches!(held.rule, MergeRule::Counter | MergeRule::Set) && !held.absent;
-        let is_spelled = is_encoded && value == SharedValue::Conflict;
-        push_contribution(&SharedContribution { said: if is_spelled { &[] } else { held.said }, ..held }, rows);
-        if is_spelled || value == SharedValue::Set {
-            push_part(node, slot, rows);
+fn copy_value(turn: &Turn<'_>, key: &[u8], rows: &mut Copies<Row<Item>, 1>) -> Found {
+    Some(match turn.node.outline(key)? {
+        Outline::Parts(rule) => (rule, None),
+        Outline::Value(rule, SharedValue::Bytes(bytes)) => {
+            rows.push(Row::Item(Item::Value), [bytes]);
+            (rule, Some(Merged::Bytes(Vec::new())))
         }
-    }
-    let merged = match value {
-        SharedValue::Absent => Merged::Absent,
-        SharedValue::Number(number) => Merged::Number(number),
-        SharedValue::Conflict => Merged::Conflict,
-        SharedValue::Set => Merged::Set(Vec::new()),
-        SharedValue::Bytes(bytes) => {
-            rows.push(Row::Item(Item::Bytes), [bytes]);
-            Merged::Bytes(Vec::new())
-        }
-    };
-    Some((rule, merged))
+        Outline::Value(rule, SharedValue::Conflict) => (rule, Some(Merged::Conflict)),
+        Outline::Value(rule, _) => (rule, Some(Merged::Absent)),
+    })
 }
 
-fn copy_part(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Item>, 1>) {
+fn copy_entry(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Item>, 1>) {
     if let Some(held) = turn.node.contribution_in(slot, key) {
         push_contribution(&held, rows);
         push_part(turn.node, slot, rows);
@@ -136,76 +138,41 @@ fn push_part(node: &Node, slot: EntrySlot, rows: &mut Copies<Row<Item>, 1>) {
     }
 }
 
-/// The items of a key, by their kind.
-#[derive(Default)]
-struct Sorted {
-    /// In the order of their stamps.
-    contributions: Vec<Contributed>,
-    /// The rule of an unset that counts, if there is one.
-    unset: Option<MergeRule>,
-    /// In the order of bytes, without duplicates.
-    bytes: Vec<Vec<u8>>,
-    sum: i128,
-}
-
-impl Sorted {
-    fn of(items: Items<Item, 1>) -> Self {
-        let mut sorted = Self::default();
-        for (item, [bytes]) in items.into_values().flatten() {
+/// Makes a key of its items. Without a `value`, merges its parts as the node does.
+fn assemble(rule: MergeRule, mut value: Option<Merged>, items: Items<Item, 1>) -> SharedKey {
+    let (mut contributions, mut all, mut sum) = (Vec::new(), Vec::new(), 0);
+    for items in items.into_values() {
+        let (mut found, mut texts) = (None, Vec::new());
+        for (item, [bytes]) in items {
             match item {
-                Item::Contribution(held, rule) => {
-                    sorted.unset = sorted.unset.or((held.absent && !held.dominated).then_some(rule));
-                    sorted.contributions.push(Contributed { said: bytes, ..held });
+                Item::Contribution(held, rule) => found = Some((Contributed { said: bytes, ..held }, rule)),
+                Item::Bytes => texts.push(bytes),
+                Item::Amount(amount) => {
+                    sum += amount;
+                    texts.push(amount.to_string().into_bytes());
                 }
-                Item::Bytes => sorted.bytes.push(bytes),
-                Item::Amount(amount) => sorted.sum += amount,
+                Item::Value => value = Some(Merged::Bytes(bytes)),
             }
         }
-        sorted.contributions.sort_unstable_by_key(|held| held.stamp);
-        sorted.bytes.sort_unstable();
-        sorted.bytes.dedup();
-        sorted
+        let Some((mut held, its_rule)) = found else { continue };
+        // In a conflict of rules, the reader could not tell how to decode a part.
+        if value == Some(Merged::Conflict) && matches!(its_rule, MergeRule::Counter | MergeRule::Set) {
+            held.said = texts.join(&b'\n');
+        }
+        contributions.push(held);
+        all.append(&mut texts);
     }
-}
-
-fn assemble_whole(rule: MergeRule, merged: Merged, rows: Copies<Row<Item>, 1>) -> SharedKey {
-    let mut items = Items::new();
-    large_reads::collect(rows, &mut items);
-    if merged == Merged::Conflict {
-        items.values_mut().for_each(|items| spell_parts(items));
-    }
-    let Sorted { contributions, mut bytes, .. } = Sorted::of(items);
-    let value = match merged {
-        Merged::Bytes(_) => Merged::Bytes(bytes.pop().unwrap_or_default()),
-        Merged::Set(_) => Merged::Set(bytes),
-        Merged::Absent | Merged::Number(_) | Merged::Conflict => merged,
-    };
-    SharedKey { rule, value, contributions }
-}
-
-/// Writes the amount or the elements of each part into its contribution, as text. In a conflict of rules, the reader could not
-/// tell how to decode them.
-fn spell_parts(items: &mut [(Item, [Vec<u8>; 1])]) {
-    for same in items.chunk_by_mut(|_, (next, _)| !matches!(next, Item::Contribution(..))) {
-        let [(_, [said]), parts @ ..] = same else { continue };
-        let texts = parts.iter().map(|(item, [bytes])| match item {
-            Item::Amount(amount) => amount.to_string().into_bytes(),
-            Item::Contribution(..) | Item::Bytes => bytes.clone(),
-        });
-        said.extend(texts.collect::<Vec<_>>().join(&b'\n'));
-    }
-}
-
-/// Merges the parts of a key, as the node does.
-fn merge(rule: MergeRule, items: Items<Item, 1>) -> Option<SharedKey> {
-    let Sorted { contributions, unset, bytes, sum } = Sorted::of(items);
-    if contributions.iter().all(|held| held.absent || held.dominated) {
-        return unset.map(|rule| SharedKey { rule, value: Merged::Absent, contributions });
-    }
-    let value = match rule {
-        MergeRule::Set => Merged::Set(bytes),
+    contributions.sort_unstable_by_key(|held| held.stamp);
+    let value = value.unwrap_or_else(|| match rule {
         MergeRule::Counter => Merged::Number(clamped(sum)),
-        _ => Merged::Bytes(bytes.iter().map(Vec::as_slice).reduce(|a, b| extreme(rule, a, b))?.to_vec()),
-    };
-    Some(SharedKey { rule, value, contributions })
+        MergeRule::Set => {
+            all.sort_unstable();
+            all.dedup();
+            Merged::Set(all)
+        }
+        _ => {
+            Merged::Bytes(all.iter().map(Vec::as_slice).reduce(|a, b| extreme(rule, a, b)).unwrap_or_default().to_vec())
+        }
+    });
+    SharedKey { rule, value, contributions }
 }

@@ -8,6 +8,7 @@ use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
 use crate::net::values::keys::Value;
 use crate::node::{Input, Node};
+use crate::state::shared::values::Outline;
 use crate::state::{SharedOp, SharedValue, SharedWrite};
 use crate::types::{Class, MergeRule, Refusal, Span};
 
@@ -101,14 +102,15 @@ impl KeyWrite {
     }
 
     fn outcome(&self, node: &Node) -> Outcome {
-        // Such a key may have thousands of parts. Only an import may have written nothing.
-        let rule = node.rule_of_parts(&self.key).filter(|_| !matches!(self.op, KeyOp::BringTo(_)));
-        let rule = if matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_)) { Some(MergeRule::Set) } else { rule };
-        if rule.is_some() {
+        let Some(Outline::Parts(rule) | Outline::Value(rule, _)) = node.outline(&self.key) else {
+            return Outcome::default();
+        };
+        // The parts may be thousands. Only an import may have written nothing.
+        if node.has_parts(&self.key) && !matches!(self.op, KeyOp::BringTo(_)) {
             let stamp = node.last_shown_write();
-            return (rule, (stamp.life, stamp.version));
+            let is_element = matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_));
+            return (Some(if is_element { MergeRule::Set } else { rule }), (stamp.life, stamp.version));
         }
-        let Some((rule, _)) = node.shared(&self.key) else { return Outcome::default() };
         let me = node.me().id;
         let own = node.shared_contributions(&self.key).filter(|held| held.stamp.owner == me);
         (Some(rule), own.map(|held| (held.stamp.life, held.stamp.version)).max().unwrap_or_default())

@@ -120,7 +120,6 @@ impl Mirror {
                     let value = match value {
                         SharedRecord::Absent => None,
                         SharedRecord::Bytes(bytes) => Some(ViewValue::new(batch.text(bytes))),
-                        SharedRecord::Number(number) => Some(ViewValue::new(number.to_string().as_bytes())),
                         SharedRecord::Parts(rule) => self.merges.value(&key, rule),
                         SharedRecord::Conflict => Some(ViewValue::of_conflict(&values)),
                     };

@@ -6,8 +6,8 @@ use core::ops::Range;
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::{MemberView, ZoneView};
 use crate::node::Node;
-use crate::state::shared::values::Part;
-use crate::state::store::{KeyChanges, KeyWalk};
+use crate::state::shared::values::{Outline, Part};
+use crate::state::store::{KeyChanges, KeyWalk, Shape};
 use crate::state::{
     AttributeChange, Coverage, Inability, SharedContribution, SlotContent, StateView, TappedKeys, WriteAll,
 };
@@ -63,12 +63,20 @@ impl Node {
         core::mem::take(&mut self.states.store.mark_count)
     }
 
-    /// Removes the marks of all contributions to the shared key that has one in `slot`.
-    pub(crate) fn unmark_contributions(&mut self, slot: EntrySlot) {
-        let store = &mut self.states.store;
-        let Some(mut marks) = store.changed.take() else { return };
-        store.contributions(store.key(slot)).for_each(|slot| marks.remove(slot));
-        store.changed = Some(marks);
+    /// Removes the marks of the [plain values](Node::plain_values_with) that go with a slot.
+    pub(crate) fn unmark_plain_values(&mut self, slot: EntrySlot) {
+        let Some(mut marks) = self.states.store.changed.take() else { return };
+        self.plain_values_with(slot).for_each(|slot| marks.remove(slot));
+        self.states.store.changed = Some(marks);
+    }
+
+    /// If a slot has a value of a shared key that replaces others, returns the slots of the other such values of its key.
+    /// A view copies them together, since the value of the key depends on all.
+    pub(crate) fn plain_values_with(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
+        let store = &self.states.store;
+        let is_plain = store.shape_of(slot).is_some_and(Shape::is_plain_value);
+        let all = is_plain.then(|| store.contributions_with(store.key(slot), Shape::is_plain_value));
+        all.into_iter().flatten().filter(move |other| *other != slot)
     }
 
     /// Whether a view would show half of a write: this node's attributes are being written in a new generation or as a
@@ -98,9 +106,24 @@ impl Node {
         self.states.store.contributions(key)
     }
 
-    /// Returns the rule of a shared key, if it is merged from parts. These can then be read one by one.
-    pub(crate) fn rule_of_parts(&self, key: &[u8]) -> Option<MergeRule> {
-        self.states.store.rules_of(key).of_parts()
+    /// Whether a shared key has [parts](Shape::is_part) or retractions. Its entries can then be read one by one.
+    pub(crate) fn has_parts(&self, key: &[u8]) -> bool {
+        self.states.store.has_parts(key)
+    }
+
+    /// Whether any entry of a shared key is one of a set.
+    pub(crate) fn has_set(&self, key: &[u8]) -> bool {
+        self.states.store.contributions_with(key, |shape| shape.rule == Some(MergeRule::Set)).next().is_some()
+    }
+
+    /// Like [`Node::shared`], but does not merge parts.
+    pub(crate) fn outline<'a>(&'a self, key: &'a [u8]) -> Option<Outline<'a>> {
+        self.states.reader().outline(key)
+    }
+
+    /// Returns the values of a conflict, without the parts of counters and sets.
+    pub(crate) fn conflict_values<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
+        self.states.reader().conflict_values(key)
     }
 
     /// Returns what the contribution in a slot adds to its key, or `None` if it is no part that counts.

@@ -42,7 +42,7 @@ impl FoldMarks {
         keys: Reader<'a>,
         walk: &mut KeyWalk,
         budget: &mut Budget,
-        mut visit: impl FnMut(Held<'a>, &Marks<LogSlot>),
+        mut visit: impl FnMut(Held<'a>, &mut Marks<LogSlot>),
     ) -> Option<()> {
         while budget.take(1) {
             let Some(slot) = walk.next(keys.store) else { return Some(()) };
@@ -52,7 +52,7 @@ impl FoldMarks {
                 keys.held_at(slot)
                     .and_then(|held| keys.counted(held))
                     .into_iter()
-                    .for_each(|held| visit(held, &self.kept));
+                    .for_each(|held| visit(held, &mut self.kept));
             }
         }
         None
@@ -65,34 +65,71 @@ pub(super) struct KeptLogs {
     era: u32,
     /// The slot at which the search for keys with several rules continues, until it has ended.
     next_slot: Option<EntrySlot>,
+    /// The key with several rules that the search has found.
+    mixed: Option<MixedKey>,
     unsets: Tour,
     /// Whether the present tour has kept a log, which may require keeping the logs that unset its totals.
     has_kept: bool,
+}
+
+/// Two walks through a key with several rules. The first chooses the rule of its total, and the second keeps the logs with the
+/// other ones.
+#[derive(Clone, Copy, Debug)]
+struct MixedKey {
+    walk: KeyWalk,
+    /// The lowest rank so far: whether the total is no checkpoint's, and its rule.
+    best: Option<(bool, u8)>,
+    has_chosen: bool,
+}
+
+impl MixedKey {
+    /// Takes a step. Returns `Some` after the last one.
+    fn step(&mut self, keys: Reader<'_>, era: u32, marks: &mut FoldMarks, budget: &mut Budget) -> Option<()> {
+        while !self.has_chosen {
+            budget.take(Budget::SEARCH).then_some(())?;
+            let Some(slot) = self.walk.next(keys.store) else {
+                (self.walk, self.has_chosen) = (KeyWalk::new(self.walk.key), true);
+                break;
+            };
+            let held = keys.held_at(slot).and_then(|held| keys.counted(held)).filter(|held| is_candidate(held, era));
+            let rank = held.map(|held| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8));
+            self.best = self.best.into_iter().chain(rank).min();
+        }
+        let rule = self.best.map(|(_, rule)| rule);
+        marks.walk_key(keys, &mut self.walk, budget, |held, kept| {
+            if is_candidate(&held, era) && Some(held.head.rule as u8) != rule {
+                kept.insert(keys.store.get(held.slot).log());
+            }
+        })
+    }
+}
+
+fn is_candidate(held: &Held<'_>, era: u32) -> bool {
+    is_total(held) && is_covered(&held.stamp, era)
 }
 
 impl KeptLogs {
     pub fn new(era: u32, marks: &mut FoldMarks) -> Self {
         marks.kept.clear();
         marks.handled.clear();
-        Self { era, next_slot: Some(EntrySlot::FIRST), unsets: Tour::default(), has_kept: false }
+        Self { era, next_slot: Some(EntrySlot::FIRST), mixed: None, unsets: Tour::default(), has_kept: false }
     }
 
     /// Takes a step. Returns `Some` after the last one.
     pub fn step(&mut self, keys: Reader<'_>, marks: &mut FoldMarks, budget: &mut Budget) -> Option<()> {
         let store = keys.store;
         while let Some(from) = self.next_slot {
+            if let Some(mixed) = &mut self.mixed {
+                mixed.step(keys, self.era, marks, budget)?;
+                self.mixed = None;
+            }
             budget.take(1).then_some(())?;
             let slot = store.first_held_from(from);
             self.next_slot = slot.map(EntrySlot::next);
-            if let Some(held) = slot.and_then(|slot| keys.held_at(slot)).filter(|held| self.is_candidate(held)) {
+            if let Some(held) = slot.and_then(|slot| keys.held_at(slot)).filter(|held| is_candidate(held, self.era)) {
                 budget.spend(Budget::SEARCH);
-                if store.rules_of(held.key) == Rules::Several && !marks.handled.contains(held.slot) {
-                    for slot in store.contributions(held.key) {
-                        marks.handled.insert(slot);
-                        budget.spend(Budget::SEARCH);
-                    }
-                    self.keep_other_rules(keys, held.key, &mut marks.kept);
-                }
+                let walk = (store.rules_of(held.key) == Rules::Several).then(|| marks.begin_key(&held)).flatten();
+                self.mixed = walk.map(|walk| MixedKey { walk, best: None, has_chosen: false });
             }
         }
         loop {
@@ -116,18 +153,6 @@ impl KeptLogs {
                 Stop::End | Stop::EndOfLog(_) => {}
             }
         }
-    }
-
-    fn is_candidate(&self, held: &Held<'_>) -> bool {
-        is_total(held) && is_covered(&held.stamp, self.era)
-    }
-
-    /// Chooses the rule of a key's total, and keeps the logs with the other ones.
-    fn keep_other_rules(&self, keys: Reader<'_>, key: &[u8], kept: &mut Marks<LogSlot>) {
-        let all = || keys.counting(key).filter(|held| self.is_candidate(held));
-        let rank = |held: &Held<'_>| (held.stamp.log().kind() != LogKind::Checkpoint, held.head.rule as u8);
-        let rule = all().min_by_key(rank).map(|held| held.head.rule);
-        all().filter(|held| Some(held.head.rule) != rule).for_each(|held| kept.insert(keys.store.get(held.slot).log()));
     }
 
     fn has_live_target(&self, keys: Reader<'_>, unset: &Held<'_>, kept: &Marks<LogSlot>) -> bool {

@@ -117,7 +117,7 @@ impl Reader<'_> {
         draft.nature.shared
             && Contribution::read(draft.value).is_some_and(|new| {
                 if new.head.absent {
-                    return new.head.retracts || self.first_counting(draft.key).any(|held| !held.head.absent);
+                    return new.head.retracts || self.first_counting(draft.key, |_| true).any(|held| !held.head.absent);
                 }
                 let listed = new.named_stamps().filter_map(|named| self.contribution_in(named.log(), draft.key));
                 let mut freed = listed.filter(|held| new.supersedes(&held.stamp)).filter_map(|held| self.counted(held));

@@ -69,10 +69,11 @@ impl Reader<'_> {
     ) -> Overwritten {
         // The same log's previous entry for the key is replaced implicitly, and need not be listed.
         let is_other = |stamp: &Stamp| stamp.log() != log;
-        let may_name = |held: &Held<'_>| log.kind() != LogKind::Values || held.head.absent || held.head.rule.replaces();
-        let mut result = Overwritten { has_all: true, is_whole: true };
+        let may_name = move |shape: Shape| log.kind() != LogKind::Values || !shape.is_part();
+        let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
+        let mut result = Overwritten { has_all: true, is_whole };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
-        if log.kind() == LogKind::Totals && self.first_counting(key).any(|held| !held.head.absent) {
+        if log.kind() == LogKind::Totals && self.first_counting(key, |_| true).any(|held| !held.head.absent) {
             name_proposals(proposals, writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
@@ -81,9 +82,9 @@ impl Reader<'_> {
         // An unset of a counter, set, maximum or minimum need not overwrite other unsets.
         let needs_name =
             |held: &Held<'_>| is_other(&held.stamp) && !(held.head.absent && log.kind() == LogKind::Totals);
-        for held in self.first_counting(key).filter(needs_name) {
-            let is_named = may_name(&held) && name(&held, writer);
-            result.has_all &= is_named || !may_name(&held);
+        for held in self.first_counting(key, may_name).filter(needs_name) {
+            let is_named = name(&held, writer);
+            result.has_all &= is_named;
             result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
             if !result.has_all && !result.is_whole {
                 break;
@@ -96,8 +97,7 @@ impl Reader<'_> {
         } else {
             // The program has not seen a lapsed value, so the write is concurrent with it.
             let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
-            let is_wanted =
-                move |shape: Shape| shape.rule.is_some_and(|rule| rule.replaces() || log.kind() != LogKind::Values);
+            let is_wanted = move |shape: Shape| shape.rule.is_some() && may_name(shape);
             for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
                 // The parts of a key may be thousands.
                 if !name(&held, writer) && !held.head.rule.replaces() {

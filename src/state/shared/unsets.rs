@@ -1,6 +1,6 @@
 //! Completes a write whose entry had no room to list all that it overwrites, by *retractions*: entries without a value.
 //!
-//! For a key with many [parts](crate::state::store::Rules::of_parts) this is a [job](crate::state::jobs). The unset marks
+//! For a key with many [parts](Shape::is_part) this is a [job](crate::state::jobs). The unset marks
 //! the entries that it has seen, and from then on they do not count here. Each step lists some of them in a retraction.
 //! Views, snapshots, surveys and folds wait for the last one.
 
@@ -15,7 +15,7 @@ use crate::state::States;
 use crate::state::encoding::ContributionWriter;
 use crate::state::keys::write::value_len_max;
 use crate::state::reader::Reader;
-use crate::state::store::{Budget, Stamp, Store};
+use crate::state::store::{Budget, Shape, Stamp, Store};
 use crate::types::{Class, MergeRule, NodeId, Refusal};
 
 /// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
@@ -39,7 +39,8 @@ impl Default for Unsets {
 }
 
 impl Unsets {
-    /// Whether the store has room for the retractions of a key and of all marked ones, unless other members fill it before the last step.
+    /// Whether the store has room for the retractions of a key and of all marked ones, unless other members fill it before
+    /// the last step.
     fn fit(&self, store: &Store, cx: &Context, key: &[u8]) -> bool {
         // Each part of one key is in a log of its own. A name takes up to two stamps.
         let parts = if store.has_marks() { store.len() } else { store.log_count() } as usize;
@@ -111,25 +112,21 @@ impl States {
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let unsets = Unsets { class, proposals };
-        let is_long = store.contributions_left(key).nth((self.jobs.step().left() / NAME) as usize + 1).is_some();
+        let is_long =
+            store.contributions_left(key, Shape::is_part).nth((self.jobs.step().left() / NAME) as usize).is_some();
         // The caller cannot learn of a later refusal.
-        if is_long
-            && store.rules_of(key).of_parts() == Some(rule)
-            && unsets.fit(store, cx, key)
-            && self.store.mark_unset(key)
-        {
-            self.unsets = unsets;
+        if is_long && unsets.fit(store, cx, key) && self.store.mark_unset(key) {
+            self.unsets = unsets.clone();
             self.jobs.wake(cx);
-            return Ok(());
         }
         let own = self.writers.last_contribution;
         let is_left = move |held: &Held<'_>| {
             Some(held.stamp.log()) != own && !is_decided_by_clock(rule, held) && (rule.replaces() || !held.head.absent)
         };
         // The loop ends, because each retraction overwrites something or is refused.
-        while self.reader().each_counting(key).any(|held| is_left(&held)) {
+        while self.reader().each_counting(key, |_| true).any(|held| is_left(&held)) {
             self.retract(cx, members, (key, write.class), &unsets.proposals, |states, writer| {
-                name_some(states.reader().each_counting(key).filter(is_left), writer) > 0
+                name_some(states.reader().each_counting(key, |_| true).filter(is_left), writer) > 0
             })?;
         }
         Ok(())

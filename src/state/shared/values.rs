@@ -76,7 +76,15 @@ pub struct SharedContribution<'a> {
     pub said: &'a [u8],
 }
 
-/// What one entry adds to a key that is [merged from parts](Rules::of_parts).
+/// The value of a shared key, as far as it can be told without a look at all its [parts](Shape::is_part).
+#[derive(Clone, Copy)]
+pub(crate) enum Outline<'a> {
+    /// The value is the merge of the parts with this rule.
+    Parts(MergeRule),
+    Value(MergeRule, SharedValue<'a>),
+}
+
+/// What one [part](Shape::is_part) adds to its key.
 #[cfg(feature = "net")]
 pub(crate) enum Part<'a, Elements> {
     Elements(Elements),
@@ -254,33 +262,73 @@ impl<'a> Reader<'a> {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
 
-    /// Like [`Self::counting`], but judges the entries one by one.
-    pub(super) fn each_counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+    /// Like [`Self::counting`], but judges the entries one by one, and only those of the wanted shapes.
+    pub(super) fn each_counting(
+        self,
+        key: &'a [u8],
+        is_wanted: impl Fn(Shape) -> bool + 'a,
+    ) -> impl Iterator<Item = Held<'a>> + 'a {
         // A memory error may have changed the key of an entry, which no retraction could then overwrite.
-        let all = self.store.contributions_left(key).filter_map(move |slot| self.held_at(slot));
+        let all = self.store.contributions_left(key, is_wanted).filter_map(move |slot| self.held_at(slot));
         all.filter(move |held| held.key == key).filter_map(move |held| self.counted(held))
     }
 
-    /// Like [`Self::counting`], for a caller that takes only the first few of what may be thousands of
-    /// [parts](Rules::of_parts).
-    pub(in crate::state) fn first_counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        let has_parts = self.store.rules_of(key).of_parts().is_some();
-        let parts = has_parts.then(|| self.each_counting(key));
+    /// Like [`Self::counting`], for a caller that takes only the first few or wants no [parts](Shape::is_part), of which
+    /// there may be thousands. A key without parts has no other shapes that a caller could leave out.
+    pub(in crate::state) fn first_counting(
+        self,
+        key: &'a [u8],
+        is_wanted: impl Fn(Shape) -> bool + 'a,
+    ) -> impl Iterator<Item = Held<'a>> + 'a {
+        let has_parts = self.store.has_parts(key);
+        let parts = has_parts.then(|| self.each_counting(key, is_wanted));
         parts.into_iter().flatten().chain((!has_parts).then(|| self.counting(key)).into_iter().flatten())
     }
 
+    /// Returns the rules of the values of a key that count.
+    pub(super) fn counting_rules(self, key: &'a [u8]) -> impl Iterator<Item = MergeRule> + 'a {
+        let held = self.store.rules_of(key);
+        let may_count = move |rule: &MergeRule| held == Rules::Only(*rule) || held == Rules::Several;
+        let counts =
+            move |rule: MergeRule| self.each_counting(key, move |shape| shape.rule == Some(rule)).next().is_some();
+        MergeRule::ALL.iter().copied().filter(may_count).filter(move |rule| counts(*rule))
+    }
+
+    /// Like [`Self::shared`], but does not merge parts.
+    pub(crate) fn outline(self, key: &'a [u8]) -> Option<Outline<'a>> {
+        let mut rules = self.store.has_parts(key).then(|| self.counting_rules(key)).into_iter().flatten();
+        let (rule, value) = match (rules.next(), rules.next()) {
+            (Some(_), Some(_)) => (MergeRule::Conflict, SharedValue::Conflict),
+            (Some(rule), None) if !rule.replaces() => return Some(Outline::Parts(rule)),
+            (_, _) => self.merge(self.first_counting(key, |shape| !shape.is_part()))?,
+        };
+        Some(Outline::Value(rule, value))
+    }
+
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
-        // One part is enough for a set.
-        if self.store.rules_of(key).of_parts() == Some(MergeRule::Set) {
-            let mut unset = None;
-            let part = self.each_counting(key).inspect(|held| unset = Some(held.head.rule)).find(is_set);
-            return part.map(|_| (MergeRule::Set, SharedValue::Set)).or(unset.map(|rule| (rule, SharedValue::Absent)));
+        if matches!(self.store.rules_of(key), Rules::Only(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) {
+            return self.merge(self.counting(key));
         }
+        match self.outline(key)? {
+            Outline::Value(rule, value) => Some((rule, value)),
+            Outline::Parts(MergeRule::Set) => Some((MergeRule::Set, SharedValue::Set)),
+            Outline::Parts(_) => self.merge(self.each_counting(key, |_| true)),
+        }
+    }
+
+    /// Returns the values of a conflict, without the parts of counters and sets.
+    #[cfg(feature = "net")]
+    pub(crate) fn conflict_values(self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
+        let is_wanted = |shape: Shape| !matches!(shape.rule, Some(MergeRule::Counter | MergeRule::Set));
+        self.first_counting(key, is_wanted).filter(|held| !held.head.absent).map(|held| held.content)
+    }
+
+    fn merge(self, counting: impl Iterator<Item = Held<'a>>) -> Option<(MergeRule, SharedValue<'a>)> {
         let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
         let (mut latest_at, mut latest) = (None, SharedValue::Absent);
         // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
         let (mut sum, mut all_equal) = (0, true);
-        for held in self.counting(key) {
+        for held in counting {
             let rule = held.head.rule;
             if latest_at < Some((held.head.clock, held.stamp)) {
                 latest_at = Some((held.head.clock, held.stamp));
@@ -362,7 +410,7 @@ impl Reader<'_> {
         let key = self.store.key(slot);
         let merges = !matches!(self.store.rules_of(key), Rules::Several | Rules::Only(MergeRule::Conflict));
         let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
-        if !merges && !is_sum && matches!(self.shared(key), Some((_, SharedValue::Conflict))) {
+        if !merges && !is_sum && matches!(self.outline(key), Some(Outline::Value(_, SharedValue::Conflict))) {
             cx.counters.state_conflicts += 1;
             let conflict = self.store.state_ref(slot, false);
             cx.emit(Event::Conflict(conflict));

@@ -33,16 +33,14 @@ impl<'a> Reader<'a> {
             SharedOp::Insert(_) | SharedOp::Remove(_) => MergeRule::Set,
         };
         let wanted = write.rule.unwrap_or(default);
-        let mut rules = core::iter::once_with(|| self.first_counting(write.key))
-            .flatten()
-            .filter(|held| !held.head.absent)
-            .map(|held| held.head.rule);
         let rule = match self.store.rules_of(write.key) {
             Rules::None => wanted,
             Rules::Only(only) if only == wanted => wanted,
-            Rules::Only(_) => rules.next().unwrap_or(wanted),
-            // If concurrent writes have declared different rules, the next writer may choose.
-            Rules::Several => rules.next().filter(|first| rules.all(|other| other == *first)).unwrap_or(wanted),
+            Rules::Only(_) | Rules::Several => {
+                // If concurrent writes have declared different rules, the next writer may choose.
+                let mut rules = self.counting_rules(write.key);
+                rules.next().filter(|_| rules.next().is_none()).unwrap_or(wanted)
+            }
         };
         let fits = match write.op {
             SharedOp::Set(_) => !matches!(rule, MergeRule::Counter | MergeRule::Set),
@@ -138,7 +136,9 @@ impl<'a> Reader<'a> {
     /// so one wrong clock blocks nobody. Following that clock would pass the error on to all later writes of the key.
     fn next_clock(self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
         let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
-        let clocks = self.contributions_to(write.key).map(|held| held.head.clock);
+        // Neither parts nor the indexed unsets and retractions have a time.
+        let clocks =
+            self.shaped(write.key, |shape| !shape.is_part() && !shape.is_indexed()).map(|held| held.head.clock);
         let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
         wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
     }

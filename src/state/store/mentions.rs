@@ -81,13 +81,11 @@ impl Store {
             .chain(self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape)))
     }
 
-    /// Returns the [parts](super::Rules::of_parts) from which the entry in `slot` may take something away, some of them
-    /// repeatedly.
+    /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly. Returns none
+    /// unless its key [has parts](Store::has_parts).
     pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
-        let is_part = |shape: Shape| shape.rule.is_some_and(|rule| !rule.replaces());
         let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
-        let of_parts =
-            entry.map(|_| self.key_value(slot)).filter(|(key, _)| self.siblings(key, is_part).next().is_some());
+        let of_parts = entry.map(|_| self.key_value(slot)).filter(|(key, _)| self.has_parts(key));
         of_parts.into_iter().flat_map(move |(key, value)| {
             let logs = Contribution::read(value).into_iter().flat_map(|contribution| {
                 let content = (contribution.head.rule == MergeRule::Set).then_some(contribution.content);
@@ -97,7 +95,7 @@ impl Store {
             // The entries of protocol versions below 4 may have what other logs have added. They are not indexed.
             let may_take = |shape: Shape| shape.rule == Some(MergeRule::Set) || shape.has_stamps();
             let takers =
-                self.contributions_with(key, move |shape| is_part(shape) && may_take(shape) && !shape.is_indexed());
+                self.contributions_with(key, move |shape| shape.is_part() && may_take(shape) && !shape.is_indexed());
             logs.flat_map(move |log| self.contributions_by(log.owner, key))
                 .chain(takers.filter(move |slot| self.stamp_of(*slot).log().kind() == LogKind::Named))
         })

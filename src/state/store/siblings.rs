@@ -37,6 +37,17 @@ impl Shape {
         Self { rule, flags, group: if contribution.head.retracts { RETRACTED } else { 0 } }
     }
 
+    /// Whether the entry is a *part*, which adds to a counter, a set, a maximum or a minimum whatever the others have. A key
+    /// may have thousands of parts, so they are read and unset in steps.
+    pub fn is_part(self) -> bool {
+        self.rule.is_some_and(|rule| !rule.replaces())
+    }
+
+    /// Whether the entry has a value that replaces others. A key has several only after concurrent writes.
+    pub fn is_plain_value(self) -> bool {
+        self.rule.is_some_and(MergeRule::replaces)
+    }
+
     pub const fn has_stamps(self) -> bool {
         self.flags & Self::STAMPS != 0
     }
@@ -63,19 +74,6 @@ pub enum Rules {
     None,
     Only(MergeRule),
     Several,
-}
-
-impl Rules {
-    /// Returns the rule if each entry is a *part*, which adds to the value whatever the others have: the key is a counter,
-    /// a set, a maximum or a minimum. Such a key may have thousands of entries, and is read and unset in steps. A
-    /// key that has only unsets is like a set without parts.
-    pub const fn of_parts(self) -> Option<MergeRule> {
-        match self {
-            Self::Only(rule) if !rule.replaces() => Some(rule),
-            Self::None => Some(MergeRule::Set),
-            Self::Only(_) | Self::Several => None,
-        }
-    }
 }
 
 /// The place of an entry in its list. A link is a slot plus one, or 0 for none.
@@ -145,6 +143,16 @@ impl Store {
             Some(first) if rules.all(|other| other == first) => Rules::Only(first),
             Some(_) => Rules::Several,
         }
+    }
+
+    /// Whether a shared key has [parts](Shape::is_part) or retractions, of which there may be many.
+    pub fn has_parts(&self, key: &[u8]) -> bool {
+        self.lists(shared_hash(key), key).any(|(_, shape)| shape.is_part() || shape.group == RETRACTED)
+    }
+
+    /// Returns the shape of an entry of a shared key.
+    pub fn shape_of(&self, slot: EntrySlot) -> Option<Shape> {
+        self.records.siblings[slot.index()].shape
     }
 
     /// Like [`Store::contributions_with`], but includes the entries of hidden logs.

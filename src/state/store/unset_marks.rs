@@ -16,15 +16,13 @@ use crate::wire::shared_hash;
 const LISTS_MAX: usize = 64;
 
 impl Store {
-    /// Marks all values of a shared key. Returns `false` and marks none if the key has too many lists.
+    /// Marks all [parts](Shape::is_part) of a shared key. Returns `false` and marks none if the key has too many lists.
     pub fn mark_unset(&mut self, key: &[u8]) -> bool {
         let may_mark = self.lists(shared_hash(key), key).count() < LISTS_MAX;
         if may_mark {
             let mut marks = core::mem::take(&mut self.unset);
             let lists = self.lists(shared_hash(key), key);
-            lists
-                .filter(|(_, it)| it.rule.is_some() && it.group != RETRACTED)
-                .for_each(|(first, _)| marks.insert(first));
+            lists.filter(|(_, it)| it.is_part() && it.group != RETRACTED).for_each(|(first, _)| marks.insert(first));
             self.unset = marks;
             self.restart_read();
         }
@@ -47,14 +45,14 @@ impl Store {
     /// Notes that an entry has taken effect, or is about to go or to be hidden. If it is an unset or a retraction, its targets are
     /// retracted meanwhile.
     pub fn note_targets(&mut self, slot: EntrySlot, has_effect: bool) {
-        let has_stamps = self.records.siblings[slot.index()].shape.is_some_and(Shape::has_stamps);
+        let has_stamps = self.shape_of(slot).is_some_and(Shape::has_stamps);
         if !has_stamps || self.stamp_of(slot).log().kind() != LogKind::Totals {
             return;
         }
         let mut nth = 0;
         while let Some(named) = Contribution::read(self.value(slot)).and_then(|namer| namer.stamp_at(nth)) {
             let must_move = |other: &EntrySlot| {
-                let is_retracted = self.records.siblings[other.index()].shape.is_some_and(|it| it.group == RETRACTED);
+                let is_retracted = self.shape_of(*other).is_some_and(|it| it.group == RETRACTED);
                 *other != slot && named.covers(&self.stamp_of(*other)) && is_retracted != has_effect
             };
             let target = self.contributions_by(named.owner, self.key(slot)).find(must_move);
@@ -68,7 +66,7 @@ impl Store {
     /// Takes all values out of the lists of retracted entries, because a memory error may have destroyed a retraction.
     pub(super) fn forget_retractions(&mut self) {
         for slot in (0..self.records.siblings.len() as u32).map(EntrySlot::new) {
-            if self.records.siblings[slot.index()].shape.is_some_and(|it| it.group == RETRACTED && it.rule.is_some()) {
+            if self.shape_of(slot).is_some_and(|it| it.group == RETRACTED && it.rule.is_some()) {
                 self.regroup(slot, 0);
             }
         }
@@ -103,9 +101,15 @@ impl Store {
         sibling.shape.is_some() && self.lists(sibling.key_hash(), self.key(slot)).any(is_its_list)
     }
 
-    /// Like [`Store::contributions`], but leaves out marked and retracted entries, and spends no time on them.
-    pub fn contributions_left<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
-        let is_left = |(first, shape): &(EntrySlot, Shape)| shape.group != RETRACTED && !self.unset.contains(*first);
+    /// Like [`Store::contributions_with`], but leaves out marked and retracted entries, and spends no time on them.
+    pub fn contributions_left<'a>(
+        &'a self,
+        key: &'a [u8],
+        is_wanted: impl Fn(Shape) -> bool + 'a,
+    ) -> impl Iterator<Item = EntrySlot> + 'a {
+        let is_left = move |(first, shape): &(EntrySlot, Shape)| {
+            is_wanted(*shape) && shape.group != RETRACTED && !self.unset.contains(*first)
+        };
         self.entries_of(self.lists(shared_hash(key), key).filter(is_left)).filter(|slot| !self.is_in_hidden_log(*slot))
     }
 
