@@ -55,9 +55,9 @@ mod counts {
     /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
     pub const DIGESTS: u64 = 396_085;
     /// A read of a counter to which 500 members have added.
-    pub const READ_COUNTER: u64 = 198_707;
+    pub const READ_COUNTER: u64 = 197_287;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 360_762;
+    pub const READ_SET: u64 = 318_039;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
     pub const LONGEST_IN_FOLDS: u64 = 244_404;
     pub const LONGEST_IN_ATTRIBUTES: u64 = 177_324;

@@ -55,7 +55,9 @@ impl<'a> Reader<'a> {
         let removed = if has_removals { self.removed_in(&holder) } else { Bits::NONE };
         elements_of(holder.stamp.owner, holder.content).enumerate().filter_map(move |(nth, (dot, element))| {
             let is_removed = removed.get(nth)
-                || holder.unset_upto.is_some_and(|unset| unset.stamp.covers(&dot.log().at(dot.tag.into())));
+                || holder
+                    .unset_upto
+                    .is_some_and(|unset| dot.log() == holder.stamp.log() && u64::from(dot.tag) <= unset.version);
             // A member of a protocol version below 4 may have taken the element over, as a copy or among its own
             // elements.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());

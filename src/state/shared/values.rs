@@ -10,7 +10,7 @@ use arrayvec::ArrayVec;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
-use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
+use crate::state::encoding::{Contribution, LOGICAL_BITS, elements_of, greater};
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
@@ -101,8 +101,18 @@ pub(in crate::state) struct Held<'a> {
     pub key: &'a [u8],
     /// The last addition in this entry that a concurrent unset has removed, if any. Later additions still count.
     /// Only [`Reader::counting`] and [`Reader::counted`] set this field.
-    pub unset_upto: Option<Target>,
+    pub unset_upto: Option<UnsetUpto>,
     contribution: Contribution<'a>,
+}
+
+const _: () = assert!(size_of::<Held<'_>>() <= 128, "each copy of a larger value calls `memcpy`");
+
+/// A [target](super) in the log of the entry that it refers to.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct UnsetUpto {
+    pub version: u64,
+    /// For a counter: its running total at that version.
+    pub total: Option<i64>,
 }
 
 impl<'a> Deref for Held<'a> {
@@ -127,13 +137,14 @@ impl<'a> Reader<'a> {
     /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
     /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for
     /// those that are hidden or in a checkpoint that is not installed.
+    #[inline(always)]
     pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
         self.decoded(slot)
             .filter(|held| !self.installed.is_pending(held.stamp.log()) && !self.store.is_entry_hidden(slot))
     }
 
     /// Like [`Self::held_at`], but also for hidden entries and all checkpoints.
-    #[inline]
+    #[inline(always)]
     pub(in crate::state) fn decoded(self, slot: EntrySlot) -> Option<Held<'a>> {
         let entry = self.store.get(slot);
         if !entry.is_shared() || entry.is_tombstone() || self.store.is_held_back(slot) {
@@ -203,11 +214,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the last addition in a writer's entry that a concurrent unset has removed.
-    fn unset_upto(self, held: &Held<'a>) -> Option<Target> {
+    fn unset_upto(self, held: &Held<'a>) -> Option<UnsetUpto> {
         let unsets = self.namers_of(held).filter(|other| other.stamp.log().kind() == LogKind::Totals);
         let targets = unsets.flat_map(|unset| unset.targets()).filter(|target| held.stamp.covers(&target.stamp));
         let last = targets.max_by_key(|target| target.stamp)?;
-        (held.stamp.log().kind().is_of_writer() && has_part_upto(held, &last.stamp)).then_some(last)
+        (held.stamp.log().kind().is_of_writer() && has_part_upto(held, &last.stamp))
+            .then_some(UnsetUpto { version: last.stamp.version, total: last.total })
     }
 
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
@@ -327,8 +339,8 @@ impl<'a> Reader<'a> {
         let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
         let (mut latest_at, mut latest) = (None, SharedValue::Absent);
         // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
-        let (mut sum, mut all_equal) = (0, true);
-        for held in counting {
+        let (mut sum, mut all_equal, mut has_several_rules) = (0, true, false);
+        counting.for_each(|held| {
             let rule = held.head.rule;
             if latest_at < Some((held.head.clock, held.stamp)) {
                 latest_at = Some((held.head.clock, held.stamp));
@@ -336,11 +348,12 @@ impl<'a> Reader<'a> {
             }
             if held.head.absent {
                 unset = Some(rule);
-                continue;
+                return;
             }
             let (first_rule, value) = merged.get_or_insert((rule, held.content));
             if *first_rule != rule {
-                return Some((MergeRule::Conflict, SharedValue::Conflict));
+                has_several_rules = true;
+                return;
             }
             match rule {
                 MergeRule::Conflict => all_equal &= *value == held.content,
@@ -348,6 +361,9 @@ impl<'a> Reader<'a> {
                 MergeRule::Counter => sum += self.counted_amount(&held),
                 MergeRule::Latest | MergeRule::Set => {}
             }
+        });
+        if has_several_rules {
+            return Some((MergeRule::Conflict, SharedValue::Conflict));
         }
         let Some((rule, value)) = merged else { return unset.map(|rule| (rule, SharedValue::Absent)) };
         let value = match rule {

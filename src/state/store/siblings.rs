@@ -44,6 +44,7 @@ impl Shape {
     }
 
     /// Whether the entry has a value that replaces others. A key has several only after concurrent writes.
+    #[cfg(feature = "net")]
     pub fn is_plain_value(self) -> bool {
         self.rule.is_some_and(MergeRule::replaces)
     }
