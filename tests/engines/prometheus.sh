@@ -156,6 +156,8 @@ zones() {
     claim "only the smaller zone is in the minority" has "count($(firing BruitMinority)) == 3"
     repair {41..47}
     claim "all alerts end when the network works again" ends 3 '.*'
+    # The hosts go silent together. If one agent were known to be dead first, two would be left, which fail as single members.
+    separate '41 42 43 44' '45 46 47'
     for n in 45 46 47; do stop "$n" KILL; done
     claim "BruitZoneUnreachable fires for a zone that is lost" fires 5 BruitZoneUnreachable
     does 41 remove --zone us
