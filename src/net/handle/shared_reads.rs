@@ -47,7 +47,7 @@ pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, Co
         let (whole_or_size, rows) = handle.state.copy(move |turn, rows| {
             let (node, key) = (&*turn.node, key.as_bytes());
             let per_step = if node.has_set(key) { SET_PARTS_PER_STEP } else { ENTRIES_PER_STEP };
-            if let Some(size) = size_if_large(node, key, per_step).filter(|_| node.has_parts(key)) {
+            if let Some(size) = size_if_large(node, key, per_step).filter(|_| node.has_mainly_parts(key)) {
                 return Err(size);
             }
             for (slot, held) in node.contributions_with_slots(key) {
@@ -66,7 +66,7 @@ pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, Co
             Err(size) => {
                 // The node follows the changes of a key only while it has parts.
                 let finish = |turn: &Turn<'_>, key: &[u8], rows: &mut _| {
-                    turn.node.has_parts(key).then(|| copy_value(turn, key, rows))
+                    turn.node.has_mainly_parts(key).then(|| copy_value(turn, key, rows))
                 };
                 let found;
                 (items, found) = large_reads::read(handle, key, size, (copy_entry, finish))?;

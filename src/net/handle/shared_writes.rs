@@ -106,7 +106,7 @@ impl KeyWrite {
             return Outcome::default();
         };
         // The parts may be thousands. Only an import may have written nothing.
-        if node.has_parts(&self.key) && !matches!(self.op, KeyOp::BringTo(_)) {
+        if node.has_mainly_parts(&self.key) && !matches!(self.op, KeyOp::BringTo(_)) {
             let stamp = node.last_shown_write();
             let is_element = matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_));
             return (Some(if is_element { MergeRule::Set } else { rule }), (stamp.life, stamp.version));

@@ -106,9 +106,10 @@ impl Node {
         self.states.store.contributions(key)
     }
 
-    /// Whether a shared key has [parts](Shape::is_part) or retractions. Its entries can then be read one by one.
-    pub(crate) fn has_parts(&self, key: &[u8]) -> bool {
-        self.states.store.has_parts(key)
+    /// Whether a shared key has [parts](Shape::is_part) or retractions, and few other values. Its entries can then be read
+    /// one by one.
+    pub(crate) fn has_mainly_parts(&self, key: &[u8]) -> bool {
+        self.states.store.has_mainly_parts(key)
     }
 
     /// Whether any entry of a shared key is one of a set.

@@ -124,9 +124,9 @@ impl States {
             Some(held.stamp.log()) != own && !is_decided_by_clock(rule, held) && (rule.replaces() || !held.head.absent)
         };
         // The loop ends, because each retraction overwrites something or is refused.
-        while self.reader().each_counting(key, |_| true).any(|held| is_left(&held)) {
+        while self.reader().first_counting(key, |_| true).any(|held| is_left(&held)) {
             self.retract(cx, members, (key, write.class), &unsets.proposals, |states, writer| {
-                name_some(states.reader().each_counting(key, |_| true).filter(is_left), writer) > 0
+                name_some(states.reader().first_counting(key, |_| true).filter(is_left), writer) > 0
             })?;
         }
         Ok(())

@@ -286,15 +286,17 @@ impl<'a> Reader<'a> {
     }
 
     /// Like [`Self::counting`], for a caller that takes only the first few or wants no [parts](Shape::is_part), of which
-    /// there may be thousands. A key without parts has no other shapes that a caller could leave out.
+    /// there may be thousands.
     pub(in crate::state) fn first_counting(
         self,
         key: &'a [u8],
-        is_wanted: impl Fn(Shape) -> bool + 'a,
+        is_wanted: impl Fn(Shape) -> bool + Copy + 'a,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
-        let has_parts = self.store.has_parts(key);
-        let parts = has_parts.then(|| self.each_counting(key, is_wanted));
-        parts.into_iter().flatten().chain((!has_parts).then(|| self.counting(key)).into_iter().flatten())
+        let each = self.store.has_mainly_parts(key).then(|| self.each_counting(key, is_wanted));
+        let together = each.is_none().then(|| self.counting(key)).into_iter().flatten();
+        each.into_iter()
+            .flatten()
+            .chain(together.filter(move |held| self.store.shape_of(held.slot).is_some_and(is_wanted)))
     }
 
     /// Returns the rules of the values of a key that count.
@@ -308,7 +310,8 @@ impl<'a> Reader<'a> {
 
     /// Like [`Self::shared`], but does not merge parts.
     pub(crate) fn outline(self, key: &'a [u8]) -> Option<Outline<'a>> {
-        let mut rules = self.store.has_parts(key).then(|| self.counting_rules(key)).into_iter().flatten();
+        let has_parts = self.store.contributions_left(key, Shape::is_part).next().is_some();
+        let mut rules = has_parts.then(|| self.counting_rules(key)).into_iter().flatten();
         let (rule, value) = match (rules.next(), rules.next()) {
             (Some(_), Some(_)) => (MergeRule::Conflict, SharedValue::Conflict),
             (Some(rule), None) if !rule.replaces() => return Some(Outline::Parts(rule)),

@@ -44,7 +44,6 @@ impl Shape {
     }
 
     /// Whether the entry has a value that replaces others. A key has several only after concurrent writes.
-    #[cfg(feature = "net")]
     pub fn is_plain_value(self) -> bool {
         self.rule.is_some_and(MergeRule::replaces)
     }
@@ -149,6 +148,13 @@ impl Store {
     /// Whether a shared key has [parts](Shape::is_part) or retractions, of which there may be many.
     pub fn has_parts(&self, key: &[u8]) -> bool {
         self.lists(shared_hash(key), key).any(|(_, shape)| shape.is_part() || shape.group == RETRACTED)
+    }
+
+    /// Whether a shared key [has parts](Store::has_parts), and few other values. Its entries are then best judged one by one.
+    /// Concurrent values may all list each other, and are judged together.
+    pub fn has_mainly_parts(&self, key: &[u8]) -> bool {
+        const FEW: usize = 8;
+        self.has_parts(key) && self.contributions_left(key, Shape::is_plain_value).nth(FEW).is_none()
     }
 
     /// Returns the shape of an entry of a shared key.
