@@ -56,7 +56,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     a.unset("config/color")?;
     assert_eq!(config.next_within(TIMEOUT).ok_or("no change")?.value, None);
 
-    // Who owns a key.
+    // The owner of a key.
     let view = a.view();
     assert_eq!(view.owners("user:42", 2).len(), 2);
     let ready = view.select().with_tag("role", "web").with_attribute("ready", "true");

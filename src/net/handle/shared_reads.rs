@@ -31,7 +31,7 @@ enum Item {
     Value,
 }
 
-/// The rule of a key, and its value without the bytes. That is `None` if it is merged from parts.
+/// The rule of a key, and its value without the bytes. The value is `None` if the caller has to merge it from the parts.
 type Found = Option<(MergeRule, Option<Merged>)>;
 
 /// Returns the size of a read, if one step is not enough for the key.

@@ -10,7 +10,7 @@ use crate::state::encoding::greater;
 use crate::state::shared::values::clamped;
 use crate::types::MergeRule;
 
-/// What one contribution adds to its key.
+/// The share of one contribution in the value of its key.
 pub(super) struct Part {
     pub rule: MergeRule,
     /// The amount, for a counter.

@@ -190,7 +190,7 @@ impl States {
                         self.drop_targets(cx, &[slot], None);
                         self.store.set_doomed(slot, is_named);
                     }
-                    // If this is an unset, it may be about to be hidden, and its targets to count again.
+                    // The switch may hide this entry. If it is an unset, its targets then count again.
                     self.store.note_targets(slot, false);
                 }
                 Stop::Entry(_) | Stop::EndOfLog(_) => {}

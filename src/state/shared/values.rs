@@ -84,7 +84,7 @@ pub(crate) enum Outline<'a> {
     Value(MergeRule, SharedValue<'a>),
 }
 
-/// What one [part](Shape::is_part) adds to its key.
+/// The share of one [part](Shape::is_part) in the value of its key.
 #[cfg(feature = "net")]
 pub(crate) enum Part<'a, Elements> {
     Elements(Elements),
