@@ -59,10 +59,11 @@ mod counts {
     /// A read of a set to which 500 members have added one element each.
     pub const READ_SET: u64 = 318_039;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
-    pub const LONGEST_IN_FOLDS: u64 = 244_404;
+    pub const LONGEST_IN_FOLDS: u64 = 252_205;
     pub const LONGEST_IN_ATTRIBUTES: u64 = 177_324;
     pub const LONGEST_IN_REMOVALS: u64 = 295_295;
     pub const LONGEST_IN_SETS: u64 = 45_390;
+    pub const LONGEST_IN_VALUES: u64 = 67_863;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
@@ -404,6 +405,7 @@ fn busiest(name: &str) -> (History, OneCall) {
 #[bench::attributes(args = ("attributes"), setup = busiest, config = near_call(counts::LONGEST_IN_ATTRIBUTES))]
 #[bench::removals(args = ("removals"), setup = busiest, config = near_call(counts::LONGEST_IN_REMOVALS))]
 #[bench::sets(args = ("sets"), setup = busiest, config = near_call(counts::LONGEST_IN_SETS))]
+#[bench::values(args = ("values"), setup = busiest, config = near_call(counts::LONGEST_IN_VALUES))]
 fn longest_call((history, mut meter): (History, OneCall)) {
     assert_eq!(history(&mut meter, KEYS).calls.iter().map(|call| call.cost).sum::<u64>(), 1, "one call is counted");
 }

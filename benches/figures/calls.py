@@ -6,6 +6,7 @@ from .cells import duration, markdown
 from .programs import Setup, say
 
 MEMBERS = [100, 1_000]
+CROWD = [10, 100]
 KEYS = [4_096, 40_960, 100_000]
 # Each row has its title and its history.
 ROWS: list[tuple[str, str]] = [
@@ -14,6 +15,8 @@ ROWS: list[tuple[str, str]] = [
     ("an owner of many attributes writes under loss, changes a tag and restarts; a reset", "attributes"),
     ("keys expire together, tombstones give way, a member returns", "removals"),
     ("a set grows to half as many elements, shrinks, and is unset", "sets"),
+    ("one key has a sixteenth as many concurrent values; they are overwritten, or expire", "values"),
+    ("all members set one key at once, again and again, or unset a counter (10; 100 members)", "crowd"),
 ]
 
 
@@ -25,7 +28,9 @@ def phases(setup: Setup, history: str, sizes: list[int]) -> list[dict[str, str]]
 
 def longest(setup: Setup) -> str:
     """Measures the longest call of each history."""
-    sizes = {"members": [8, 16] if setup.smoke else MEMBERS, "keys": [512, 768, 1_024] if setup.smoke else KEYS}
+    sizes = {"members": MEMBERS, "crowd": CROWD, "keys": KEYS}
+    if setup.smoke:
+        sizes = {"members": [8, 16], "crowd": [8, 16], "keys": [512, 768, 1_024]}
     measured = [phase for history, its_sizes in sizes.items() for phase in phases(setup, history, its_sizes)]
     rows = []
     for title, history in ROWS:

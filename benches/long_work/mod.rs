@@ -4,19 +4,26 @@
 //! Each history is deterministic, and checks that its work was done.
 #![allow(dead_code, unused_imports, reason = "every program that includes this uses another part of it")]
 
+mod concurrent;
 mod network;
 
 use std::time::Duration;
 
 use bruit::{Config, Limits, Node, SharedOp, SharedValue, Span};
+pub use concurrent::crowd;
 pub use network::{Call, Meter, Network};
 
 /// Plays a history of a size, and returns its network.
 pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;
 
 /// The histories about keys, by name. Their size is `limits.state_keys`.
-pub const HISTORIES: [(&str, History); 4] =
-    [("folds", folds), ("attributes", attributes), ("removals", removals), ("sets", sets)];
+pub const HISTORIES: [(&str, History); 5] = [
+    ("folds", folds),
+    ("attributes", attributes),
+    ("removals", removals),
+    ("sets", sets),
+    ("values", concurrent::values),
+];
 
 /// Counts the entries that a call touches.
 pub struct Entries;

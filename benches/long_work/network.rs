@@ -3,7 +3,10 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-use bruit::{BootId, Class, Config, Identity, Instant, Limits, Node, Params, Rng, SharedOp, SharedWrite, Span, Write};
+use bruit::{
+    BootId, Class, Config, Identity, Instant, Limits, MergeRule, Node, Params, Refusal, Rng, SharedOp, SharedWrite,
+    Span, Write,
+};
 
 /// The number of nodes whose calls are measured.
 const MEASURED: usize = 4;
@@ -163,9 +166,20 @@ impl<'a> Network<'a> {
 
     /// Writes a shared key.
     pub fn share(&mut self, number: usize, key: &str, op: SharedOp<'_>) {
-        let write = SharedWrite { key: key.as_bytes(), op, rule: None, class: Class::Normal, wall_ms: self.wall_ms() };
-        self.refused +=
-            u64::from(self.command(number, "write_shared", |node, now| node.write_shared(now, write)).is_err());
+        self.share_by(number, key, op, None, Node::write_shared);
+    }
+
+    /// Writes a shared key by a method of the node.
+    pub fn share_by<'w, T>(
+        &mut self,
+        number: usize,
+        key: &'w str,
+        op: SharedOp<'w>,
+        rule: Option<MergeRule>,
+        method: impl FnOnce(&mut Node, Instant, SharedWrite<'w>) -> Result<T, Refusal>,
+    ) {
+        let write = SharedWrite { key: key.as_bytes(), op, rule, class: Class::Normal, wall_ms: self.wall_ms() };
+        self.refused += u64::from(self.command(number, "write_shared", |node, now| method(node, now, write)).is_err());
     }
 
     /// Writes or removes an ephemeral attribute.

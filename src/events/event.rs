@@ -134,7 +134,7 @@ pub enum Event {
     Changed(StateRef),
     /// A shared key with the rule [`MergeRule::Conflict`](crate::MergeRule::Conflict) has been written concurrently.
     /// The key has several values until a member overwrites them. This event is emitted whether the key is watched or
-    /// not.
+    /// not. If the key is in conflict already, a write that repeats one of its values may have no event.
     Conflict(StateRef),
     /// The replicated state of this node and its peers still differs after several anti-entropy sessions that repaired
     /// nothing. The node keeps comparing with backoff, and repeats this event after every fifth comparison.

@@ -4,7 +4,7 @@
 #[path = "../../benches/long_work/mod.rs"]
 mod histories;
 
-use bruit::{Config, Limits, SharedOp};
+use bruit::{Config, Limits, MergeRule, Node, SharedOp, Span};
 use histories::{Entries, HISTORIES, Network};
 
 const SMALL: u32 = 1_024;
@@ -20,8 +20,8 @@ fn phases(name: &str, keys: u32) -> Vec<(&'static str, u64, u64)> {
     phases.map(|(phase, costs)| (phase, costs.iter().copied().max().unwrap_or(0), costs.iter().sum())).collect()
 }
 
-fn is_bounded(name: &str) {
-    let (small, large) = (phases(name, SMALL), phases(name, 10 * SMALL));
+fn is_bounded(name: &str, keys: u32) {
+    let (small, large) = (phases(name, keys), phases(name, 10 * keys));
     let longest = small.iter().map(|(_, longest, _)| *longest).max().unwrap_or(0);
     assert!(longest > 100, "the calls are counted");
     // A small store may never fill a datagram, or a step of a job.
@@ -37,22 +37,57 @@ fn is_bounded(name: &str) {
 
 #[test]
 fn folds_take_steps() {
-    is_bounded("folds");
+    is_bounded("folds", SMALL);
 }
 
 #[test]
 fn the_attributes_of_an_owner_take_steps() {
-    is_bounded("attributes");
+    is_bounded("attributes", SMALL);
 }
 
 #[test]
 fn removals_take_steps() {
-    is_bounded("removals");
+    is_bounded("removals", SMALL);
 }
 
 #[test]
 fn an_element_costs_the_same_in_a_large_set() {
-    is_bounded("sets");
+    is_bounded("sets", SMALL);
+}
+
+#[test]
+fn concurrent_values_take_steps() {
+    // A smaller store has too few values to fill the datagrams of a gossip round.
+    is_bounded("values", 10 * SMALL);
+}
+
+#[test]
+fn a_crowd_of_writers_makes_no_long_call() {
+    // From 55 members on, the stamps that a value lists fill its entry.
+    let calls = histories::crowd(&mut Entries, 80).calls;
+    let longest = calls.into_iter().max_by_key(|call| call.cost).expect("there are calls");
+    assert!(longest.cost <= 4 * STEP, "{longest:?}");
+}
+
+#[test]
+fn an_expiry_removes_all_that_it_has_replaced() {
+    const WRITERS: usize = 300;
+    let (mut meter, limits) = (Entries, Limits { state_value: 64, ..Limits::default() });
+    let mut network = Network::new(&mut meter, 2, &Config::default(), &limits);
+    // This value leaves no room to name the others, so only its time replaces them.
+    let (op, rule) = (SharedOp::Set(&[7; 52]), Some(MergeRule::Latest));
+    for _ in 0..WRITERS {
+        network.start(1);
+        network.run(500);
+        network.share_by(1, "seen", op, rule, Node::write_shared);
+        network.run(500);
+    }
+    assert_eq!(network.node(0).shared_contributions(b"seen").filter(|it| !it.dominated).count(), WRITERS);
+    network.calls.clear();
+    network.share_by(0, "seen", op, rule, |node, now, write| node.write_shared_with_ttl(now, &write, Span::secs(5)));
+    network.run(6_000);
+    assert!(network.refused == 0 && (0..2).all(|number| network.node(number).shared(b"seen").is_none()));
+    assert!(network.calls.iter().all(|call| call.cost <= 4 * STEP));
 }
 
 #[test]

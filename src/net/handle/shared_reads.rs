@@ -43,40 +43,29 @@ fn size_if_large(node: &Node, key: &[u8], entries_per_step: usize) -> Option<Siz
 /// Returns the merged value of a shared key, and its contributions.
 pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
     let Some(key) = Key::new(key) else { return handle.state.call(|_| None) };
-    loop {
-        let (whole_or_size, rows) = handle.state.copy(move |turn, rows| {
-            let (node, key) = (&*turn.node, key.as_bytes());
-            let per_step = if node.has_set(key) { SET_PARTS_PER_STEP } else { ENTRIES_PER_STEP };
-            if let Some(size) = size_if_large(node, key, per_step).filter(|_| node.has_mainly_parts(key)) {
-                return Err(size);
-            }
-            for (slot, held) in node.contributions_with_slots(key) {
-                rows.push(Row::Slot(slot), [&[]]);
-                push_contribution(&held, rows);
-                push_part(node, slot, rows);
-            }
-            Ok(copy_value(turn, key, rows))
-        })?;
-        let mut items = Items::new();
-        let found = match whole_or_size {
-            Ok(found) => {
-                large_reads::collect(rows, &mut items);
-                Some(found)
-            }
-            Err(size) => {
-                // The node follows the changes of a key only while it has parts.
-                let finish = |turn: &Turn<'_>, key: &[u8], rows: &mut _| {
-                    turn.node.has_mainly_parts(key).then(|| copy_value(turn, key, rows))
-                };
-                let found;
-                (items, found) = large_reads::read(handle, key, size, (copy_entry, finish))?;
-                found
-            }
-        };
-        if let Some(found) = found {
-            return Ok(found.map(|(rule, value)| assemble(rule, value, items)));
+    let (whole_or_size, rows) = handle.state.copy(move |turn, rows| {
+        let (node, key) = (&*turn.node, key.as_bytes());
+        let per_step = if node.has_set(key) { SET_PARTS_PER_STEP } else { ENTRIES_PER_STEP };
+        if let Some(size) = size_if_large(node, key, per_step).filter(|_| !node.has_many_unindexed(key)) {
+            return Err(size);
         }
+        for (slot, held) in node.contributions_with_slots(key) {
+            rows.push(Row::Slot(slot), [&[]]);
+            push_contribution(&held, rows);
+            push_part(node, slot, rows);
+        }
+        Ok(copy_value(turn, key, rows))
+    })?;
+    let mut items = Items::new();
+    let found;
+    match whole_or_size {
+        Ok(whole) => {
+            large_reads::collect(rows, &mut items);
+            found = whole;
+        }
+        Err(size) => (items, found) = large_reads::read(handle, key, size, (copy_entry, copy_value))?,
     }
+    Ok(found.map(|(rule, value)| assemble(rule, value, items)))
 }
 
 /// Returns the writes to a shared key, in no particular order.

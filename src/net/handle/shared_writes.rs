@@ -105,8 +105,8 @@ impl KeyWrite {
         let Some(Outline::Parts(rule) | Outline::Value(rule, _)) = node.outline(&self.key) else {
             return Outcome::default();
         };
-        // The parts may be thousands. Only an import may have written nothing.
-        if node.has_mainly_parts(&self.key) && !matches!(self.op, KeyOp::BringTo(_)) {
+        // Only an import may have written nothing.
+        if node.may_be_large(&self.key) && !matches!(self.op, KeyOp::BringTo(_)) {
             let stamp = node.last_shown_write();
             let is_element = matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_));
             return (Some(if is_element { MergeRule::Set } else { rule }), (stamp.life, stamp.version));

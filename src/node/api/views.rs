@@ -7,7 +7,7 @@ use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::{MemberView, ZoneView};
 use crate::node::Node;
 use crate::state::shared::values::{Outline, Part};
-use crate::state::store::{KeyChanges, KeyWalk, Shape};
+use crate::state::store::{FEW, KeyChanges, KeyWalk, Shape};
 use crate::state::{
     AttributeChange, Coverage, Inability, SharedContribution, SlotContent, StateView, TappedKeys, WriteAll,
 };
@@ -70,12 +70,12 @@ impl Node {
         self.states.store.changed = Some(marks);
     }
 
-    /// If a slot has a value of a shared key that replaces others, returns the slots of the other such values of its key.
+    /// Unless a slot has a part, returns the slots of the other entries of its shared key that [compete](Shape::competes).
     /// A view copies them together, since the value of the key depends on all.
     pub(crate) fn plain_values_with(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
         let store = &self.states.store;
-        let is_plain = store.shape_of(slot).is_some_and(Shape::is_plain_value);
-        let all = is_plain.then(|| store.contributions_with(store.key(slot), Shape::is_plain_value));
+        let is_plain = store.shape_of(slot).is_some_and(|shape| !shape.is_part());
+        let all = is_plain.then(|| store.contributions_with(store.key(slot), Shape::competes));
         all.into_iter().flatten().filter(move |other| *other != slot)
     }
 
@@ -106,10 +106,14 @@ impl Node {
         self.states.store.contributions(key)
     }
 
-    /// Whether a shared key has [parts](Shape::is_part) or retractions, and few other values. Its entries can then be read
-    /// one by one.
-    pub(crate) fn has_mainly_parts(&self, key: &[u8]) -> bool {
-        self.states.store.has_mainly_parts(key)
+    /// Whether a shared key has [parts](Shape::is_part), or many other entries.
+    pub(crate) fn may_be_large(&self, key: &[u8]) -> bool {
+        self.states.store.has_parts(key) || self.contribution_slots(key).nth(FEW).is_some()
+    }
+
+    /// Whether the entries of a shared key take less time together than one by one.
+    pub(crate) fn has_many_unindexed(&self, key: &[u8]) -> bool {
+        self.states.store.has_many_unindexed(key)
     }
 
     /// Whether any entry of a shared key is one of a set.

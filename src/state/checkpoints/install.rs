@@ -170,7 +170,8 @@ impl States {
                         // Two rivals may differ in any key, and their source logs are gone. So report the keys of both.
                         lost_after: if is_rival { Some(0) } else { install.me.lost_after(store, &install.new, id) },
                     };
-                    if let Some(after) = if plan.folded_upto > 0 { Some(0) } else { plan.lost_after } {
+                    let visits_all = plan.folded_upto > 0 || is_replaced && id.kind() == LogKind::Values;
+                    if let Some(after) = if visits_all { Some(0) } else { plan.lost_after } {
                         tour.enter(store, log, after);
                     }
                     if is_replaced {
@@ -190,8 +191,8 @@ impl States {
                         self.drop_targets(cx, &[slot], None);
                         self.store.set_doomed(slot, is_named);
                     }
-                    // The switch may hide this entry. If it is an unset, its targets then count again.
-                    self.store.note_targets(slot, false);
+                    // The switch may hide this entry. Its targets then count again.
+                    self.store.release_targets(slot);
                 }
                 Stop::Entry(_) | Stop::EndOfLog(_) => {}
                 Stop::End => return Some(()),

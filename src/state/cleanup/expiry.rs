@@ -127,8 +127,9 @@ impl States {
                 EntryStage::Settling | EntryStage::Settled
                     if self.reader().ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
                 {
-                    if entry.is_shared() && !entry.is_tombstone() {
-                        self.remove_replaced_by_expired(cx, members, slot);
+                    let is_contribution = entry.is_shared() && !entry.is_tombstone();
+                    if is_contribution && !self.remove_replaced_by_expired(cx, members, slot, budget) {
+                        return self.deadlines.set(now, slot, now);
                     }
                     if !self.store.still_holds(slot, &entry) {
                         continue;

@@ -12,10 +12,11 @@
 //! | making a [checkpoint](super::checkpoints) | its log appears | it is written as a hidden draft |
 //! | installing one | it counts, and the logs that it replaces are hidden | these are marked before, and removed afterwards |
 //! | the need for a fold, and its digests | the vote | the sums, which are void if their input changes |
-//! | [unsetting](super::shared::unsets) a key with many parts | its entries are marked, and no longer count | retractions list them |
+//! | [unsetting](super::shared::unsets) or overwriting a key with many writers | its entries are marked, and no longer count | retractions list them |
+//! | the expiry of a value | it goes | the values that it has replaced are removed before |
 //! | forgetting tombstones | a few make room for the write | the others follow |
 //!
-//! The deadlines of entries, the reset of the state and the check of the sums change nothing that belongs together.
+//! Other deadlines of entries, the reset of the state and the check of the sums change nothing that belongs together.
 
 mod chores;
 

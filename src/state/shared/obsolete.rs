@@ -4,6 +4,8 @@
 //! writer removes a contribution from an open log by a tombstone. From other logs, each member drops it locally, when
 //! the superseding contribution reaches a fixed age.
 
+use arrayvec::ArrayVec;
+
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
@@ -12,7 +14,7 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
-use crate::state::store::{EntryStage, LogKind, Stamp};
+use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp};
 use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Nature, State};
 
@@ -23,8 +25,6 @@ const CATCH_UP_SETTLE_TIMES: u32 = 8;
 const TOMBSTONE_SETTLE_TIMES: u32 = 4;
 /// The number of settle times within which the smaller side of a partition is stranded, and later catches up.
 const CUT_NOTICED_SETTLE_TIMES: u32 = 16;
-/// When an entry of a shared key expires, at most this many entries that it had overwritten are removed with it.
-const REMOVED_WITH_EXPIRED_MAX: usize = 256;
 
 /// Whether an entry unsets a counter, set, maximum or minimum. Only a compaction removes such entries.
 fn stays_until_folded(held: &Held<'_>) -> bool {
@@ -49,8 +49,7 @@ impl<'a> Reader<'a> {
         all().find(|held| held.has_stamps() && !self.awaits_fold(held))?;
         let stays = |by: &Held<'_>| !namers.contains(&by.slot) && !self.store.is_doomed(by.slot);
         let loses_last_mention = |held: &Held<'_>| {
-            !successor.is_some_and(|new| new.supersedes(&held.stamp))
-                && !self.namers_of(held).filter(stays).any(|by| by.supersedes(&held.stamp))
+            !successor.is_some_and(|new| new.supersedes(&held.stamp)) && !self.superseders_of(held).any(|by| stays(&by))
         };
         let may_go = |held: &Held<'_>| {
             !self.store.log(self.store.get(held.slot).log()).owner_is_up
@@ -71,19 +70,32 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Returns the time of the oldest write that makes an entry obsolete. Looks only at a few, of which each one
+    /// leads to another check when it settles.
+    fn overwritten_since(self, cx: &Context, held: &Held<'a>) -> Option<Born> {
+        let settled = self.superseders_of(held).take(FEW).filter(|by| self.is_at_all_members(cx, by.slot));
+        let mut settled: ArrayVec<_, FEW> = settled.map(|by| (self.store.get(by.slot).born, by.slot)).collect();
+        settled.sort_unstable();
+        // The overwriting entry must also list the writes that `held` has overwritten and that have not arrived here.
+        // Otherwise they would be valid when they arrive.
+        let replaces = |by: Held<'_>| {
+            let lists = |target: Stamp| !self.is_unseen(&target) || by.supersedes(&target) || by.stamp.covers(&target);
+            !self.awaits_fold(&by) && held.named_stamps().all(lists)
+        };
+        settled.into_iter().find(|(_, slot)| self.held_at(*slot).is_some_and(replaces)).map(|(born, _)| born)
+    }
+
     /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
-    fn replaced_by_expired(self, expired: EntrySlot) -> Option<EntrySlot> {
+    fn replaced_by_expired(self, expired: EntrySlot, budget: &mut Budget) -> Option<EntrySlot> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
         // The same goes for a write that was made after the entry had lapsed.
         let wins_by_time =
             by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
-        let is_replaced = |held: &Held<'_>| {
-            let is_earlier =
-                held.head.rule == MergeRule::Latest && (held.head.clock, held.stamp) < (by.head.clock, by.stamp);
-            (by.supersedes(&held.stamp) || wins_by_time && is_earlier) && !stays_until_folded(held)
-        };
-        self.others(&by).find(is_replaced).map(|held| held.slot)
+        let timed = wins_by_time.then(|| self.shaped(by.key, Shape::has_clock)).into_iter().flatten();
+        let earlier =
+            timed.inspect(|_| budget.spend(1)).filter(|held| (held.head.clock, held.stamp) < (by.head.clock, by.stamp));
+        self.targets_of(by).chain(earlier).find(|held| !stays_until_folded(held)).map(|held| held.slot)
     }
 
     /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
@@ -97,7 +109,7 @@ impl<'a> Reader<'a> {
             |held: Held<'_>| held.slot != slot && held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
         !unset.named_stamps().any(may_return)
             && self.targets_of(unset).next().is_none()
-            && !self.with_stamps(unset.key).any(has_outdated_copy)
+            && !self.unindexed_namers(unset.key).any(has_outdated_copy)
     }
 
     /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member
@@ -127,8 +139,7 @@ impl States {
         });
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
-        let copiers =
-            store.contributions_with(key, |shape| shape.has_stamps() && !shape.is_indexed()).filter(has_copies);
+        let copiers = store.contributions_with(key, Shape::has_unindexed_stamps).filter(has_copies);
         for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }
@@ -148,21 +159,8 @@ impl States {
             .held_at(slot)
             .filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
         let Some(held) = held else { return false };
-        // The overwriting entry must also list the writes that `held` has overwritten and that have not arrived here.
-        // Otherwise they would be valid when they arrive.
-        let replaces = |other: &Held<'_>| {
-            held.named_stamps().all(|target| {
-                !self.reader().is_unseen(&target) || other.supersedes(&target) || other.stamp.covers(&target)
-            })
-        };
-        let namers = self.reader().namers_of(&held).filter(|other| {
-            other.supersedes(&held.stamp)
-                && self.reader().is_at_all_members(cx, other.slot)
-                && !self.reader().awaits_fold(other)
-                && replaces(other)
-        });
         let wait = members.settle_time() * TOMBSTONE_SETTLE_TIMES;
-        let overwritten = namers.map(|other| self.store.get(other.slot).born).max_by_key(|born| born.age(now));
+        let overwritten = self.reader().overwritten_since(cx, &held);
         let overdue_at = overwritten.map(|born| born.at_age(wait));
         let is_obsolete = overdue_at.is_some()
             || self.reader().has_only_outdated_copies(&held, |other| self.reader().is_at_all_members(cx, other))
@@ -234,29 +232,33 @@ impl States {
     }
 
     /// Removes the entries that an expired entry of a shared key had overwritten, so that they do not become valid
-    /// again.
+    /// again. Returns `false` if the budget ends before they do.
     pub(in crate::state) fn remove_replaced_by_expired(
         &mut self,
         cx: &mut Context,
         members: &Members,
         expired: EntrySlot,
-    ) {
+        budget: &mut Budget,
+    ) -> bool {
         let entry = *self.store.get(expired);
         self.retract_unseen_targets(cx, members, expired);
-        for _ in 0..REMOVED_WITH_EXPIRED_MAX {
-            if !self.store.still_holds(expired, &entry) {
-                return;
+        let mut has_progress = false;
+        while self.store.still_holds(expired, &entry) {
+            let Some(slot) = self.reader().replaced_by_expired(expired, budget) else { break };
+            if core::mem::replace(&mut has_progress, true) && budget.left() == 0 {
+                return false;
             }
-            let Some(slot) = self.reader().replaced_by_expired(expired) else { return };
+            [slot, expired].into_iter().for_each(|slot| budget.spend_on(&self.store, slot));
             if !self.writers.still_writes(cx, members, self.store.stamp_of(slot).log()) {
                 self.drop_targets(cx, &[slot, expired], None);
                 if self.store.get(slot).is_held() {
                     self.drop_obsolete(cx, slot);
                 }
             } else if !self.remove_own_contribution(cx, members, slot) {
-                return;
+                break;
             }
         }
+        true
     }
 
     /// An expired entry may have overwritten writes that have not arrived here. This lists them in a new entry, so that
@@ -264,7 +266,8 @@ impl States {
     fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
         let Some(held) = self.reader().held_at(expired) else { return };
         let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
-            states.reader().is_unseen(stamp) && !states.reader().others(held).any(|other| other.supersedes(stamp))
+            let keys = states.reader();
+            keys.is_unseen(stamp) && keys.superseders(held.key, *stamp).all(|other| other.slot == held.slot)
         };
         let is_first = || {
             members

@@ -14,13 +14,15 @@ use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::value_len_max;
 use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Mention, Shape, Stamp};
+use crate::state::store::{LogId, LogKind, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
 
 /// Besides the writes that it overwrites, a write lists up to this many that those had overwritten, if there is room. A
 /// member that has missed a few writes of a key then still sees that they were not concurrent.
 const EARLIER_WANTED: usize = 8;
+/// A write looks at this many stamps in other entries to find the [earlier writes](EARLIER_WANTED).
+const EARLIER_TRIED: usize = 64;
 
 /// The proposed checkpoints that a retraction lists.
 pub(super) type Proposals = ArrayVec<LogId, PLEDGES_MAX>;
@@ -38,9 +40,10 @@ pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
     !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
 }
 
-/// Whether the clock alone orders a write with this rule and the contribution `held` (last writer wins).
-pub(super) fn is_decided_by_clock(rule: MergeRule, held: &Held<'_>) -> bool {
-    rule == MergeRule::Latest && held.head.rule == MergeRule::Latest
+/// Whether a write with this rule must name an entry to replace it. Between two writes with the rule `Latest`, the clock
+/// decides. An unset of a counter, set, maximum or minimum need not overwrite other unsets.
+pub(super) const fn must_name(rule: MergeRule, shape: Shape) -> bool {
+    !(matches!(rule, MergeRule::Latest) && shape.has_clock()) && (rule.replaces() || shape.has_value())
 }
 
 /// Lists the entry `held` as overwritten in `writer`, along with the writes that `held` has copied from departed
@@ -73,23 +76,19 @@ impl Reader<'_> {
         let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
         let mut result = Overwritten { has_all: true, is_whole };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
-        if log.kind() == LogKind::Totals && self.first_counting(key, |_| true).any(|held| !held.head.absent) {
+        if log.kind() == LogKind::Totals && self.first_counting(key, Shape::has_value).next().is_some() {
             name_proposals(proposals, writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
         }
-        // An unset of a counter, set, maximum or minimum need not overwrite other unsets.
-        let needs_name =
-            |held: &Held<'_>| is_other(&held.stamp) && !(held.head.absent && log.kind() == LogKind::Totals);
-        for held in self.first_counting(key, may_name).filter(needs_name) {
-            let is_named = name(&held, writer);
-            result.has_all &= is_named;
-            result.is_whole &= is_named || is_decided_by_clock(head.rule, &held);
-            if !result.has_all && !result.is_whole {
-                break;
-            }
-        }
+        let mut names_all = |is_wanted: &dyn Fn(Shape) -> bool| {
+            let counting = self.first_counting(key, |shape| may_name(shape) && is_wanted(shape));
+            counting.filter(|held| is_other(&held.stamp)).all(|held| name(&held, writer))
+        };
+        result.has_all = names_all(&|shape| shape.has_value() || log.kind() != LogKind::Totals);
+        result.is_whole &=
+            result.has_all || head.rule == MergeRule::Latest && names_all(&|shape| must_name(head.rule, shape));
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {
@@ -97,18 +96,15 @@ impl Reader<'_> {
         } else {
             // The program has not seen a lapsed value, so the write is concurrent with it.
             let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
-            let is_wanted = move |shape: Shape| shape.rule.is_some() && may_name(shape);
+            let is_wanted = move |shape: Shape| shape.has_value() && may_name(shape);
             for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
-                // The parts of a key may be thousands.
-                if !name(&held, writer) && !held.head.rule.replaces() {
+                if !name(&held, writer) {
                     break;
                 }
             }
             let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
-            // An indexed entry without a value is in a log of totals.
-            let listing = self.shaped(key, |shape| shape.has_stamps() && (shape.rule.is_some() || !shape.is_indexed()));
-            let of_values = listing.filter(|held| held.stamp.log().kind() != LogKind::Totals);
-            let earlier = of_values.flat_map(|held| held.named_stamps()).filter(is_other);
+            let listing = self.shaped(key, |shape| shape.has_stamps() && !shape.is_in_totals());
+            let earlier = listing.flat_map(|held| held.named_stamps()).take(EARLIER_TRIED).filter(is_other);
             for stamp in earlier.filter(|stamp| self.may_be_held_elsewhere(members, key, stamp)) {
                 if writer.stamp_count() >= stamps_max || writer.add_stamp(stamp).is_none() {
                     break;
@@ -160,7 +156,7 @@ impl Reader<'_> {
 
     /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
     pub(super) fn holds_write(self, key: &[u8], stamp: &Stamp) -> bool {
-        let mut copiers = self.mentioning(key, Mention::Target(stamp.log()));
+        let mut copiers = self.unindexed_namers(key);
         self.contribution_in(stamp.log(), key).is_some_and(|held| stamp.covers(&held.stamp))
             || copiers.any(|held| held.copied_stamps().any(|copy| stamp.covers(&copy)))
     }

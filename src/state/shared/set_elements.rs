@@ -207,10 +207,8 @@ impl<'a> Reader<'a> {
     pub(super) fn keeps_elements_out(self, cx: &Context, held: &Held<'_>) -> bool {
         let is_other = |other: &Held<'_>| other.slot != held.slot;
         let unset_upto = |log: LogId| {
-            let unsets = self.mentioning(held.key, Mention::Target(log)).filter(is_other);
-            let named =
-                unsets.filter(|other| self.is_at_all_members(cx, other.slot)).flat_map(|other| other.named_stamps());
-            named.filter(|named| named.log() == log).max().unwrap_or(log.at(0))
+            let is_wanted = |other: &Held<'_>| is_other(other) && self.is_at_all_members(cx, other.slot);
+            self.last_named(held.key, log.at(u64::MAX), is_wanted).map_or(log.at(0), |named| named.stamp)
         };
         let mut unset: Option<Stamp> = None;
         let would_count = |dot: Dot| {

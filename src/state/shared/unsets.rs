@@ -1,11 +1,11 @@
 //! Completes a write whose entry had no room to list all that it overwrites, by *retractions*: entries without a value.
 //!
-//! For a key with many [parts](Shape::is_part) this is a [job](crate::state::jobs). The unset marks
+//! For a key with many [parts](Shape::is_part) or concurrent values this is a [job](crate::state::jobs). The write marks
 //! the entries that it has seen, and from then on they do not count here. Each step lists some of them in a retraction.
 //! Views, snapshots, surveys and folds wait for the last one.
 
 use super::SharedWrite;
-use super::overwriting::{Proposals, is_decided_by_clock, name};
+use super::overwriting::{Proposals, must_name, name};
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
@@ -20,6 +20,8 @@ use crate::types::{Class, MergeRule, NodeId, Refusal};
 
 /// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
 const NAME: u32 = 2 * Budget::CHANGE;
+/// To fill a retraction, this many marked entries are looked at. That is more than fit, since some may need no name.
+const LOOKS_MAX: usize = 256;
 /// An upper bound for the bytes that a retraction and the header of its log take, without the key and the names.
 const RETRACTION_LEN: usize = 64;
 
@@ -70,7 +72,7 @@ impl Unsets {
         let written = states.retract(cx, members, (key.as_bytes(), class), &proposals, |states, writer| {
             let keys = states.reader();
             let slots = core::iter::once(first).chain(keys.store.list_from(list).filter(|slot| *slot != first));
-            count = name_some(slots.map_while(|slot| needs_name(keys, slot)), writer);
+            count = name_some(slots.take(LOOKS_MAX).filter_map(|slot| needs_name(keys, slot)), writer);
             count > 0
         });
         if written.is_err() {
@@ -112,21 +114,20 @@ impl States {
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let unsets = Unsets { class, proposals };
-        let is_long =
-            store.contributions_left(key, Shape::is_part).nth((self.jobs.step().left() / NAME) as usize).is_some();
+        let (own, is_wanted) = (self.writers.last_contribution, move |shape: Shape| must_name(rule, shape));
+        let is_long = store.contributions_left(key, is_wanted).nth((self.jobs.step().left() / NAME) as usize).is_some();
         // The caller cannot learn of a later refusal.
-        if is_long && unsets.fit(store, cx, key) && self.store.mark_unset(key) {
+        if is_long && unsets.fit(store, cx, key) && self.store.mark_unset(key, is_wanted) {
+            let new = own.and_then(|own| self.reader().contribution_in(own, key)).map(|held| held.slot);
+            new.filter(|slot| self.store.is_marked(*slot)).into_iter().for_each(|slot| self.store.unmark(slot));
             self.unsets = unsets.clone();
             self.jobs.wake(cx);
         }
-        let own = self.writers.last_contribution;
-        let is_left = move |held: &Held<'_>| {
-            Some(held.stamp.log()) != own && !is_decided_by_clock(rule, held) && (rule.replaces() || !held.head.absent)
-        };
+        let is_other = move |held: &Held<'_>| Some(held.stamp.log()) != own;
         // The loop ends, because each retraction overwrites something or is refused.
-        while self.reader().first_counting(key, |_| true).any(|held| is_left(&held)) {
+        while self.reader().first_counting(key, is_wanted).any(|held| is_other(&held)) {
             self.retract(cx, members, (key, write.class), &unsets.proposals, |states, writer| {
-                name_some(states.reader().first_counting(key, |_| true).filter(is_left), writer) > 0
+                name_some(states.reader().first_counting(key, is_wanted).filter(is_other), writer) > 0
             })?;
         }
         Ok(())

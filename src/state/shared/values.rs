@@ -1,7 +1,8 @@
 //! Merges the contributions of all writers of a shared key into its value.
 //!
 //! Any contribution may supersede any other, and comparing all pairs would be slow for a key with many writers. So a
-//! read sorts a batch of contributions by log, and looks up each [target](super) in it by binary search.
+//! search for a few contributions asks the store's index. A read of all sorts a batch of them by log, and looks up each
+//! [target](super) in it by binary search.
 
 use core::ops::Deref;
 
@@ -10,9 +11,9 @@ use arrayvec::ArrayVec;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
-use crate::state::encoding::{Contribution, LOGICAL_BITS, elements_of, greater};
+use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Mention, Rules, Shape, Stamp};
+use crate::state::store::{FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 
 /// A read of a shared key compares this many writers' entries with all others in one pass.
@@ -167,14 +168,42 @@ impl<'a> Reader<'a> {
         self.store.mentioning(key, mention).filter_map(move |slot| self.held_at(slot))
     }
 
-    /// Returns the other entries that may list a write of the log of `held`, some of them repeatedly.
-    pub(super) fn namers_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+    /// Returns the entries that supersede a write to a shared key, some of them repeatedly.
+    pub(super) fn superseders(self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = Held<'a>> + 'a {
+        let indexed = self.store.indexed_superseders(key, write).filter_map(move |slot| self.held_at(slot));
+        indexed.chain(self.unindexed_namers(key).filter(move |held| held.supersedes(&write)))
+    }
+
+    /// Returns the other entries that supersede `held`, some of them repeatedly.
+    pub(super) fn superseders_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
         let slot = held.slot;
-        self.mentioning(held.key, Mention::Target(held.stamp.log())).filter(move |other| other.slot != slot)
+        self.superseders(held.key, held.stamp).filter(move |other| other.slot != slot)
+    }
+
+    /// Returns the last write to a key that a wanted entry names, among `last` and the earlier writes of its log.
+    pub(super) fn last_named(
+        self,
+        key: &'a [u8],
+        last: Stamp,
+        is_wanted: impl Fn(&Held<'a>) -> bool,
+    ) -> Option<Target> {
+        let lists = self.store.indexed_namers(key, last.log()).filter(|(version, _)| *version <= last.version);
+        let indexed = lists.filter_map(|(version, slots)| {
+            let mut targets =
+                slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted).flat_map(|held| held.targets());
+            targets.find(|target| target.stamp == last.log().at(version))
+        });
+        let others = self.unindexed_namers(key).filter(&is_wanted).flat_map(|held| held.targets());
+        indexed.chain(others.filter(|target| last.covers(&target.stamp))).max_by_key(|target| target.stamp)
+    }
+
+    /// Returns the entries of a shared key whose stamps are not indexed. Only these can have [copies](super::copies).
+    pub(super) fn unindexed_namers(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.shaped(key, Shape::has_unindexed_stamps)
     }
 
     /// Returns the entries of a shared key that list any stamps.
-    pub(super) fn with_stamps(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+    fn with_stamps(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.shaped(key, Shape::has_stamps)
     }
 
@@ -189,7 +218,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the entries of all writers of a shared key.
     pub(in crate::state) fn contributions_to(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.store.contributions(key).filter_map(move |slot| self.held_at(slot))
+        self.shaped(key, |shape| shape.may_count() || shape.has_stamps())
     }
 
     /// Returns the other entries of the shared key to which `held` belongs.
@@ -201,7 +230,7 @@ impl<'a> Reader<'a> {
     /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
     /// but outdated copies of other writers' entries.
     pub(in crate::state) fn is_superseded(self, held: &Held<'_>) -> bool {
-        self.namers_of(held).any(|other| other.supersedes(&held.stamp)) || self.has_only_outdated_copies(held, |_| true)
+        self.superseders_of(held).next().is_some() || self.has_only_outdated_copies(held, |_| true)
     }
 
     /// Returns one entry as [`Self::counting`] would, or `None` if it has no part in the value.
@@ -215,11 +244,10 @@ impl<'a> Reader<'a> {
 
     /// Returns the last addition in a writer's entry that a concurrent unset has removed.
     fn unset_upto(self, held: &Held<'a>) -> Option<UnsetUpto> {
-        let unsets = self.namers_of(held).filter(|other| other.stamp.log().kind() == LogKind::Totals);
-        let targets = unsets.flat_map(|unset| unset.targets()).filter(|target| held.stamp.covers(&target.stamp));
-        let last = targets.max_by_key(|target| target.stamp)?;
-        (held.stamp.log().kind().is_of_writer() && has_part_upto(held, &last.stamp))
-            .then_some(UnsetUpto { version: last.stamp.version, total: last.total })
+        (held.stamp.log().kind().is_of_writer() && (is_set(held) || held.since().is_some())).then_some(())?;
+        let is_unset = |other: &Held<'_>| other.slot != held.slot && other.stamp.log().kind() == LogKind::Totals;
+        let last = self.last_named(held.key, held.stamp, is_unset)?;
+        has_part_upto(held, &last.stamp).then_some(UnsetUpto { version: last.stamp.version, total: last.total })
     }
 
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
@@ -292,7 +320,7 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + Copy + 'a,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
-        let each = self.store.has_mainly_parts(key).then(|| self.each_counting(key, is_wanted));
+        let each = (!self.store.has_many_unindexed(key)).then(|| self.each_counting(key, is_wanted));
         let together = each.is_none().then(|| self.counting(key)).into_iter().flatten();
         each.into_iter()
             .flatten()
@@ -315,7 +343,11 @@ impl<'a> Reader<'a> {
         let (rule, value) = match (rules.next(), rules.next()) {
             (Some(_), Some(_)) => (MergeRule::Conflict, SharedValue::Conflict),
             (Some(rule), None) if !rule.replaces() => return Some(Outline::Parts(rule)),
-            (_, _) => self.merge(self.first_counting(key, |shape| !shape.is_part()))?,
+            (_, _) => {
+                // Any one unset stands for all, unless they have times.
+                let unset = self.first_counting(key, |shape| !shape.is_part() && !shape.competes()).take(1);
+                self.merge(self.first_counting(key, Shape::competes).chain(unset))?
+            }
         };
         Some(Outline::Value(rule, value))
     }
@@ -424,12 +456,23 @@ impl<'a> Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Emits [`Event::Conflict`] if the key of the newly stored contribution in `slot` has conflicting values.
+    /// Emits [`Event::Conflict`] if the newly stored contribution in `slot` leaves its key in conflict. It is compared with
+    /// a few others. That finds each conflict that its value begins, since all others are then equal.
     pub(in crate::state) fn emit_conflict(self, cx: &mut Context, slot: EntrySlot) {
         let key = self.store.key(slot);
-        let merges = !matches!(self.store.rules_of(key), Rules::Several | Rules::Only(MergeRule::Conflict));
-        let is_sum = self.store.stamp_of(slot).log().kind() == LogKind::Checkpoint;
-        if !merges && !is_sum && matches!(self.outline(key), Some(Outline::Value(_, SharedValue::Conflict))) {
+        let differs = || {
+            let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
+            let few = self.first_counting(key, |shape| !shape.is_part()).take(FEW / 2);
+            matches!(self.merge(few.chain(new.and_then(|new| self.counted(new)))), Some((_, SharedValue::Conflict)))
+        };
+        let is_conflict = || match self.store.rules_of(key) {
+            Rules::Several => self.counting_rules(key).nth(1).is_some() || differs(),
+            Rules::Only(MergeRule::Conflict) => {
+                self.store.contributions_left(key, |_| true).nth(1).is_some() && differs()
+            }
+            Rules::Only(_) | Rules::None => false,
+        };
+        if self.store.stamp_of(slot).log().kind() != LogKind::Checkpoint && is_conflict() {
             cx.counters.state_conflicts += 1;
             let conflict = self.store.state_ref(slot, false);
             cx.emit(Event::Conflict(conflict));

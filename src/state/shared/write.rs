@@ -9,7 +9,7 @@ use crate::state::States;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
 use crate::state::keys::write::{check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Rules, Stamp};
+use crate::state::store::{LogId, LogKind, Rules, Shape, Stamp};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
@@ -136,9 +136,7 @@ impl<'a> Reader<'a> {
     /// so one wrong clock blocks nobody. Following that clock would pass the error on to all later writes of the key.
     fn next_clock(self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
         let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
-        // Neither parts nor the indexed unsets and retractions have a time.
-        let clocks =
-            self.shaped(write.key, |shape| !shape.is_part() && !shape.is_indexed()).map(|held| held.head.clock);
+        let clocks = self.shaped(write.key, Shape::has_clock).map(|held| held.head.clock);
         let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
         wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
     }
@@ -150,11 +148,7 @@ impl<'a> Reader<'a> {
             held.stamp.log() != log
                 && held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
         };
-        let copiers = self.store.contributions_with(key, |shape| shape.has_stamps() && !shape.is_indexed());
-        let all = self
-            .contribution_in(log, key)
-            .into_iter()
-            .chain(copiers.filter_map(move |slot| self.held_at(slot)).filter(has_copy));
+        let all = self.contribution_in(log, key).into_iter().chain(self.unindexed_namers(key).filter(has_copy));
         all.filter(move |held| held.head.rule == rule && !held.head.absent)
             .filter(move |held| !self.store.is_marked(held.slot) && !self.is_superseded(held))
     }

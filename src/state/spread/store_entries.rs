@@ -75,7 +75,7 @@ impl States {
 
     /// Handles an entry of a shared key that has taken effect: it was stored, or the versions before it have arrived.
     fn on_contribution_counts(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, is_received: bool) {
-        self.store.note_targets(slot, true);
+        self.store.note_effect(slot);
         self.reader().emit_conflict(cx, slot);
         self.note_contribution(cx, members, slot);
         if is_received && cx.is_member() {

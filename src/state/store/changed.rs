@@ -38,13 +38,14 @@ impl Store {
         sum
     }
 
-    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store.
+    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store. A view copies the
+    /// other values of a key together, so it needs the dependents only if there are parts.
     pub fn mark_changed(&mut self, slot: EntrySlot) {
         if self.read.is_some() {
             self.mark_for_read(slot);
         }
         let Some(mut changed) = self.changed.take() else { return };
-        self.mark_count += self.mark_in(&mut changed, slot) as u64;
+        self.mark_count += self.mark_in(&mut changed, slot, |key| self.has_parts(key)) as u64;
         self.changed = Some(changed);
     }
 
@@ -52,15 +53,15 @@ impl Store {
     fn mark_for_read(&mut self, slot: EntrySlot) {
         let Some(mut read) = self.read.take() else { return };
         if self.records.siblings[slot.index()].shape.is_some() && self.key(slot) == read.key.as_bytes() {
-            read.count += self.mark_in(&mut read.slots, slot);
+            read.count += self.mark_in(&mut read.slots, slot, |_| true);
         }
         self.read = Some(read);
     }
 
-    /// Adds an entry and its dependents to `marks`. Returns how many were not there before.
-    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot) -> usize {
+    /// Adds an entry to `marks`, and its dependents if its key is wanted. Returns how many were not there before.
+    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot, is_wanted: impl Fn(&[u8]) -> bool) -> usize {
         let mut count = 0;
-        for slot in core::iter::once(slot).chain(self.dependents(slot)) {
+        for slot in core::iter::once(slot).chain(self.dependents(slot, is_wanted)) {
             count += usize::from(!marks.contains(slot));
             marks.insert(slot);
         }

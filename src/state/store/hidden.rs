@@ -122,6 +122,10 @@ impl Store {
         self.hidden.doomed_entries.contains(slot)
     }
 
+    pub(super) fn is_in_doomed_log(&self, slot: EntrySlot) -> bool {
+        self.hidden.doomed_logs.contains(self.get(slot).log())
+    }
+
     /// Returns the first doomed entry at or after a slot.
     pub fn first_doomed_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
         self.touch(1);

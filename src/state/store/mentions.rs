@@ -1,6 +1,6 @@
-//! Finds the entries of a shared key that have an element, or that overwrite or remove something of a log.
+//! Finds the entries of a shared key that have an element, or that remove an element of a log.
 //!
-//! A large set takes many entries, and so does its unset. So the store indexes all that these entries *mention*. Other
+//! A large set takes many entries. So the store indexes all that these entries *mention*. Other
 //! entries are few for each key, and are not indexed: a search returns all of them that have a fitting shape. The same
 //! happens to an entry for which the index has no room, so a full index costs only time.
 
@@ -26,8 +26,6 @@ pub(super) const fn capacity(limits: &Limits) -> usize {
 pub enum Mention<'a> {
     /// An element of a set that the entry has.
     Element(&'a [u8]),
-    /// A log of which the entry lists a write as overwritten.
-    Target(LogId),
     /// A log of which the entry removes an element.
     Removal(LogId),
 }
@@ -36,7 +34,6 @@ impl Mention<'_> {
     fn hash(self, key_hash: NodeId) -> u64 {
         let own = match self {
             Self::Element(element) => shared_hash(element).as_u64(),
-            Self::Target(log) => log.owner.as_u64() ^ u64::from(log.generation),
             Self::Removal(log) => !log.owner.as_u64() ^ u64::from(log.generation),
         };
         let mixed = (own ^ key_hash.as_u64() >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -47,7 +44,6 @@ impl Mention<'_> {
     fn fits(self, shape: Shape) -> bool {
         match self {
             Self::Element(_) => shape.rule == Some(MergeRule::Set),
-            Self::Target(_) => shape.has_stamps(),
             Self::Removal(_) => shape.has_removals(),
         }
     }
@@ -55,7 +51,6 @@ impl Mention<'_> {
 
 /// Calls `visit` with all that a contribution mentions. Successive removals in the same log count once.
 fn for_each_mention(contribution: &Contribution<'_>, mut visit: impl FnMut(Mention<'_>)) {
-    contribution.named_stamps().for_each(|stamp| visit(Mention::Target(stamp.log())));
     if contribution.head.rule == MergeRule::Set {
         Elements::of(contribution.content).for_each(|(.., element)| visit(Mention::Element(element)));
         let mut last = None;
@@ -82,11 +77,11 @@ impl Store {
     }
 
     /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly. Returns none
-    /// unless its key [has parts](Store::has_parts).
-    pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
+    /// unless its key is wanted.
+    pub fn dependents(&self, slot: EntrySlot, is_wanted: impl Fn(&[u8]) -> bool) -> impl Iterator<Item = EntrySlot> {
         let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
-        let of_parts = entry.map(|_| self.key_value(slot)).filter(|(key, _)| self.has_parts(key));
-        of_parts.into_iter().flat_map(move |(key, value)| {
+        let wanted = entry.map(|_| self.key_value(slot)).filter(|(key, _)| is_wanted(key));
+        wanted.into_iter().flat_map(move |(key, value)| {
             let logs = Contribution::read(value).into_iter().flat_map(|contribution| {
                 let content = (contribution.head.rule == MergeRule::Set).then_some(contribution.content);
                 let removed = content.into_iter().flat_map(Removals::of).map(|dot| dot.log());
@@ -105,20 +100,22 @@ impl Store {
     pub(super) fn index_contribution(&mut self, slot: EntrySlot, draft: &Draft<'_>, key_hash: NodeId) {
         let contribution = if draft.nature.removed { None } else { Contribution::read(draft.value) };
         let kind = self.log(self.get(slot).log()).id().kind();
-        let indexed = contribution.filter(|new| match kind {
-            LogKind::Values if new.head.rule != MergeRule::Set || new.head.absent => false,
-            LogKind::Totals if !new.has_stamps() => false,
+        let indexed = contribution.filter(|new| {
+            let is_set = kind == LogKind::Values && new.head.rule == MergeRule::Set && !new.head.absent;
             // No mention takes fewer than nine bytes.
-            LogKind::Values | LogKind::Totals => draft.value.len() / 9 <= self.mentions.room(),
-            LogKind::Named | LogKind::Checkpoint => false,
+            let mentions = if new.head.rule == MergeRule::Set { new.content.len() / 9 } else { 0 };
+            (is_set || new.has_stamps() && kind.is_of_writer())
+                && mentions <= self.mentions.room()
+                && new.stamp_count() <= self.names.room()
         });
         if let Some(new) = &indexed {
+            new.named_stamps().for_each(|named| self.names.insert(key_hash, named, slot));
             for_each_mention(new, |mention| self.mentions.insert(mention.hash(key_hash), slot));
         }
         if kind != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
             self.removals.insert(slot);
         }
-        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), indexed.is_some()));
+        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), kind, indexed.is_some()));
     }
 
     /// Takes an entry out of the indexes of its shared key, if it has one. The mentions of a damaged entry may stay.
@@ -127,6 +124,9 @@ impl Store {
         let Some(shape) = sibling.shape else { return };
         if let Some(old) = shape.is_indexed().then(|| Contribution::read(self.records.content(slot).2)).flatten() {
             for_each_mention(&old, |mention| self.mentions.remove(mention.hash(sibling.key_hash()), slot));
+        }
+        if shape.has_stamps() {
+            self.names.remove(slot);
         }
         self.remove_sibling(slot);
     }

@@ -1,6 +1,6 @@
-//! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`
-//! and `mentions` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking` records
-//! changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
+//! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`,
+//! `overwritten`, `names` and `mentions` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
+//! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
@@ -22,7 +22,9 @@ mod logs;
 #[cfg(feature = "sim")]
 mod memory_errors;
 mod mentions;
+mod names;
 mod order;
+mod overwritten;
 mod pages;
 mod queries;
 mod room;
@@ -48,7 +50,7 @@ pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
 pub(crate) use pages::{ENTRIES_MAX, MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, Used};
-pub(crate) use siblings::{Rules, Shape};
+pub(crate) use siblings::{FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;
@@ -58,6 +60,7 @@ use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, key_hash};
 use hidden::Hidden;
+use names::Names;
 use siblings::{Sibling, writer_hash};
 use sizes::{arena_capacity, entries_max, entry_slots};
 
@@ -141,6 +144,7 @@ pub struct Store {
     /// Finds the first entry of each list of [`siblings`] by the hash of the key.
     first_siblings: Index<EntrySlot>,
     mentions: MultiIndex<EntrySlot>,
+    names: Names,
     /// A sample of all entries in the order of log and version: see [`order`].
     signposts: Tree,
     /// The slots of all logs: as a set, in the order of their ids, and for writer logs in the order of their writers.
@@ -201,6 +205,7 @@ impl Store {
             key_index: Index::dense(slots),
             first_siblings: Index::dense(slots),
             mentions: MultiIndex::new(mentions::capacity(limits)),
+            names: Names::new(limits),
             signposts: Tree::new(order::signposts_for(slots)),
             used_logs: SlotSet::new(logs),
             logs_by_id: Tree::new(logs),
@@ -240,6 +245,7 @@ impl Store {
             store.first_siblings.fault_in();
             store.owner_index.fault_in();
             store.mentions.fault_in();
+            store.names.fault_in();
         }
         store
     }
@@ -254,6 +260,7 @@ impl Store {
             + 4 * SlotSet::memory_bytes(slots)
             + 2 * Index::dense_memory_bytes(slots)
             + MultiIndex::memory_bytes(mentions::capacity(limits))
+            + Names::memory_bytes(limits)
             + Tree::memory_bytes(order::signposts_for(slots))
             + SlotSet::memory_bytes(logs)
             + 2 * Tree::memory_bytes(logs)
@@ -506,7 +513,7 @@ impl Store {
     /// arena. Returns whether a [ghost](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
     fn retire(&mut self, slot: EntrySlot) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
-        self.note_targets(slot, false);
+        self.release_targets(slot);
         self.track_removed(slot);
         self.note_removed(slot);
         self.take_out(slot);
@@ -564,7 +571,7 @@ impl Store {
         self.free_slot(slot);
         self.track_loss(log);
         self.note_damage();
-        self.forget_retractions();
+        self.release_all();
         let mut record = self.records.logs[log.index()];
         let before = record.sum();
         (record.sum, record.ephemeral_sum) = (0, 0);

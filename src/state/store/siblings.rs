@@ -3,14 +3,17 @@
 //! The entries of a key that have the same [`Shape`] form a list, and an index has the first entry of each list. So a
 //! write finds the few entries that concern it, without a look at the others.
 
-use super::Store;
+use super::{LogKind, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::shared_hash;
 
-/// The [group](Shape::group) of retractions, and of the entries that they or unsets list.
-pub(super) const RETRACTED: u8 = u8::MAX;
+/// The [group](Shape::group) of retractions, and of [overwritten](super::overwritten) entries.
+pub(super) const OVERWRITTEN: u8 = u8::MAX;
+
+/// The number of entries of a key that a call may look at one by one, although it needs only one or two of them.
+pub const FEW: usize = 8;
 
 /// The properties by which the entries of a shared key are selected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,15 +29,46 @@ impl Shape {
     const STAMPS: u8 = 1;
     const REMOVALS: u8 = 2;
     const INDEXED: u8 = 4;
+    const MAY_COUNT: u8 = 8;
+    const CLOCK: u8 = 16;
+    const TOTALS: u8 = 32;
 
-    pub(super) fn of(contribution: Option<&Contribution<'_>>, is_indexed: bool) -> Self {
+    pub(super) fn of(contribution: Option<&Contribution<'_>>, kind: LogKind, is_indexed: bool) -> Self {
         let Some(contribution) = contribution else { return Self::default() };
         let rule = (!contribution.head.absent).then_some(contribution.head.rule);
         let has_removals = rule == Some(MergeRule::Set) && Removals::any_in(contribution.content);
         let flags = (u8::from(contribution.has_stamps()) * Self::STAMPS)
             | (u8::from(has_removals) * Self::REMOVALS)
-            | (u8::from(is_indexed) * Self::INDEXED);
-        Self { rule, flags, group: if contribution.head.retracts { RETRACTED } else { 0 } }
+            | (u8::from(is_indexed) * Self::INDEXED)
+            | (u8::from(!contribution.head.retracts) * Self::MAY_COUNT)
+            | (u8::from(contribution.head.rule == MergeRule::Latest) * Self::CLOCK)
+            | (u8::from(kind == LogKind::Totals) * Self::TOTALS);
+        Self { rule, flags, group: if contribution.head.retracts { OVERWRITTEN } else { 0 } }
+    }
+
+    /// Whether the entry sets or unsets its key. Otherwise it is a retraction, a tombstone or malformed.
+    pub const fn may_count(self) -> bool {
+        self.flags & Self::MAY_COUNT != 0
+    }
+
+    /// Whether the entry [may count](Self::may_count), and is not known to be overwritten.
+    pub(super) const fn is_left(self) -> bool {
+        self.may_count() && self.group != OVERWRITTEN
+    }
+
+    /// Whether the entry has a value. Otherwise it may be an unset.
+    pub const fn has_value(self) -> bool {
+        self.rule.is_some()
+    }
+
+    /// Whether the entry has a value or an unset with the rule [`MergeRule::Latest`].
+    pub const fn has_clock(self) -> bool {
+        self.flags & Self::CLOCK != 0
+    }
+
+    /// Whether the entry is in a log of totals.
+    pub const fn is_in_totals(self) -> bool {
+        self.flags & Self::TOTALS != 0
     }
 
     /// Whether the entry is a *part*, which adds to a counter, a set, a maximum or a minimum whatever the others have. A key
@@ -43,9 +77,10 @@ impl Shape {
         self.rule.is_some_and(|rule| !rule.replaces())
     }
 
-    /// Whether the entry has a value that replaces others. A key has several only after concurrent writes.
-    pub fn is_plain_value(self) -> bool {
-        self.rule.is_some_and(MergeRule::replaces)
+    /// Whether the entry has a value that replaces others, or an unset with a time. A key has several only after concurrent
+    /// writes, and its value depends on each of them.
+    pub fn competes(self) -> bool {
+        self.rule.map_or(self.may_count() && self.has_clock(), MergeRule::replaces)
     }
 
     pub const fn has_stamps(self) -> bool {
@@ -57,9 +92,13 @@ impl Shape {
         self.flags & Self::REMOVALS != 0
     }
 
-    /// Whether the index of [mentions](super::mentions) has the entry.
+    /// Whether the indexes of [mentions](super::mentions) and [names](super::names) have the entry.
     pub const fn is_indexed(self) -> bool {
         self.flags & Self::INDEXED != 0
+    }
+
+    pub const fn has_unindexed_stamps(self) -> bool {
+        self.has_stamps() && !self.is_indexed()
     }
 
     /// Returns a number that orders the lists of a key.
@@ -145,16 +184,15 @@ impl Store {
         }
     }
 
-    /// Whether a shared key has [parts](Shape::is_part) or retractions, of which there may be many.
+    /// Whether a shared key has [parts](Shape::is_part), of which there may be many.
     pub fn has_parts(&self, key: &[u8]) -> bool {
-        self.lists(shared_hash(key), key).any(|(_, shape)| shape.is_part() || shape.group == RETRACTED)
+        self.lists(shared_hash(key), key).any(|(_, shape)| shape.is_part())
     }
 
-    /// Whether a shared key [has parts](Store::has_parts), and few other values. Its entries are then best judged one by one.
-    /// Concurrent values may all list each other, and are judged together.
-    pub fn has_mainly_parts(&self, key: &[u8]) -> bool {
-        const FEW: usize = 8;
-        self.has_parts(key) && self.contributions_left(key, Shape::is_plain_value).nth(FEW).is_none()
+    /// Whether a shared key has many values or unsets whose stamps are not [indexed](super::names). They may all name each
+    /// other, and are best judged together.
+    pub fn has_many_unindexed(&self, key: &[u8]) -> bool {
+        self.siblings(key, |it| it.has_unindexed_stamps() && it.may_count() && !it.is_part()).nth(FEW).is_some()
     }
 
     /// Returns the shape of an entry of a shared key.

@@ -1,14 +1,11 @@
 //! Marks the entries of a shared key as [unset](crate::state::shared::unsets) in one step, however many they are.
 //!
 //! The mark is on the first entry of a [list](super::siblings), and stands for the whole list. Later entries go to a list
-//! with another group number. When an unset or a retraction in a log of totals takes effect, the entries that it lists move
-//! to a list of *retracted* ones, where the retractions are too. They move back when it goes. So a search for a value skips
-//! both kinds without a look at them. Other entries may be superseded as well.
+//! with another group number. An entry leaves its marked list when a retraction [overwrites](super::overwritten) it.
 
-use super::siblings::{RETRACTED, Shape};
-use super::{LogKind, Store};
+use super::Store;
+use super::siblings::Shape;
 use crate::bounded::EntrySlot;
-use crate::state::encoding::Contribution;
 use crate::types::NodeId;
 use crate::wire::shared_hash;
 
@@ -16,13 +13,13 @@ use crate::wire::shared_hash;
 const LISTS_MAX: usize = 64;
 
 impl Store {
-    /// Marks all [parts](Shape::is_part) of a shared key. Returns `false` and marks none if the key has too many lists.
-    pub fn mark_unset(&mut self, key: &[u8]) -> bool {
+    /// Marks the entries of a shared key whose shape is wanted. Returns `false` and marks none if the key has too many lists.
+    pub fn mark_unset(&mut self, key: &[u8], is_wanted: impl Fn(Shape) -> bool) -> bool {
         let may_mark = self.lists(shared_hash(key), key).count() < LISTS_MAX;
         if may_mark {
             let mut marks = core::mem::take(&mut self.unset);
             let lists = self.lists(shared_hash(key), key);
-            lists.filter(|(_, it)| it.is_part() && it.group != RETRACTED).for_each(|(first, _)| marks.insert(first));
+            lists.filter(|(_, it)| it.is_left() && is_wanted(*it)).for_each(|(first, _)| marks.insert(first));
             self.unset = marks;
             self.restart_read();
         }
@@ -40,36 +37,6 @@ impl Store {
     /// Lets one marked entry count again.
     pub fn unmark(&mut self, slot: EntrySlot) {
         self.regroup(slot, 0);
-    }
-
-    /// Notes that an entry has taken effect, or is about to go or to be hidden. If it is an unset or a retraction, its targets are
-    /// retracted meanwhile.
-    pub fn note_targets(&mut self, slot: EntrySlot, has_effect: bool) {
-        let has_stamps = self.shape_of(slot).is_some_and(Shape::has_stamps);
-        if !has_stamps || self.stamp_of(slot).log().kind() != LogKind::Totals {
-            return;
-        }
-        let mut nth = 0;
-        while let Some(named) = Contribution::read(self.value(slot)).and_then(|namer| namer.stamp_at(nth)) {
-            let must_move = |other: &EntrySlot| {
-                let is_retracted = self.shape_of(*other).is_some_and(|it| it.group == RETRACTED);
-                *other != slot && named.covers(&self.stamp_of(*other)) && is_retracted != has_effect
-            };
-            let target = self.contributions_by(named.owner, self.key(slot)).find(must_move);
-            match target {
-                Some(target) => self.regroup(target, if has_effect { RETRACTED } else { 0 }),
-                None => nth += 1,
-            }
-        }
-    }
-
-    /// Takes all values out of the lists of retracted entries, because a memory error may have destroyed a retraction.
-    pub(super) fn forget_retractions(&mut self) {
-        for slot in (0..self.records.siblings.len() as u32).map(EntrySlot::new) {
-            if self.shape_of(slot).is_some_and(|it| it.group == RETRACTED && it.rule.is_some()) {
-                self.regroup(slot, 0);
-            }
-        }
     }
 
     /// Whether any entry is marked.
@@ -101,14 +68,14 @@ impl Store {
         sibling.shape.is_some() && self.lists(sibling.key_hash(), self.key(slot)).any(is_its_list)
     }
 
-    /// Like [`Store::contributions_with`], but leaves out marked and retracted entries, and spends no time on them.
+    /// Like [`Store::contributions_with`], but leaves out tombstones and marked or overwritten entries, and spends no time on them.
     pub fn contributions_left<'a>(
         &'a self,
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = EntrySlot> + 'a {
         let is_left = move |(first, shape): &(EntrySlot, Shape)| {
-            is_wanted(*shape) && shape.group != RETRACTED && !self.unset.contains(*first)
+            is_wanted(*shape) && shape.is_left() && !self.unset.contains(*first)
         };
         self.entries_of(self.lists(shared_hash(key), key).filter(is_left)).filter(|slot| !self.is_in_hidden_log(*slot))
     }
@@ -123,7 +90,7 @@ impl Store {
     }
 
     /// Moves an entry to the first list from this group number on that is not marked.
-    fn regroup(&mut self, slot: EntrySlot, group: u8) {
+    pub(super) fn regroup(&mut self, slot: EntrySlot, group: u8) {
         let old = self.records.siblings[slot.index()];
         let Some(shape) = old.shape else { return };
         self.remove_sibling(slot);

@@ -104,6 +104,29 @@ fn keys_of_many_writers_are_merged_from_their_parts() {
     assert_eq!(a.shared(b"sum").expect("it runs").map(|key| key.value), Some(Merged::Number(5)));
 }
 
+/// The values are more than one step copies, and than one step overwrites.
+#[test]
+fn many_concurrent_values_are_read_and_overwritten() {
+    const VALUES: usize = 300;
+    let network = Network::new();
+    let [a, b] = with_views(&network, ["a", "b"]);
+    for nth in 0..VALUES {
+        let (value, class) = (nth.to_string(), Class::Normal);
+        let write = SharedWrite { key: b"k", op: SharedOp::Set(value.as_bytes()), rule: None, class, wall_ms: 0 };
+        a.write_shared_beside(&write, None).expect("room");
+    }
+    let read = |node: &Handle| {
+        let read = node.shared(b"k").expect("it runs")?;
+        Some((read.value, read.contributions.iter().filter(|held| !held.dominated).count()))
+    };
+    until("all have arrived", || read(&b) == Some((Merged::Conflict, VALUES)));
+    b.set("k", "1000").expect("room");
+    let settled = Some((Merged::Bytes("1000".into()), 1));
+    assert_eq!((read(&b), b.get("k").and_then(|value| value.parse())), (settled.clone(), Some(1_000)));
+    until("the other member has it", || read(&a) == settled);
+    wait(&a, "its view has it", |view| view.get("k").and_then(ViewValue::parse) == Some(1_000));
+}
+
 #[test]
 fn a_conflict_of_rules_is_readable() {
     let network = Network::new();

@@ -1,0 +1,81 @@
+//! Histories in which one key has many concurrent writes.
+
+use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, Span};
+
+use super::{Meter, Network, cluster, steadily};
+
+fn value<'a>(network: &'a Network<'_>, key: &'a str) -> Option<SharedValue<'a>> {
+    network.node(1).shared(key.as_bytes()).map(|(_, value)| value)
+}
+
+/// One key has a concurrent value for every sixteenth key that the store may have.
+pub(super) fn values(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
+    let (mut network, count) = (cluster(meter, 4, keys), keys / 16);
+    let beside = |network: &mut Network<'_>, key: &str, ttl: Option<Span>, value: &dyn Fn(u32) -> u32| {
+        steadily(network, count, |network, nth| {
+            let bytes = value(nth).to_le_bytes();
+            let write = |node: &mut Node, now, write| node.write_shared_beside(now, &write, ttl);
+            network.share_by(nth as usize % 4, key, SharedOp::Set(&bytes), None, write);
+        });
+        network.agree();
+    };
+    network.phase = "a key gets equal values, and one that differs";
+    beside(&mut network, "leader", None, &|nth| (nth + 1) / count);
+    assert!(matches!(value(&network, "leader"), Some(SharedValue::Conflict)));
+    assert!(network.node(1).counters().state_conflicts > 0);
+    network.phase = "all members overwrite them at once, and then each other";
+    for _ in 0..2 {
+        (0..4).for_each(|number| network.share(number, "leader", SharedOp::Set(&[number as u8])));
+        network.run(300);
+    }
+    network.agree();
+    network.share(0, "leader", SharedOp::Set(b"settled"));
+    network.run(20_000);
+    network.agree();
+    assert!(matches!(value(&network, "leader"), Some(SharedValue::Bytes(b"settled"))));
+    network.phase = "different values expire";
+    beside(&mut network, "lease", Some(Span::secs(20)), &|nth| nth);
+    network.run(25_000);
+    assert!(value(&network, "lease").is_none() && network.refused == 0);
+    network
+}
+
+/// All members write one key at the same moment. The size is their number.
+pub fn crowd(meter: &mut dyn Meter, count: u32) -> Network<'_> {
+    let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, ..Limits::for_members(count + 24) };
+    let limits = Limits { state_bytes: limits.state_bytes.max(count * count * 128), ..limits };
+    let mut network = Network::new(meter, count as usize, &Config::default(), &limits);
+    let all = |network: &mut Network<'_>, write: &dyn Fn(&mut Network<'_>, usize)| {
+        (0..count as usize).for_each(|number| write(network, number));
+        network.run(1_000);
+    };
+    network.phase = "all set a key, three times";
+    for _ in 0..3 {
+        all(&mut network, &|network, number| network.share(number, "leader", SharedOp::Set(&number.to_le_bytes())));
+    }
+    network.agree();
+    let counting = network.node(1).shared_contributions(b"leader").filter(|it| !it.dominated).count();
+    assert_eq!(counting, count as usize);
+    network.phase = "one overwrites them";
+    network.share(0, "leader", SharedOp::Set(b"settled"));
+    network.run(10_000);
+    assert!(matches!(value(&network, "leader"), Some(SharedValue::Bytes(b"settled"))));
+    network.phase = "all set a key with the rule latest, three times, and it expires";
+    for _ in 0..3 {
+        all(&mut network, &|network, number| {
+            let write = |node: &mut Node, now, write| node.write_shared_with_ttl(now, &write, Span::secs(5));
+            network.share_by(number, "seen", SharedOp::Set(&number.to_le_bytes()), Some(MergeRule::Latest), write);
+        });
+    }
+    network.run(8_000);
+    assert!(value(&network, "seen").is_none());
+    network.phase = "all add to a counter, unset it, and add again";
+    for op in [SharedOp::Add(5), SharedOp::Unset, SharedOp::Add(1)] {
+        all(&mut network, &|network, number| network.share(number, "hits", op));
+    }
+    network.run(10_000);
+    network.agree();
+    assert!(matches!(value(&network, "hits"), Some(SharedValue::Number(sum)) if sum == i64::from(count)));
+    assert_eq!(network.refused, 0);
+    network
+}
