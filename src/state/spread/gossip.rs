@@ -9,8 +9,10 @@ use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Span};
 use crate::wire::{Kind, StateHead, Writer};
 
-/// The filling of one datagram ends after this many entries and logs that the receiver does not need.
+/// The filling of one datagram ends after this many entries that the receiver does not need.
 const SKIPPED_MAX: u64 = 512;
+/// A log that is skipped counts as this many entries. So a datagram skips about as many logs as it could carry.
+const SKIPPED_LOG: u64 = 15;
 
 /// The point at which a written page ends.
 #[derive(Clone, Copy, Debug)]
@@ -71,13 +73,14 @@ impl States {
             skipped += 1 + self.store.end_gossip_while(log, |entry| u32::from(entry.sends) >= sends);
             let record = *self.store.log(log);
             let Some((base, upto)) = self.versions_to_gossip(cx, log, occasion) else {
+                skipped += SKIPPED_LOG;
                 self.gossip.remove(log);
                 continue;
             };
             if record.owner == receiver_id && record.owner_is_up || record.latest_sender == receiver.number() + 1 {
                 // The receiver has written these entries, or has sent the latest of them to this node. So it should
                 // have them already, and they count as sent.
-                skipped += self.store.count_sends(log, base, upto);
+                skipped += SKIPPED_LOG + self.store.count_sends(log, base, upto);
                 self.gossip.queue.add_to_burst(log);
                 self.gossip.queue.put(log, class as usize, (times + 1).min(crate::bounded::TRANSMISSIONS_MAX));
                 continue;
