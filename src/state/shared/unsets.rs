@@ -142,13 +142,14 @@ impl States {
         self.resume_survey(cx, members);
     }
 
-    /// Retracts the marked entries of an owner now, because its page may replace them by ones that still have their content.
+    /// Retracts the marked parts of an owner now, because its page may replace them by ones that still have their content.
     /// An entry that waits for a gap loses its mark, since the unset has not seen it.
     pub(in crate::state) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, owner: NodeId) {
         let mut from = EntrySlot::FIRST;
         while let Some(first) = self.store.has_marks().then(|| self.store.marked_list_from(from)).flatten() {
             let store = &self.store;
-            let marked = store.contributions_by(owner, store.key(first)).find(|slot| store.is_marked(*slot));
+            let is_due = |slot: &EntrySlot| store.shape_of(*slot).is_some_and(Shape::is_part) && store.is_marked(*slot);
+            let marked = store.contributions_by(owner, store.key(first)).find(is_due);
             match marked {
                 Some(slot) => _ = Unsets::retract_from(self, cx, members, (slot, first)),
                 None => from = first.next(),
