@@ -116,6 +116,9 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
         }));
     }
     mistakes.check()?;
+    // A log has one entry for each key, so each further round of values opens another log, whose header is an entry too.
+    let of_values = plan.steps.iter().filter(|step| matches!(step.op, Op::Value(_)));
+    needed.entries += of_values.map(|step| step.round).max().unwrap_or(0);
     room::check(info, held.size, needed)?;
     plan.steps.sort_by_key(Step::turn);
     Ok(plan)

@@ -175,6 +175,7 @@ fn a_mistake_in_any_line_writes_nothing() {
         (&line("k", 1_013), "line 2: `k` has a value of 1013 bytes, but limits.state_value is 1024"),
         (&json!({"key": "k", "elements": ["x".repeat(256)]}).to_string(), "line 2: element 1 has 256 bytes"),
         (&many(31, 1), "limits.state_keys is 32"),
+        (&json!({"key": "k", "values": (0..25).collect::<Vec<_>>()}).to_string(), "limits.state_keys is 32"),
         (&many(5, 1_000), "limits.state_bytes is 4096"),
         (&"x\n".repeat(30), "and 10 further mistakes"),
     ];
