@@ -12,10 +12,10 @@ KEYS = [4_096, 40_960, 100_000]
 ROWS: list[tuple[str, str]] = [
     ("members join, half are cut off, the cut heals (100; 1,000 members)", "members"),
     ("writers of counters come and go, with folds; a newcomer copies all", "folds"),
-    ("an owner of many attributes writes under loss, changes a tag and restarts; a reset", "attributes"),
-    ("keys expire together, tombstones give way, a member returns", "removals"),
-    ("a set grows to half as many elements, shrinks, and is unset", "sets"),
-    ("one key has a sixteenth as many concurrent values; they are overwritten, or expire", "values"),
+    ("an owner of many attributes writes under loss, changes a tag and restarts; the state is reset", "attributes"),
+    ("many keys expire or are removed, new ones take their room, a member returns", "removals"),
+    ("a set gets an element for every second key, shrinks, and is unset", "sets"),
+    ("one key gets 256 concurrent values (2,560; 6,250), which are overwritten or expire", "values"),
     ("all members set one key at once, again and again, or unset a counter (10; 100 members)", "crowd"),
 ]
 
