@@ -99,7 +99,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
-    /// that it has overwritten are gone.
+    /// that it has overwritten or beaten by its time are gone.
     pub(in crate::state) fn is_removal(self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
         let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
             return self.store.get(slot).is_tombstone();
@@ -110,6 +110,14 @@ impl<'a> Reader<'a> {
         !unset.named_stamps().any(may_return)
             && self.targets_of(unset).next().is_none()
             && !self.unindexed_namers(unset.key).any(has_outdated_copy)
+            && !self.decides_by_time(&unset)
+    }
+
+    /// Whether only its time keeps an unset ahead of a concurrent value with the rule `Latest`.
+    fn decides_by_time(self, unset: &Held<'a>) -> bool {
+        let mut values = self.first_counting(unset.key, |shape| shape.rule == Some(MergeRule::Latest));
+        unset.head.rule == MergeRule::Latest
+            && values.any(|held| (held.head.clock, held.stamp) < (unset.head.clock, unset.stamp))
     }
 
     /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member

@@ -40,10 +40,10 @@ pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
     !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
 }
 
-/// Whether a write with this rule must name an entry to replace it. Between two writes with the rule `Latest`, the clock
-/// decides. An unset of a counter, set, maximum or minimum need not overwrite other unsets.
-pub(super) const fn must_name(rule: MergeRule, shape: Shape) -> bool {
-    !(matches!(rule, MergeRule::Latest) && shape.has_clock()) && (rule.replaces() || shape.has_value())
+/// Whether a write must name an entry to replace it. A value with the rule `Latest` can rely on its time instead. An unset
+/// cannot, since it is forgotten. An unset of a counter, set, maximum or minimum need not overwrite other unsets.
+pub(super) fn must_name(rule: MergeRule, is_unset: bool, shape: Shape) -> bool {
+    !(rule == MergeRule::Latest && !is_unset && shape.has_clock()) && (rule.replaces() || shape.has_value())
 }
 
 /// Lists the entry `held` as overwritten in `writer`, along with the writes that `held` has copied from departed
@@ -87,8 +87,8 @@ impl Reader<'_> {
             counting.filter(|held| is_other(&held.stamp)).all(|held| name(&held, writer))
         };
         result.has_all = names_all(&|shape| shape.has_value() || log.kind() != LogKind::Totals);
-        result.is_whole &=
-            result.has_all || head.rule == MergeRule::Latest && names_all(&|shape| must_name(head.rule, shape));
+        result.is_whole &= result.has_all
+            || head.rule == MergeRule::Latest && names_all(&|shape| must_name(head.rule, head.absent, shape));
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {

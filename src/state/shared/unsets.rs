@@ -4,9 +4,9 @@
 //! the entries that it has seen, and from then on they do not count here. Each step lists some of them in a retraction.
 //! Views, snapshots, surveys and folds wait for the last one.
 
-use super::SharedWrite;
 use super::overwriting::{Proposals, must_name, name};
 use super::values::Held;
+use super::{SharedOp, SharedWrite};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
@@ -114,7 +114,8 @@ impl States {
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let unsets = Unsets { class, proposals };
-        let (own, is_wanted) = (self.writers.last_contribution, move |shape: Shape| must_name(rule, shape));
+        let (own, is_unset) = (self.writers.last_contribution, write.op == SharedOp::Unset);
+        let is_wanted = move |shape: Shape| must_name(rule, is_unset, shape);
         let is_long = store.contributions_left(key, is_wanted).nth((self.jobs.step().left() / NAME) as usize).is_some();
         // The caller cannot learn of a later refusal.
         if is_long && unsets.fit(store, cx, key) && self.store.mark_unset(key, is_wanted) {
