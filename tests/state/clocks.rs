@@ -81,3 +81,13 @@ fn a_replaced_write_expires_without_its_successor() {
     world.run_for(Span::millis(4_900));
     write(&mut world, hosts[0], Some(b"right"), NOW);
 }
+
+#[test]
+fn a_concurrent_value_stays_behind_a_later_unset() {
+    let config = Config { tombstone_retention: std::time::Duration::from_secs(40), ..Config::default() };
+    let (mut world, hosts) = replicas(1, 3, &config, 0);
+    world.write_shared(hosts[0], latest(Some(b"earlier"), NOW)).expect("taken");
+    write(&mut world, hosts[1], None, NOW + 1);
+    world.run_for(Span::secs(200));
+    assert_all_hold(&mut world, None);
+}

@@ -12,10 +12,11 @@ use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::encoding::ContributionWriter;
-use crate::state::keys::write::value_len_max;
+use crate::state::encoding::{Contribution, ContributionWriter};
+use crate::state::keys::write::{full_refusal, no_log_refusal, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{Budget, Shape, Stamp, Store};
+use crate::state::spread::store_entries::Replaced;
+use crate::state::store::{Budget, Full, LogId, Shape, Stamp, Store, Used};
 use crate::types::{Class, MergeRule, NodeId, Refusal};
 
 /// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
@@ -40,20 +41,79 @@ impl Default for Unsets {
     }
 }
 
-impl Unsets {
-    /// Whether the store has room for the retractions of a key and of all marked ones, unless other members fill it before
-    /// the last step.
-    fn fit(&self, store: &Store, cx: &Context, key: &[u8]) -> bool {
-        // Each part of one key is in a log of its own. A name takes up to two stamps.
-        let parts = if store.has_marks() { store.len() } else { store.log_count() } as usize;
-        let names = ContributionWriter::stamps_max(value_len_max(cx, key)).saturating_sub(self.proposals.len()) / 2;
-        if names == 0 {
-            return false;
+/// The retractions that a write needs.
+#[derive(Clone, Copy)]
+struct Need<'a> {
+    key: &'a [u8],
+    proposals: usize,
+    /// The number of entries to list, and whether they may have totals. Each then takes two stamps.
+    names: usize,
+    has_totals: bool,
+    /// The room for the write itself, if that is still to come.
+    besides: Used,
+}
+
+impl<'a> Need<'a> {
+    /// Returns an upper bound for the retractions of a key and of all marked ones.
+    fn at_most(store: &Store, key: &'a [u8], proposals: usize) -> Self {
+        // Each entry of one key is in a log of its own.
+        let names = if store.has_marks() { store.len() } else { store.log_count() } as usize;
+        Self { key, proposals, names, has_totals: true, besides: Used::default() }
+    }
+
+    /// Checks that the store has room for them.
+    fn check(self, store: &Store, cx: &Context) -> Result<(), Refusal> {
+        let (max, stamps_per_name) = (value_len_max(cx, self.key), 1 + usize::from(self.has_totals));
+        let names_max = ContributionWriter::stamps_max(max).saturating_sub(self.proposals) / stamps_per_name;
+        if names_max == 0 {
+            return Err(Refusal::ValueTooLong { got: max + 1, max });
         }
-        let count = parts.div_ceil(names);
-        let bytes = count * (RETRACTION_LEN + key.len() + self.proposals.len() * Stamp::LEN) + 2 * parts * Stamp::LEN;
-        store.log_count() as usize + count <= Store::log_slots(&cx.params.limits)
-            && store.has_room_for(2 * count, bytes)
+        let count = self.names.div_ceil(names_max);
+        let stamps = count * self.proposals + stamps_per_name * self.names;
+        let bytes = count * (RETRACTION_LEN + self.key.len()) + stamps * Stamp::LEN + self.besides.bytes;
+        let entries = 2 * count + self.besides.entries;
+        // Each log has a header and an entry.
+        if store.log_count() as usize + entries / 2 > Store::log_slots(&cx.params.limits) {
+            Err(no_log_refusal(cx))
+        } else if store.has_room_for(entries, bytes) {
+            Ok(())
+        } else {
+            Err(full_refusal(cx, if store.has_room_for(entries, 0) { Full::Bytes } else { Full::Entries }))
+        }
+    }
+}
+
+impl Unsets {
+    /// Makes room for the next entry of a log, and for the retractions that it needs. If a write were refused after its entry,
+    /// it would count nevertheless.
+    pub(super) fn make_room(
+        states: &mut States,
+        cx: &mut Context,
+        members: &Members,
+        (log, key): (LogId, &[u8]),
+        value: &[u8],
+    ) -> Result<(), Refusal> {
+        let (store, proposals) = (&states.store, states.folds.open_proposals(&states.installed).count());
+        let entries = 1 + usize::from(store.find_log(log.owner, log.generation).is_none());
+        let besides = Used { entries, bytes: RETRACTION_LEN + key.len() + value.len() };
+        let mut need = Need { besides, ..Need::at_most(store, key, proposals) };
+        let Some(new) = Contribution::read(value).filter(|_| need.check(store, cx).is_err()) else { return Ok(()) };
+        (need.names, need.has_totals) = (0, false);
+        let all = states.reader().first_counting(key, |shape| must_name(new.head.rule, new.head.absent, shape));
+        for held in all.filter(|held| held.stamp.log() != log && !new.supersedes(&held.stamp)) {
+            need.names += 1 + held.copied_stamps().count();
+            need.has_totals |= held.since().is_some();
+        }
+        while let Err(refusal) = need.check(&states.store, cx) {
+            if matches!(refusal, Refusal::ValueTooLong { .. }) {
+                return Err(refusal);
+            }
+            if !states.free_room(cx, members, &Replaced::new()) {
+                states.note_refusal(cx, members);
+                return Err(refusal);
+            }
+        }
+        Ok(())
     }
 
     /// Writes a retraction of the marked entry `first`, and fills it from a marked list of its key. Only takes the mark
@@ -118,7 +178,8 @@ impl States {
         let is_wanted = move |shape: Shape| must_name(rule, is_unset, shape);
         let is_long = store.contributions_left(key, is_wanted).nth((self.jobs.step().left() / NAME) as usize).is_some();
         // The caller cannot learn of a later refusal.
-        if is_long && unsets.fit(store, cx, key) && self.store.mark_unset(key, is_wanted) {
+        let fits = || Need::at_most(store, key, unsets.proposals.len()).check(store, cx).is_ok();
+        if is_long && fits() && self.store.mark_unset(key, is_wanted) {
             let new = own.and_then(|own| self.reader().contribution_in(own, key)).map(|held| held.slot);
             new.filter(|slot| self.store.is_marked(*slot)).into_iter().for_each(|slot| self.store.unmark(slot));
             self.unsets = unsets.clone();

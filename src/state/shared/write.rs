@@ -1,5 +1,6 @@
 //! Writes this node's [contributions](super) to shared keys.
 
+use super::unsets::Unsets;
 use super::values::{Held, clamped, extreme};
 use super::writer_logs::Role;
 use super::{SharedOp, SharedWrite};
@@ -275,6 +276,9 @@ impl States {
         let room = value_len_max(cx, write.key);
         let encoded = encode(self, cx, &mut scratch[..room]);
         let result = encoded.and_then(|Encoded { len, is_whole }| {
+            if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
+                Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
+            }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
             let unset = if write.op == SharedOp::Unset { Contribution::read(&scratch[..len]) } else { None };
