@@ -51,6 +51,8 @@ pub(super) struct Instance {
     pub started_at: Instant,
     /// The time at which the node was first seen as a member.
     pub joined_at: Option<Instant>,
+    /// The time since which it has been a member without a break. It may lose its membership, and join again.
+    pub member_since: Option<Instant>,
     /// The time at which the process died or began to leave.
     pub ended_at: Option<Instant>,
     /// Whether the process died before it had left.
@@ -164,6 +166,9 @@ impl Conditions {
                 }
                 if same.is_some_and(|node| node.phase() == Phase::Joined) {
                     instance.joined_at.get_or_insert(now);
+                    instance.member_since.get_or_insert(now);
+                } else {
+                    instance.member_since = None;
                 }
                 if same.is_some() {
                     continue;
@@ -182,6 +187,7 @@ impl Conditions {
                     boot,
                     started_at: now,
                     joined_at: None,
+                    member_since: None,
                     ended_at: None,
                     has_crashed: false,
                     is_abrupt: false,

@@ -115,7 +115,7 @@ impl Fences {
         let now = world.now();
         let members = || conditions.members(world).filter(|(_, node)| node.params().fence.is_some());
         let is_established =
-            |instance: &Instance| instance.joined_at.is_some_and(|at| now.since(at) > ttl * VALID_AFTER_TTLS);
+            |instance: &Instance| instance.member_since.is_some_and(|at| now.since(at) > ttl * VALID_AFTER_TTLS);
         let is_old = |host: HostId| conditions.instance(host).is_some_and(is_established);
         let running = members().filter(|(host, _)| is_voter(world, *host) && is_old(*host)).count() as u32;
         let declared = members().filter_map(|(host, _)| declared(world, host)).map(Voters::count).max().unwrap_or(0);

@@ -9,7 +9,6 @@ use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::excuses::{Excuse, first_of};
-use crate::sim::inserted::Inserted;
 use crate::types::{BootId, Phase};
 
 /// A process, and its host.
@@ -29,8 +28,10 @@ struct Succession {
 /// The deaths that were declared, and the successions whose new process has been healthy ever since.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// The processes that have held another one as dead, each with that one.
+    /// The processes that have held another one as dead since it last joined, each with that one.
     deaths: BTreeSet<(BootId, BootId)>,
+    /// The processes that were ever held as dead.
+    dead: BTreeSet<BootId>,
     /// The members beside which another process has joined under the same name.
     doubled: BTreeSet<BootId>,
     successions: Vec<Succession>,
@@ -47,6 +48,7 @@ fn holds_up(node: &Node, other: &Node) -> bool {
 impl Names {
     pub fn note_death(&mut self, world: &CheckedWorld, host: HostId, member: &MemberRef) {
         self.deaths.extend(process(world, host).map(|(_, boot)| (boot, member.boot)));
+        self.dead.insert(member.boot);
     }
 
     /// Notes which processes a new member has replaced. The manual promises it the name against one that all its
@@ -55,6 +57,8 @@ impl Names {
         let (Some(new), Some(node)) = (process(world, host), world.node(host)) else { return };
         self.successions.retain(|succession| succession.old != new && succession.new != new);
         self.doubled.remove(&new.1);
+        // A process that has lost its name and joins again is a successor itself.
+        self.deaths.retain(|(_, dead)| *dead != new.1);
         let members = || conditions.members(world).filter(|(other, member)| *other != host && holds_up(node, member));
         for other in world.hosts().filter(|other| *other != host && !conditions.foreign.contains(other)) {
             let Some(rival) = world.node(other) else { continue };
@@ -70,8 +74,8 @@ impl Names {
             let has_seen_death = |(_, witness): &Process| self.deaths.contains(&(*witness, boot));
             let is_paused_and_dead = world.is_paused(other) && self.deaths.iter().any(|(_, dead)| *dead == boot);
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
-                let dead: BTreeSet<BootId> = self.deaths.iter().map(|(_, dead)| *dead).inserted();
-                let may_be_forgotten = !world.is_paused(other) && dead.len() > node.params().limits().book as usize;
+                let may_be_forgotten =
+                    !world.is_paused(other) && self.dead.len() > node.params().limits().book as usize;
                 let excuse = first_of([
                     (Excuse::NAME_CHANGED_HANDS_TWICE, is_indirect),
                     (Excuse::PREDECESSOR_FORGOTTEN, may_be_forgotten),
