@@ -10,8 +10,8 @@ use crate::measure::Counters;
 use crate::state::installed::replaces;
 use crate::state::manifest::Checkpoint;
 use crate::state::reader::Reader;
-use crate::state::shared::values::{has_element_upto, is_set};
-use crate::state::store::{LogId, LogKind, Store};
+use crate::state::shared::values::{Held, has_element_upto, is_set};
+use crate::state::store::{FEW, LogId, LogKind, Stamp, Store};
 use crate::types::{BootId, Instant, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
@@ -129,16 +129,19 @@ impl Dropped {
         counters.state_writes_dropped += 1;
     }
 
-    /// Tells the program that the write in a slot is lost, unless others have overwritten it anyway.
+    /// Tells the program that the write in a slot is lost, unless another one has overwritten it anyway. That does
+    /// not count if `is_lost` says that the other one goes too.
     pub(in crate::state) fn report_unless_overwritten(
         &mut self,
         counters: &mut Counters,
         keys: Reader<'_>,
         slot: EntrySlot,
+        is_lost: impl Fn(Stamp) -> bool,
     ) {
         let entry = keys.store.get(slot);
+        let is_replaced = |held: &Held<'_>| keys.superseders_of(held).take(FEW).any(|other| !is_lost(other.stamp));
         // The removals in a set count even after an unset.
-        let is_overwritten = keys.decoded(slot).is_some_and(|held| !is_set(&held) && keys.is_superseded(&held));
+        let is_overwritten = keys.decoded(slot).is_some_and(|held| !is_set(&held) && is_replaced(&held));
         if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
             self.report(counters, keys, slot);
         }
@@ -213,7 +216,7 @@ mod tests {
             for log in [listed, unlisted] {
                 let after = me.lost_after(&keys.store, &new, keys.store.log(log).id()).unwrap_or(u64::MAX);
                 let slots = keys.store.entries_after(log, after);
-                slots.for_each(|slot| dropped.report_unless_overwritten(&mut counters, keys.reader(), slot));
+                slots.for_each(|slot| dropped.report_unless_overwritten(&mut counters, keys.reader(), slot, |_| false));
             }
             let report = |key: &u8| Notice::WriteDropped { key: Keys::key(*key), writer: None };
             assert!(core::iter::from_fn(|| dropped.pop()).eq(lost.iter().map(report)), "{reason}");

@@ -14,7 +14,7 @@ use crate::state::States;
 use crate::state::installed::{Ancestry, replaces};
 use crate::state::manifest::Checkpoint;
 use crate::state::shared::overwriting::is_total;
-use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stop, Tour};
+use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stamp, Stop, Tour};
 
 /// The installation of a checkpoint.
 #[derive(Clone, Copy, Debug)]
@@ -183,7 +183,9 @@ impl States {
                     let stamp = self.store.stamp_of(slot);
                     if plan.lost_after.is_some_and(|after| stamp.version > after) {
                         let (folds, keys) = self.folds_and_keys();
-                        folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot);
+                        let kept_upto = |log| install.me.lost_after(keys.store, &install.new, log);
+                        let is_lost = |other: Stamp| kept_upto(other.log()).is_some_and(|upto| other.version > upto);
+                        folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, is_lost);
                     }
                     let is_named = stamp.log().kind() == LogKind::Named;
                     let held = self.reader().held_at(slot);

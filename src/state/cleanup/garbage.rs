@@ -53,7 +53,7 @@ impl States {
                 budget.spend_on(&self.store, slot);
                 if self.garbage.unreported.contains(log) {
                     let (folds, keys) = self.folds_and_keys();
-                    folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot);
+                    folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, |_| false);
                 }
                 self.emit_changed_if(cx, slot, true, |states| states.garbage.changes_value(states.reader(), slot));
                 self.drop_entry(cx.now(), slot);

@@ -175,7 +175,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the other entries that supersede `held`, some of them repeatedly.
-    pub(super) fn superseders_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+    pub(in crate::state) fn superseders_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
         let slot = held.slot;
         self.superseders(held.key, held.stamp).filter(move |other| other.slot != slot)
     }
