@@ -4,6 +4,7 @@ use super::World;
 use crate::node::{Input, Node};
 use crate::sim::HostId;
 use crate::sim::observe::AnyObserver;
+use crate::state::shared::writer_logs::FOLDS_SINCE;
 use crate::types::{Instant, Refusal};
 
 /// A call may touch so many entries for each one in the budget of a step, since the budget counts a search as one.
@@ -12,6 +13,8 @@ const PER_LOOK: u64 = 8;
 const PER_BYTE: u64 = 1;
 /// And so many besides, for samples and for the contributions to one key.
 const BESIDES: u64 = 400;
+/// And so many more in a cluster with older members, whose contributions are not indexed. `docs/latency.md` says so.
+const UNINDEXED: u64 = 400;
 
 impl World<dyn AnyObserver + '_> {
     /// Passes an input to a node, and checks its work.
@@ -39,6 +42,8 @@ impl World<dyn AnyObserver + '_> {
         let result = self.observe_call(id, || call(node));
         let touched = node.entries_touched() - before;
         let allowed = BESIDES + PER_LOOK * u64::from(self.hosts[id.index()].build.step()) + PER_BYTE * bytes as u64;
+        let has_older = || self.hosts.iter().any(|host| host.build.protocol() < FOLDS_SINCE);
+        let allowed = if touched > allowed && has_older() { allowed + UNINDEXED } else { allowed };
         let is_exempt = !self.checks_work || node.counters().state_corrupt != damaged;
         assert!(
             touched <= allowed || is_exempt,

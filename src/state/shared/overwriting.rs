@@ -42,8 +42,12 @@ pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
 
 /// Whether a write must name an entry to replace it. A value with the rule `Latest` can rely on its time instead. An unset
 /// cannot, since it is forgotten. An unset of a counter, set, maximum or minimum need not overwrite other unsets.
-pub(super) fn must_name(rule: MergeRule, is_unset: bool, shape: Shape) -> bool {
-    !(rule == MergeRule::Latest && !is_unset && shape.has_clock()) && (rule.replaces() || shape.has_value())
+pub(super) fn must_name(head: &ContributionHead, shape: Shape) -> bool {
+    !(relies_on_time(head) && shape.has_clock()) && (head.rule.replaces() || shape.has_value())
+}
+
+fn relies_on_time(head: &ContributionHead) -> bool {
+    head.rule == MergeRule::Latest && !head.absent
 }
 
 /// Lists the entry `held` as overwritten in `writer`, along with the writes that `held` has copied from departed
@@ -57,6 +61,22 @@ pub(super) fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool
 /// value that such a checkpoint will have for the key. Returns whether there was room.
 fn name_proposals(mut proposals: impl Iterator<Item = LogId>, writer: &mut ContributionWriter<'_>) -> bool {
     proposals.all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
+}
+
+impl<'a> Reader<'a> {
+    /// Returns the entries that count, and that a write to `log` replaces only by naming them: those of the shapes that it
+    /// [must name](must_name), and those whose time is too far ahead to follow.
+    pub(super) fn to_name(
+        self,
+        log: LogId,
+        key: &'a [u8],
+        head: ContributionHead,
+    ) -> impl Iterator<Item = Held<'a>> + 'a {
+        let timed = relies_on_time(&head).then(|| self.shaped(key, Shape::has_clock)).into_iter().flatten();
+        let ahead = timed.filter(move |held| held.head.clock >= head.clock).filter_map(move |held| self.counted(held));
+        let all = self.first_counting(key, move |shape| must_name(&head, shape)).chain(ahead);
+        all.filter(move |held| held.stamp.log() != log)
+    }
 }
 
 impl Reader<'_> {
@@ -82,13 +102,14 @@ impl Reader<'_> {
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
         }
-        let mut names_all = |is_wanted: &dyn Fn(Shape) -> bool| {
-            let counting = self.first_counting(key, |shape| may_name(shape) && is_wanted(shape));
-            counting.filter(|held| is_other(&held.stamp)).all(|held| name(&held, writer))
-        };
-        result.has_all = names_all(&|shape| shape.has_value() || log.kind() != LogKind::Totals);
-        result.is_whole &= result.has_all
-            || head.rule == MergeRule::Latest && names_all(&|shape| must_name(head.rule, head.absent, shape));
+        if relies_on_time(head) {
+            let mut urgent = self.to_name(log, key, *head);
+            result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
+        }
+        let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
+        let mut counting = self.first_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
+        result.has_all = counting.all(|held| name(&held, writer));
+        result.is_whole &= result.has_all || relies_on_time(head);
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {

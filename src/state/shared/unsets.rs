@@ -4,9 +4,9 @@
 //! the entries that it has seen, and from then on they do not count here. Each step lists some of them in a retraction.
 //! Views, snapshots, surveys and folds wait for the last one.
 
+use super::SharedWrite;
 use super::overwriting::{Proposals, must_name, name};
 use super::values::Held;
-use super::{SharedOp, SharedWrite};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
@@ -17,7 +17,7 @@ use crate::state::keys::write::{full_refusal, no_log_refusal, value_len_max};
 use crate::state::reader::Reader;
 use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Budget, Full, LogId, Shape, Stamp, Store, Used};
-use crate::types::{Class, MergeRule, NodeId, Refusal};
+use crate::types::{Class, NodeId, Refusal};
 
 /// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
 const NAME: u32 = 2 * Budget::CHANGE;
@@ -99,8 +99,7 @@ impl Unsets {
         let mut need = Need { besides, ..Need::at_most(store, key, proposals) };
         let Some(new) = Contribution::read(value).filter(|_| need.check(store, cx).is_err()) else { return Ok(()) };
         (need.names, need.has_totals) = (0, false);
-        let all = states.reader().first_counting(key, |shape| must_name(new.head.rule, new.head.absent, shape));
-        for held in all.filter(|held| held.stamp.log() != log && !new.supersedes(&held.stamp)) {
+        for held in states.reader().to_name(log, key, new.head).filter(|held| !new.supersedes(&held.stamp)) {
             need.names += 1 + held.copied_stamps().count();
             need.has_totals |= held.since().is_some();
         }
@@ -167,29 +166,29 @@ impl States {
         cx: &mut Context,
         members: &Members,
         write: &SharedWrite<'_>,
-        rule: MergeRule,
     ) -> Result<(), Refusal> {
         let (key, store) = (write.key, &self.store);
+        let new = self.writers.last_contribution.and_then(|log| self.reader().contribution_in(log, key));
+        let Some((own, log, head)) = new.map(|new| (new.slot, new.stamp.log(), new.head)) else { return Ok(()) };
         let proposals = self.folds.open_proposals(&self.installed).collect();
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let unsets = Unsets { class, proposals };
-        let (own, is_unset) = (self.writers.last_contribution, write.op == SharedOp::Unset);
-        let is_wanted = move |shape: Shape| must_name(rule, is_unset, shape);
+        let is_wanted = |shape: Shape| must_name(&head, shape);
         let is_long = store.contributions_left(key, is_wanted).nth((self.jobs.step().left() / NAME) as usize).is_some();
         // The caller cannot learn of a later refusal.
         let fits = || Need::at_most(store, key, unsets.proposals.len()).check(store, cx).is_ok();
         if is_long && fits() && self.store.mark_unset(key, is_wanted) {
-            let new = own.and_then(|own| self.reader().contribution_in(own, key)).map(|held| held.slot);
-            new.filter(|slot| self.store.is_marked(*slot)).into_iter().for_each(|slot| self.store.unmark(slot));
+            if self.store.is_marked(own) {
+                self.store.unmark(own);
+            }
             self.unsets = unsets.clone();
             self.jobs.wake(cx);
         }
-        let is_other = move |held: &Held<'_>| Some(held.stamp.log()) != own;
         // The loop ends, because each retraction overwrites something or is refused.
-        while self.reader().first_counting(key, is_wanted).any(|held| is_other(&held)) {
+        while self.reader().to_name(log, key, head).next().is_some() {
             self.retract(cx, members, (key, write.class), &unsets.proposals, |states, writer| {
-                name_some(states.reader().first_counting(key, is_wanted).filter(is_other), writer) > 0
+                name_some(states.reader().to_name(log, key, head), writer) > 0
             })?;
         }
         Ok(())

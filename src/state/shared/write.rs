@@ -59,7 +59,7 @@ impl<'a> Reader<'a> {
         members: &Members,
         log: LogId,
         (write, head): (&SharedWrite<'_>, ContributionHead),
-        proposals: impl Iterator<Item = LogId> + Clone,
+        proposals: impl Iterator<Item = LogId>,
         buf: &mut [u8],
     ) -> Result<Encoded, Refusal> {
         let (key, rule, max) = (write.key, head.rule, buf.len());
@@ -106,37 +106,23 @@ impl<'a> Reader<'a> {
             }
             return Ok(Encoded { len: writer.len(), is_whole });
         }
-        let overwritten = self.name_overwritten(members, log, (key, &head), proposals.clone(), &mut writer);
+        let overwritten = self.name_overwritten(members, log, (key, &head), proposals, &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
         if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
             return Err(too_long(1));
         }
-        if !overwritten.has_all && rule == MergeRule::Latest {
-            // There is no room to list the other values as overwritten, so only a later timestamp can replace them.
-            let clock = self.next_clock(write, u64::MAX);
-            if clock > head.clock {
-                return self.encode_write(
-                    cx,
-                    members,
-                    log,
-                    (write, ContributionHead { clock, ..head }),
-                    proposals,
-                    buf,
-                );
-            }
-        }
         Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole })
     }
 
     /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
-    /// contributions to the key that are held here, and are at most `ahead_max_ms` ahead of the writer's wall clock.
+    /// contributions to the key that are held here, and are at most a minute ahead of the writer's wall clock.
     ///
     /// If a contribution is further ahead, one of the two clocks is wrong. The write still supersedes it by its stamp,
     /// so one wrong clock blocks nobody. Following that clock would pass the error on to all later writes of the key.
-    fn next_clock(self, write: &SharedWrite<'_>, ahead_max_ms: u64) -> u64 {
-        let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= ahead_max_ms;
+    fn next_clock(self, write: &SharedWrite<'_>) -> u64 {
+        let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= CLOCK_AHEAD_MAX_MS;
         let clocks = self.shaped(write.key, Shape::has_clock).map(|held| held.head.clock);
         let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
         wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
@@ -205,7 +191,7 @@ impl States {
             written => written?,
         };
         if !is_whole && !matches!(write.op, SharedOp::Remove(_)) {
-            return self.retract_the_rest(cx, members, write, rule);
+            return self.retract_the_rest(cx, members, write);
         }
         // The loop ends, because each iteration removes something or fails.
         while !is_whole {
@@ -255,7 +241,7 @@ impl States {
         (write, rule): (&SharedWrite<'_>, MergeRule),
         ttl: Option<Span>,
     ) -> Result<bool, Refusal> {
-        let clock = if rule == MergeRule::Latest { self.reader().next_clock(write, CLOCK_AHEAD_MAX_MS) } else { 0 };
+        let clock = if rule == MergeRule::Latest { self.reader().next_clock(write) } else { 0 };
         let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
         self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
             let proposals = states.folds.open_proposals(&states.installed);

@@ -31,7 +31,7 @@ use crate::types::{MergeRule, NodeId, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
 
 /// The protocol version from which on members write shared keys to logs of their own, and fold them.
-const FOLDS_SINCE: u8 = 4;
+pub(crate) const FOLDS_SINCE: u8 = 4;
 /// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
 /// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;

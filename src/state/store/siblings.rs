@@ -189,10 +189,11 @@ impl Store {
         self.lists(shared_hash(key), key).any(|(_, shape)| shape.is_part())
     }
 
-    /// Whether a shared key has many values or unsets whose stamps are not [indexed](super::names). They may all name each
-    /// other, and are best judged together.
+    /// Whether a shared key has values or unsets whose stamps are not [indexed](super::names), and that are best judged
+    /// together. They may all name each other. If the key has parts, that is worth it only for many.
     pub fn has_many_unindexed(&self, key: &[u8]) -> bool {
-        self.siblings(key, |it| it.has_unindexed_stamps() && it.may_count() && !it.is_part()).nth(FEW).is_some()
+        let mut all = self.siblings(key, |it| it.has_unindexed_stamps() && it.may_count() && !it.is_part());
+        all.next().is_some() && (!self.has_parts(key) || all.nth(FEW - 1).is_some())
     }
 
     /// Returns the shape of an entry of a shared key.
