@@ -7,7 +7,7 @@ closed_enum! {
     MergeRule {
         /// All values remain, and the conflict is reported until a member overwrites them.
         Conflict = "conflict",
-        /// The last write wins. A hybrid logical clock orders concurrent writes, and only the latest of them is kept.
+        /// The last write wins. A hybrid logical clock orders concurrent writes, and only the latest of them counts.
         Latest = "latest",
         /// The highest value wins.
         Max = "max",

@@ -182,6 +182,8 @@ impl States {
                     budget.spend_on(&self.store, slot);
                     let stamp = self.store.stamp_of(slot);
                     if plan.lost_after.is_some_and(|after| stamp.version > after) {
+                        // The search in the manifest, for an entry that may have overwritten this one.
+                        budget.spend(2 * Budget::CHANGE);
                         let (folds, keys) = self.folds_and_keys();
                         let kept_upto = |log| install.me.lost_after(keys.store, &install.new, log);
                         let is_lost = |other: Stamp| kept_upto(other.log()).is_some_and(|upto| other.version > upto);

@@ -72,8 +72,11 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         head: ContributionHead,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
-        let timed = relies_on_time(&head).then(|| self.shaped(key, Shape::has_clock)).into_iter().flatten();
-        let ahead = timed.filter(move |held| held.head.clock >= head.clock).filter_map(move |held| self.counted(held));
+        let timed = relies_on_time(&head).then(|| self.store.contributions_left(key, Shape::has_clock));
+        let timed = timed.into_iter().flatten().filter_map(move |slot| self.held_at(slot));
+        // A memory error may have changed the key of an entry, which no retraction could then overwrite.
+        let ahead = timed.filter(move |held| held.head.clock >= head.clock && held.key == key);
+        let ahead = ahead.filter_map(move |held| self.counted(held));
         let all = self.first_counting(key, move |shape| must_name(&head, shape)).chain(ahead);
         all.filter(move |held| held.stamp.log() != log)
     }
@@ -115,6 +118,8 @@ impl Reader<'_> {
         if log.kind() == LogKind::Totals {
             result.has_all &= has_former;
         } else {
+            // Nobody but its writer drops such a write from a named log, and its time may be far ahead.
+            result.is_whole &= has_former || log.kind() != LogKind::Named || !relies_on_time(head);
             // The program has not seen a lapsed value, so the write is concurrent with it.
             let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
             let is_wanted = move |shape: Shape| shape.has_value() && may_name(shape);
