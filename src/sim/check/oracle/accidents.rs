@@ -148,7 +148,9 @@ impl Accidents {
         let since = self.apart_since.unwrap_or(at);
         let is_long = self.retention.is_some_and(|retention| at.since(since) >= retention);
         self.note(Excuse::LONG_ABSENCE, is_long && self.disturbance.lasts_at(at));
-        let are_together = self.up_at.values().all(|up| *up as usize >= self.up_at.len());
+        // While a crashed member is still held as up, the counts cannot show that another one has returned.
+        let most = if self.are_apart() { self.up_at.len() } else { usize::MAX };
+        let are_together = self.up_at.values().all(|up| (self.up_at.len()..=most).contains(&(*up as usize)));
         self.apart_since = (!are_together).then_some(since);
     }
 }
