@@ -63,7 +63,7 @@ mod counts {
     pub const LONGEST_IN_ATTRIBUTES: u64 = 177_324;
     pub const LONGEST_IN_REMOVALS: u64 = 295_295;
     pub const LONGEST_IN_SETS: u64 = 45_390;
-    pub const LONGEST_IN_VALUES: u64 = 67_863;
+    pub const LONGEST_IN_VALUES: u64 = 52_407;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
