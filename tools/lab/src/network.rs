@@ -18,6 +18,7 @@ use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bruit_terminal::failure::Failure;
@@ -31,6 +32,9 @@ const SUBNET: &str = "10.77.0.0/24";
 const PORT: u16 = 4_100;
 /// The highest number of hosts. The subnet has an address for each of them.
 pub const HOSTS_MAX: usize = 100;
+
+/// Keeps the threads of a process from trying the same namespace at once.
+static TRIAL: Mutex<()> = Mutex::new(());
 
 /// The quality of the network between the hosts.
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,6 +74,7 @@ impl Network {
         if let Some((tool, _, package)) = missing {
             return Some(format!("`{tool}` does not run here; install {package}"));
         }
+        let _only_one = TRIAL.lock().unwrap_or_else(PoisonError::into_inner);
         let mut trial = Self::new();
         let made = trial.add("try").and_then(|namespace| nft(&namespace, "add table inet lab\n"));
         made.err().map(|failure| format!("this machine cannot create network namespaces: {failure}"))
