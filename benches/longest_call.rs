@@ -45,7 +45,8 @@ fn shortest_calls(history: History, size: u32) -> (Vec<Call>, u64) {
 }
 
 fn main() {
-    let args: Vec<String> = std::env::args().skip(1).filter(|arg| arg != "--bench").collect();
+    // These options are for the harness of the other benches. Without a size, the histories are small anyway.
+    let args: Vec<String> = std::env::args().skip(1).filter(|arg| arg != "--bench" && arg != "--test").collect();
     let (wanted, sizes) = args.split_first().map_or(("keys", &[][..]), |(wanted, sizes)| (wanted.as_str(), sizes));
     let sizes: Vec<u32> =
         sizes.iter().map(|size| size.parse().expect("each argument after the first is a size")).collect();
