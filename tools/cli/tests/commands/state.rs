@@ -242,6 +242,20 @@ fn waits_for_stopped_members_time_out() {
 }
 
 #[test]
+fn a_value_behind_a_later_unset_can_be_unset() {
+    let dir = scratch("state-hidden");
+    let [a, b] = ["a", "b"].map(|name| Agent::start(&dir, name, &[]));
+    for agent in [&a, &b] {
+        done(agent, &["set", "k", "v", "--rule", "latest", "--wait", "100%", "--timeout", TIMEOUT]);
+    }
+    done(&b, &["unset", "k"]);
+    done(&b, &["join", &a.addr]);
+    until("the unset wins", || a.ask(&["get", "k"]).code == 1);
+    done(&a, &["unset", "k"]);
+    assert!(a.ask(&["unset", "k"]).stderr.contains("there is no shared key"));
+}
+
+#[test]
 fn requests_end_with_their_client() {
     let dir = scratch("state-gone");
     let [a, b, c] = three(&dir);

@@ -173,6 +173,12 @@ fn of_next_name(handle: &Handle, roster: &Roster, rest: &mut Values) -> Result<V
     Ok(keys)
 }
 
+/// Whether a shared key has a value that no write has overwritten. A later unset with the rule `latest` may hide it.
+pub fn holds_value(handle: &Handle, key: &[u8]) -> Result<bool, Failure> {
+    let found = handle.shared(key).map_err(convert::refused)?;
+    Ok(found.is_some_and(|found| found.contributions.iter().any(|held| !held.dominated && !held.absent)))
+}
+
 /// Returns the merged value of a shared key, without its age. Returns `None` if the key has no value.
 pub fn shared_key(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
     let found = handle.shared(key).map_err(convert::refused)?;

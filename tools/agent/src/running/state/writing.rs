@@ -189,8 +189,10 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
     }
     let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
     let (roster, key) = (Roster::now(&replica.handle), asked.key()?);
-    // If the key does not exist, this returns an error that names it.
-    reading::get(replica, asked)?;
+    if asked.mine || !reading::holds_value(&replica.handle, &key)? {
+        // If the key does not exist, this returns an error that names it.
+        reading::get(replica, asked)?;
+    }
     if asked.mine {
         let write = Write { key: &key, value: None, class: Class::Normal, durable: false, ttl: None };
         let removed = replica.bindings.write(&replica.handle, None, &[(&key, None)], || replica.handle.write(&write));
