@@ -2,6 +2,7 @@
 //! rest.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, KeyOp, KeyWrite};
 use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
@@ -25,13 +26,29 @@ const TTL_MAX_MS: u64 = u32::MAX as u64;
 /// Writes a key. If the request asks for it, waits until enough members hold the write.
 pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Written, Failure> {
     let op = operation(asked)?;
-    let waiting = asked.waits()?.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
+    let waits = asked.waits()?;
+    let needs_others = waits.as_ref().is_some_and(|waits| waits.wait > 0.0);
+    let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
+    let ttl = if needs_others { ttl_of_overwrite(replica, asked)? } else { None };
+    let began = Instant::now();
     let written = if asked.mine {
         set_own(replica, asker, asked, &op)
     } else {
         set_all(replica, std::slice::from_ref(asked)).remove(0)
     }?;
-    Ok(Written { held: waiting.map(|waiting| waiting.finish(replica)).transpose()?, ..written })
+    let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
+    // Members confirm an expired write even if they have never had it, and so still hold the value before it.
+    if held.as_ref().is_some_and(|held| held.met) && ttl.is_some_and(|ttl| began.elapsed() >= ttl) {
+        let cause = "the write is made, but has expired before it was confirmed; the former value can return if this agent crashes";
+        return Err(Failure::new(Code::NotMet, cause).advise("give a longer time to live"));
+    }
+    Ok(Written { held, ..written })
+}
+
+/// Returns the time to live of a write, if it replaces a value of a shared key.
+fn ttl_of_overwrite(replica: &Replica, asked: &asked::Set) -> Result<Option<Duration>, Failure> {
+    let (Some(ttl_ms), false) = (asked.ttl_ms, asked.mine || asked.beside) else { return Ok(None) };
+    Ok(reading::holds_value(&replica.handle, &asked.key()?)?.then(|| Duration::from_millis(ttl_ms)))
 }
 
 /// Writes shared keys in their order, without waiting for other members. Returns the answer to each request.
