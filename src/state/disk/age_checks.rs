@@ -70,13 +70,15 @@ impl States {
             } else {
                 None
             };
+        // A member that was met may have gone again before it was asked.
+        let cutoff = if self.estimates.has_any() { now } else { self.joined_at };
         match next_round_at {
             Some(at) if at > now => cx.arm(Timer::AgeCheck, at),
             Some(_) => {
                 let has_begun = begin_round(&mut self.estimates, &mut cx.rng, members, is_stranded);
                 cx.arm(Timer::AgeCheck, now + if has_begun { poll } else { pause });
             }
-            None if is_stranded || !cx.life.has_caught_up() || members.absent_before(cx, self.joined_at).is_some() => {
+            None if is_stranded || !cx.life.has_caught_up() || members.absent_before(cx, cutoff).is_some() => {
                 cx.arm(Timer::AgeCheck, now + pause);
             }
             None => {
@@ -101,8 +103,11 @@ impl States {
             let Some((slot, age_ms)) = held.zip(entry.age_ms) else { continue };
             if self.estimates.is_estimated(slot) && self.store.get(slot).check == entry.draft.check {
                 let (ours, theirs) = (self.store.get(slot).born.age(now), Span::millis(age_ms.into()) + transit);
-                let age = self.estimates.merge(slot, sender.boot, ours, theirs);
-                self.set_age(cx, members, slot, age);
+                // A member sends an expired entry only if its own age is an estimate, perhaps the one of this node.
+                if !is_expired(cx, &entry.draft, theirs) {
+                    let age = self.estimates.merge(slot, sender.boot, ours, theirs);
+                    self.set_age(cx, members, slot, age);
+                }
             }
         }
         self.estimates.note_answer();
