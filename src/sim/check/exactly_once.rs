@@ -194,7 +194,7 @@ impl ExactlyOnce {
             subscriber.deaf_loops &= !(u32::from(node.hears_rumors()) << event_loop);
             if subscriber.deaf_loops == 0 && subscriber.complete_since.is_none() {
                 // A node that is alone can only estimate later which rumors of another cluster are older than it.
-                let is_apart = node.members_up() == 1 && !self.published.is_empty();
+                let is_apart = node.members_up() == 1 && (self.members.len() > 1 || !self.published.is_empty());
                 subscriber.founder_margin = if is_apart { node.params().gossip_interval * 2 } else { Span::ZERO };
                 subscriber.complete_since = Some(at);
             }
