@@ -46,7 +46,9 @@ excuses! {
     /// A process has written a maximum or a minimum again while it was unset.
     EXTREME_BESIDE_UNSET = "extreme_beside_unset" for "shared_value" in "keys.md": "a writer that sets the key at the same time also keeps its own earlier extreme",
     /// Each surviving copy of a write with a time to live was read from a folder with a clock that had jumped ahead.
-    ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md": "A key ends early only if every folder that has it",
+    ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md": "if every folder that has it is opened with a clock that is ahead",
+    /// One copy was read in this way while some members lacked the write, and there was an accident such as a long absence.
+    TRUE_AGE_TOO_LATE = "true_age_too_late" for "shared_value" in "data-folder.md": "The others wait `down_retention` for a member that may know better",
     /// The key was written with several rules.
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.
@@ -187,6 +189,8 @@ excuses! {
     /// A process ran on behind a partition while its successor was restarted or replaced in turn.
     NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md":
         "A seed remembers only the last process of a name",
+    /// The two processes were cut off from each other, while the replaced one reached a member that knew its successor.
+    SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md": "is out of reach when the old one comes back",
     /// The cable of the replaced process was throttled.
     SLOW_LINK_OF_PREDECESSOR = "slow_link_of_predecessor" for "successor_stays" in "operations.md": "or the old one's link is so slow that it seems so",
     /// More members were declared dead than `limits.book` has room for.
@@ -194,6 +198,11 @@ excuses! {
     /// A member of an older protocol version has run, which joins whoever answers at an address.
     OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "operations.md":
         "or the first cluster runs such a release too",
+
+    /// A member of an older protocol version has run.
+    UNINDEXED_WRITERS = "unindexed_writers" for "call_work" in "latency.md": "its writers, whose entries are not indexed",
+    /// The limits for keys and values are set below their defaults, and a shared key is replaced in a full store.
+    OVERWRITE_IN_FULL_STORE = "overwrite_in_full_store" for "call_work" in "latency.md": "so that it is made or refused as a whole",
 }
 
 impl Excuse {

@@ -8,7 +8,7 @@ use crate::config::Voters;
 use crate::node::{Input, Node};
 use crate::rumors::Publication;
 use crate::sim::check::{
-    CheckedWorld, Checks, Judgements, Promise, Promises, Violation, judge_agreement, judge_watchers, unfolded,
+    CheckedWorld, Checks, Excuse, Judgements, Promise, Promises, Violation, judge_agreement, judge_watchers, unfolded,
 };
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::state::{SharedOp, SharedWrite, Stamp, Write};
@@ -57,7 +57,7 @@ impl Stage {
     #[must_use]
     pub fn new(seed: u64, checks: Checks) -> Self {
         let mut world = World::watched(seed, Bounds::default(), (checks, Coverage::default()));
-        world.checks_work = true;
+        world.checked_calls.get_or_insert_default();
         #[cfg(feature = "net")]
         let world = world.with_views();
         Self { world, promises: None, streams: Vec::new(), quiz: None, asked_version: 0 }
@@ -193,7 +193,11 @@ impl Stage {
         let mut judgements = core::mem::take(&mut self.world.observer.0.judgements);
         judge_agreement(&self.world, &mut judgements);
         self.judge_quiet(&mut judgements);
-        judgements.add_to(&mut self.world.observer.1);
+        let (calls, coverage) = (self.world.checked_calls.unwrap_or_default(), &mut self.world.observer.1);
+        judgements.add_to(coverage);
+        coverage.count_many("judged", Excuse::UNINDEXED_WRITERS.rule, calls.all);
+        coverage.count_many("excuse", Excuse::UNINDEXED_WRITERS.name, calls.unindexed);
+        coverage.count_many("excuse", Excuse::OVERWRITE_IN_FULL_STORE.name, calls.at_once);
     }
 
     fn judge_quiet(&self, judgements: &mut Judgements) -> Vec<Violation> {

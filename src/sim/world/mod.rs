@@ -100,8 +100,8 @@ pub struct World<O: ?Sized = ()> {
     /// Whether the nodes that start get views. This needs an observer that follows the changes of members.
     #[cfg(feature = "net")]
     pub(super) builds_views: bool,
-    /// Whether a call that touches too many entries is an error.
-    pub(super) checks_work: bool,
+    /// `Some` if a call that touches too many entries is an error.
+    pub(super) checked_calls: Option<work::CheckedCalls>,
     /// The observer, which is called for everything that happens in the world.
     // The last field, because only this one may be of a type whose size is not known.
     pub observer: O,
@@ -143,7 +143,7 @@ impl<O: Observer> World<O> {
             trace: Xxh3::new(),
             #[cfg(feature = "net")]
             builds_views: false,
-            checks_work: false,
+            checked_calls: None,
             transmit_buf: vec![0; MAX_MAX_DATAGRAM].into_boxed_slice(),
         }
     }

@@ -1,9 +1,11 @@
 //! Checks that no call of a node does more than a bounded amount of work, counted in the entries and logs that it touches.
 
 use super::World;
+use crate::config::Limits;
 use crate::node::{Input, Node};
 use crate::sim::HostId;
 use crate::sim::observe::AnyObserver;
+use crate::state::SharedOp;
 use crate::state::shared::writer_logs::FOLDS_SINCE;
 use crate::types::{Instant, Refusal};
 
@@ -15,6 +17,24 @@ const PER_BYTE: u64 = 1;
 const BESIDES: u64 = 400;
 /// And so many more in a cluster with older members, whose contributions are not indexed. `docs/latency.md` says so.
 const UNINDEXED: u64 = 400;
+/// An overwrite that may lack room takes no steps. It may touch so many more for each entry of the store.
+const PER_ENTRY_AT_ONCE: u64 = 32;
+
+/// Counts the calls that were checked, and those that have needed one of the exceptions in `docs/latency.md`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::sim) struct CheckedCalls {
+    pub all: u64,
+    pub unindexed: u64,
+    pub at_once: u64,
+}
+
+/// Whether an input replaces a shared key in a full store, whose entries are too short to list many others.
+fn may_lack_room(node: &Node, input: &Input<'_>) -> bool {
+    let Input::WriteShared(write) = input else { return false };
+    let (limits, usual) = (node.params().limits(), Limits::default());
+    let is_small = limits.state_keys < usual.state_keys && limits.state_value < usual.state_value;
+    matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) && is_small && node.state_used().0 >= limits.state_keys
+}
 
 impl World<dyn AnyObserver + '_> {
     /// Passes an input to a node, and checks its work.
@@ -26,7 +46,8 @@ impl World<dyn AnyObserver + '_> {
         input: Input<'_>,
     ) -> Result<(), Refusal> {
         let bytes = if let Input::Datagram { bytes, .. } = input { bytes.len() } else { 0 };
-        self.observe_work(id, node, bytes, |node| node.handle_input(now, input))
+        let at_once = if may_lack_room(node, &input) { PER_ENTRY_AT_ONCE * u64::from(node.state_used().0) } else { 0 };
+        self.check_work(id, node, (bytes, at_once), |node| node.handle_input(now, input))
     }
 
     /// Like [`World::observe_call`], for a call that reads or writes at most `bytes` bytes. If this world checks the work,
@@ -38,18 +59,34 @@ impl World<dyn AnyObserver + '_> {
         bytes: usize,
         call: impl FnOnce(&mut Node) -> T,
     ) -> T {
+        self.check_work(id, node, (bytes, 0), call)
+    }
+
+    fn check_work<T>(
+        &mut self,
+        id: HostId,
+        node: &mut Node,
+        (bytes, at_once): (usize, u64),
+        call: impl FnOnce(&mut Node) -> T,
+    ) -> T {
         let (before, damaged) = (node.entries_touched(), node.counters().state_corrupt);
         let result = self.observe_call(id, || call(node));
         let touched = node.entries_touched() - before;
         let allowed = BESIDES + PER_LOOK * u64::from(self.hosts[id.index()].build.step()) + PER_BYTE * bytes as u64;
-        let has_older = || self.hosts.iter().any(|host| host.build.protocol() < FOLDS_SINCE);
-        let allowed = if touched > allowed && has_older() { allowed + UNINDEXED } else { allowed };
-        let is_exempt = !self.checks_work || node.counters().state_corrupt != damaged;
-        assert!(
-            touched <= allowed || is_exempt,
-            "a call of {} has touched {touched} entries, and may touch {allowed}",
-            self.name(id)
-        );
+        let (Some(calls), true) = (&mut self.checked_calls, node.counters().state_corrupt == damaged) else {
+            return result;
+        };
+        calls.all += 1;
+        if touched > allowed {
+            let has_older = self.hosts.iter().any(|host| host.build.protocol() < FOLDS_SINCE);
+            *(if at_once > 0 { &mut calls.at_once } else { &mut calls.unindexed }) += 1;
+            let allowed = allowed + at_once + if has_older { UNINDEXED } else { 0 };
+            assert!(
+                touched <= allowed,
+                "a call of {} has touched {touched} entries, and may touch {allowed}",
+                self.name(id)
+            );
+        }
         result
     }
 }

@@ -134,7 +134,7 @@ impl Accidents {
         self.accident().is_some() && self.was_short_of_room
     }
 
-    fn accident(&self) -> Option<Excuse> {
+    pub fn accident(&self) -> Option<Excuse> {
         self.first.or((!self.founders.is_empty()).then_some(Excuse::FOUNDED_APART))
     }
 

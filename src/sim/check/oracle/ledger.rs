@@ -113,6 +113,8 @@ pub(super) struct Ledger {
     pub at_risk: Knowledge,
     /// The writes and removals that were at risk when a notice named the key and their writer.
     pub reported: Knowledge,
+    /// The writes that were at risk when they were read from a folder with a clock that was ahead.
+    pub aged_at_risk: Ops,
 }
 
 impl Ledger {

@@ -118,7 +118,9 @@ impl Oracle {
         let process = self.processes.entry(host).or_default();
         if event == FolderEvent::OpenedLate {
             for (name, knowledge) in &mut process.replica {
-                knowledge.age(&self.keys[name].ledger);
+                let ledger = &mut self.keys.get_mut(name).expect("a process knows only keys that were written").ledger;
+                knowledge.age(ledger);
+                ledger.aged_at_risk.extend(knowledge.aged.intersection(&ledger.at_risk.held));
             }
         }
         if let Some(replica) = self.folders.note(host, event, || process.replica.clone()) {
@@ -284,7 +286,9 @@ impl Oracle {
                 let shown = Shown::at(node, name, key.ledger.chooses());
                 let (wrong, excuse) = if shown.value == agreed {
                     let (wrong, excuse) = verdict.judge(&shown);
-                    (wrong, excuse.or(unmodelled).or(full))
+                    let is_aged =
+                        wrong.is_some() && self.accidents.accident().is_some() && verdict.lacks_only_aged(&shown);
+                    (wrong, excuse.or(unmodelled).or(full).or(is_aged.then_some(Excuse::TRUE_AGE_TOO_LATE)))
                 } else {
                     (Some(format!("another member holds {agreed:?}")), full)
                 };

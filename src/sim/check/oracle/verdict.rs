@@ -45,6 +45,13 @@ impl<'a> Verdict<'a> {
         }
     }
 
+    /// Returns whether the value is right without the writes that a wrong clock has aged while some members lacked them.
+    pub fn lacks_only_aged(self, shown: &Shown) -> bool {
+        let mut survivors = self.survivors.clone();
+        survivors.held.retain(|nth| !self.ledger.aged_at_risk.contains(nth));
+        Verdict { survivors: &survivors, accepts_clocks: true, ..self }.wrong(shown).is_none()
+    }
+
     /// Returns an error message if a write is lost, or if one is there that was removed.
     fn wrong(&self, shown: &Shown) -> Option<String> {
         let reading = match self.ledger.read(shown) {

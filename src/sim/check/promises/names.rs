@@ -92,9 +92,17 @@ impl Names {
         for succession in self.successions.iter_mut().filter(|it| world.hosts[it.old.0.index()].cable.is_some()) {
             succession.excuse.get_or_insert(Excuse::SLOW_LINK_OF_PREDECESSOR);
         }
+        let is_cut = |a: HostId, b: HostId| conditions.cut_from.contains_key(&(a.min(b), a.max(b)));
+        for Succession { new, old, excuse, .. } in &mut self.successions {
+            // Such a member tells the old process of the new one, which cannot answer its challenge.
+            let knows_new = |host| world.node(host).zip(world.node(new.0)).is_some_and(|(it, new)| holds_up(it, new));
+            if is_cut(new.0, old.0) && world.hosts().any(|host| !is_cut(host, old.0) && knows_new(host)) {
+                excuse.get_or_insert(Excuse::SUCCESSOR_OUT_OF_REACH);
+            }
+        }
         let runs = |it: Process| world.running().any(|(host, node)| (host, node.me().boot) == it);
         self.successions.retain(|Succession { new, witnesses, .. }| {
-            let is_cut = |(host, _): &Process| conditions.cut_from.contains_key(&(new.0.min(*host), new.0.max(*host)));
+            let is_cut = |(host, _): &Process| is_cut(new.0, *host);
             let has_company = witnesses.iter().any(|witness| runs(*witness)) && !witnesses.iter().any(is_cut);
             runs(*new) && has_company && world.network.worst_loss_permille() <= SMOOTH_LOSS_PERMILLE
         });
