@@ -341,6 +341,7 @@ impl ExactlyOnce {
     /// A rumor of a publisher that has gone is demanded only if some member has received it.
     pub fn missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<(HostId, String)> {
         let census = Census::take(world);
+        let is_any_full = self.subscribers.values().any(|one| one.has_full_origins);
         let mut all = Vec::new();
         for process in census.members() {
             let Some(subscriber) = self.subscribers.get(&process.host) else { continue };
@@ -353,6 +354,8 @@ impl ExactlyOnce {
                 let is_origin =
                     |other: &ProcessView| (other.id, other.boot.tag()) == *publisher && other.side == process.side;
                 let runs = census.members().any(is_origin);
+                let zone = |host| world.node(host).map(|node| node.me().zone);
+                let is_far = census.members().any(|other| is_origin(other) && zone(other.host) != zone(process.host));
                 let is_missing = |(n, rumor): &(u64, &Published)| {
                     rumor.at >= since
                         && !subscriber.knows(*publisher, *n)
@@ -363,6 +366,7 @@ impl ExactlyOnce {
                         (Excuse::RUMOR_AT_FOUNDING, rumor.at < since + subscriber.founder_margin),
                         (Excuse::RUMOR_AT_JOIN_WITH_DRIFT, rumor.at < undrifted),
                         (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
+                        (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
                         (Excuse::ORIGIN_GONE, !runs && !self.undisturbed),
                     ])

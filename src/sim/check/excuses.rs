@@ -102,6 +102,8 @@ excuses! {
 
     /// More processes have published than `limits.origins` permits.
     FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",
+    /// The same at another member, and the rumor is from another zone.
+    FULL_ORIGIN_TABLE_OF_BRIDGE = "full_origin_table_of_bridge" for "rumor_arrival" in "guide.md": "another zone may never hear of them",
     /// The same, for the fingerprints of rumors.
     ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md": "has no room for some data, this data is missing only at that agent",
     /// A small queue of events has overflowed since the publication, and the node has said so.
