@@ -31,6 +31,9 @@ impl Handle {
     /// does not hold the write yet. Afterwards no member is asked any more. A large set adds one question for about
     /// 700 inserts or removals that a member has not confirmed before. Any number of threads may wait at once.
     ///
+    /// A write that has expired counts as held, although members that never had it still hold the value before it. So
+    /// choose a `timeout` that ends before the time to live does.
+    ///
     /// # Errors
     /// When the node refuses to ask the members, or the event loop does not accept or answer the request. The writes
     /// count all the same, so do not repeat them.
