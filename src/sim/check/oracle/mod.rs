@@ -66,6 +66,8 @@ struct Process {
     root: Option<u64>,
     /// Whether it may fold with no more than it knows: it is ready, is alone, or has started from a snapshot.
     stands_alone: bool,
+    /// Whether the process has ever been a member.
+    was_member: bool,
     /// Whether it belongs to another cluster.
     is_foreign: bool,
     /// Whether it is handling a write, which is not in the ledger yet.
@@ -144,6 +146,7 @@ impl Oracle {
     /// Reads all keys of a node if its store has changed. Returns an error message for the first impossible value.
     pub fn stepped(&mut self, at: Instant, host: HostId, node: &Node, judgements: &mut Judgements) -> Option<String> {
         self.accidents.stepped(at, host, node);
+        self.note_first_join(host, node);
         let wrong = self.read_all(host, node, judgements);
         let process = self.processes.entry(host).or_default();
         process.root = (node.phase() != Phase::Left && !process.is_foreign).then(|| node.state_root());
@@ -152,6 +155,16 @@ impl Oracle {
         }
         self.note_division();
         wrong
+    }
+
+    /// Lets a process without a snapshot answer only for the writes with which it becomes a member. A checkpoint may
+    /// have replaced those that it had copied from another seed before.
+    fn note_first_join(&mut self, host: HostId, node: &Node) {
+        let process = self.processes.entry(host).or_default();
+        let is_first = node.phase() == Phase::Joined && !core::mem::replace(&mut process.was_member, true);
+        if is_first && node.folding().checkpoints > 0 && !self.accidents.has_snapshot(host) {
+            (process.replica, process.read_at) = Default::default();
+        }
     }
 
     fn read_all(&mut self, host: HostId, node: &Node, judgements: &mut Judgements) -> Option<String> {
