@@ -366,9 +366,9 @@ impl ExactlyOnce {
                         (Excuse::RUMOR_AT_FOUNDING, rumor.at < since + subscriber.founder_margin),
                         (Excuse::RUMOR_AT_JOIN_WITH_DRIFT, rumor.at < undrifted),
                         (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
-                        (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
                         (Excuse::ORIGIN_GONE, !runs && !self.undisturbed),
+                        (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
                     ])
                 };
                 // An excuse for a later rumor holds for the earlier ones too.
