@@ -93,10 +93,10 @@ excuses! {
     LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md": "the values that this write has replaced may be lost with it",
     /// A write has expired that had replaced a durable one of an earlier generation.
     EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",
-    /// A node has missed a removal for `tombstone_retention`, and another has forgotten the log of the removed value.
+    /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value.
     REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
     /// The small store of an owner was full, and the owner has gone since.
-    REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "An owner whose store is full forgets such removals sooner",
+    REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "A member whose store is full forgets such removals sooner",
     /// There are more members than `limits.state_owners`, and the owner has gone after it made a durable key ephemeral.
     LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md": "So do members that hold the keys of more owners than `limits.state_owners`",
 

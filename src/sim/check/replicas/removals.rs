@@ -1,7 +1,8 @@
 //! Finds the durable keys of earlier generations that may come back after their owner has removed them.
 //!
-//! Nodes forget a removal after `tombstone_retention`. From then on only the log of the earlier generation shows that
-//! the key is gone. The value can come back if one node still holds it, and another one has forgotten this log too.
+//! Nodes forget a removal after `tombstone_retention`, or sooner in a full store. From then on only the log of the
+//! earlier generation shows that the key is gone. The value can come back if one node still holds it, and another
+//! one has forgotten this log too.
 //!
 //! An owner with a full store forgets a removal early, even at once. When the owner is gone, a node that has missed the
 //! removal can then bring the value back in the same way.
@@ -55,6 +56,10 @@ impl Removals {
     pub fn stepped(&mut self, at: Instant, node: &Node) {
         if node.counters().state_removals_forgotten > 0 && has_small_store(node.params()) {
             self.of_full_owners.insert(present_log(node));
+            let has_received = |(log, version): (LogId, u64)| node.watermark(log.owner, log.generation) >= version;
+            for removal in self.across_generations.iter_mut().filter(|removal| has_received(removal.write)) {
+                removal.forgotten_at = removal.forgotten_at.min(at);
+            }
         }
         self.has_few_logs |= node.params().limits().state_owners < node.members_up();
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
