@@ -20,7 +20,7 @@ jobs:
       - run: rustup toolchain install --profile minimal 1.85
       - uses: actions/cache/restore@v4
         with:
-          path: .git/passed
+          path: .ci/passed
           key: passed-${{ github.sha }}-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: passed-${{ github.sha }}-
       - timeout-minutes: 335
@@ -30,5 +30,5 @@ jobs:
       - if: always()
         uses: actions/cache/save@v4
         with:
-          path: .git/passed
+          path: .ci/passed
           key: passed-${{ github.sha }}-${{ github.run_id }}-${{ github.run_attempt }}
