@@ -29,7 +29,7 @@ pub use set_queue::SetQueue;
 pub use slot_set::SlotSet;
 pub use slots::{EntrySlot, LogSlot, MemberSlot, OriginSlot, Slot};
 pub use transmit_queue::{Offer, TRANSMISSIONS_MAX, TransmitQueue};
-pub use tree::Tree;
+pub use tree::{Forest, Tree};
 
 /// This value in place of the number of a slot means that there is no slot.
 pub(crate) const NONE: u32 = u32::MAX;

@@ -1,4 +1,4 @@
-//! Keeps slots of a table in order: a treap (Seidel, Aragon, Algorithmica 1996).
+//! Keeps slots of a table in order, in one set or in many: a treap (Seidel, Aragon, Algorithmica 1996).
 //!
 //! The tree holds no keys. A search asks the caller about each slot on its way, and a removal needs no key at all. The
 //! priority of a node is a hash of its slot, so the shape is deterministic, and the expected depth is logarithmic.
@@ -17,33 +17,83 @@ const PARENT: usize = 2;
 /// An ordered set of slots.
 #[derive(Debug, Default)]
 pub struct Tree<S = u32> {
-    nodes: Box<[[Link; 3]]>,
-    root: Link,
-    slot: PhantomData<S>,
+    forest: Forest<S>,
+    root: Option<S>,
 }
 
 impl Tree {
     /// Returns the number of bytes that [`Tree::new`] allocates.
     pub const fn memory_bytes(slots: usize) -> usize {
-        slots * size_of::<[Link; 3]>()
+        Forest::memory_bytes(slots)
     }
 }
 
 impl<S: Slot> Tree<S> {
     /// Creates an empty tree for the slots `0..slots`.
     pub fn new(slots: usize) -> Self {
-        Self { nodes: boxed_slice(slots, [0; 3]), root: 0, slot: PhantomData }
+        Self { forest: Forest::new(slots), root: None }
     }
 
     pub fn contains(&self, slot: S) -> bool {
-        let link = slot.to_number() + 1;
-        self.root == link || self.node(link)[PARENT] != 0
+        self.is_root(slot) || self.forest.node(slot.to_number() + 1)[PARENT] != 0
     }
 
     /// Adds a slot after those that `is_before` accepts, and before all others.
     pub fn insert(&mut self, slot: S, is_before: impl Fn(S) -> bool) {
         debug_assert!(!self.contains(slot));
-        let (new, mut parent, mut side, mut at) = (slot.to_number() + 1, 0, LEFT, self.root);
+        if let Some(root) = self.root {
+            self.forest.insert(slot, root, is_before);
+        }
+        self.root = Some(self.forest.root_of(self.root.unwrap_or(slot)));
+    }
+
+    /// Removes a slot, if the tree has it.
+    pub fn remove(&mut self, slot: S) {
+        let other = self.forest.remove(slot);
+        if self.is_root(slot) {
+            self.root = other.map(|other| self.forest.root_of(other));
+        }
+    }
+
+    /// Returns the first slot that `is_before` does not accept.
+    pub fn partition_point(&self, is_before: impl Fn(S) -> bool) -> Option<S> {
+        self.forest.partition_point(self.root?, is_before)
+    }
+
+    /// Returns the slots in their order, without those that `is_before` accepts.
+    pub fn iter_from<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
+        core::iter::successors(self.partition_point(is_before), |slot| self.forest.next(*slot))
+    }
+
+    fn is_root(&self, slot: S) -> bool {
+        self.root.is_some_and(|root| root.to_number() == slot.to_number())
+    }
+}
+
+/// Ordered sets of slots that have no slot in common. Any of its slots stands for a set. At first, each slot is alone.
+#[derive(Debug, Default)]
+pub struct Forest<S = u32> {
+    nodes: Box<[[Link; 3]]>,
+    slot: PhantomData<S>,
+}
+
+impl Forest {
+    /// Returns the number of bytes that [`Forest::new`] allocates.
+    pub const fn memory_bytes(slots: usize) -> usize {
+        slots * size_of::<[Link; 3]>()
+    }
+}
+
+impl<S: Slot> Forest<S> {
+    /// Creates a forest for the slots `0..slots`.
+    pub fn new(slots: usize) -> Self {
+        Self { nodes: boxed_slice(slots, [0; 3]), slot: PhantomData }
+    }
+
+    /// Adds a slot that is alone to the set of `member`: after those that `is_before` accepts, and before all others.
+    pub fn insert(&mut self, slot: S, member: S, is_before: impl Fn(S) -> bool) {
+        let (new, mut parent, mut side, mut at) = (slot.to_number() + 1, 0, LEFT, self.root_of(member).to_number() + 1);
+        debug_assert!(*self.node(new) == [0; 3] && at != new);
         while at != 0 {
             (parent, side) = (at, usize::from(is_before(S::from_number(at - 1))));
             at = self.node(parent)[side];
@@ -55,23 +105,37 @@ impl<S: Slot> Tree<S> {
         }
     }
 
-    /// Removes a slot, if the tree has it.
-    pub fn remove(&mut self, slot: S) {
-        if !self.contains(slot) {
-            return;
-        }
+    /// Takes a slot out of its set. Returns another slot of that set, unless it was alone.
+    pub fn remove(&mut self, slot: S) -> Option<S> {
         let old = slot.to_number() + 1;
+        if *self.node(old) == [0; 3] {
+            return None;
+        }
         while let [left @ (1..), right @ (1..), _] = *self.node(old) {
             self.rotate_up(if scatter(left) > scatter(right) { left } else { right });
         }
         let [left, right, parent] = *self.node(old);
         self.attach(left | right, parent, self.side_of(old));
         *self.node_mut(old) = [0; 3];
+        Some(S::from_number(parent.max(left | right) - 1))
     }
 
-    /// Returns the first slot that `is_before` does not accept.
-    pub fn partition_point(&self, is_before: impl Fn(S) -> bool) -> Option<S> {
-        let (mut found, mut at) = (0, self.root);
+    /// Returns the slots in the set of `member` in their order, without those that `is_before` accepts.
+    pub fn iter_from<F: Fn(S) -> bool>(&self, member: S, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
+        core::iter::successors(self.partition_point(self.root_of(member), is_before), |slot| self.next(*slot))
+    }
+
+    fn root_of(&self, member: S) -> S {
+        let mut at = member.to_number() + 1;
+        while let parent @ 1.. = self.node(at)[PARENT] {
+            at = parent;
+        }
+        S::from_number(at - 1)
+    }
+
+    /// Returns the first slot in the tree of `root` that `is_before` does not accept.
+    fn partition_point(&self, root: S, is_before: impl Fn(S) -> bool) -> Option<S> {
+        let (mut found, mut at) = (0, root.to_number() + 1);
         while at != 0 {
             let side = usize::from(is_before(S::from_number(at - 1)));
             if side == LEFT {
@@ -80,11 +144,6 @@ impl<S: Slot> Tree<S> {
             at = self.node(at)[side];
         }
         found.checked_sub(1).map(S::from_number)
-    }
-
-    /// Returns the slots in their order, without those that `is_before` accepts.
-    pub fn iter_from<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
-        core::iter::successors(self.partition_point(is_before), |slot| self.next(*slot))
     }
 
     fn next(&self, slot: S) -> Option<S> {
@@ -118,9 +177,8 @@ impl<S: Slot> Tree<S> {
 
     /// Hangs `child` below `parent`, or makes it the root. Either may be none.
     fn attach(&mut self, child: Link, parent: Link, side: usize) {
-        match parent {
-            0 => self.root = child,
-            _ => self.node_mut(parent)[side] = child,
+        if parent != 0 {
+            self.node_mut(parent)[side] = child;
         }
         if child != 0 {
             self.node_mut(child)[PARENT] = parent;
@@ -159,6 +217,27 @@ mod tests {
                 tree.remove(slot);
             }
             assert!(tree.iter_from(|other| keys[other as usize] < from).eq(model.range(from..).map(|key| key.1)));
+        }
+    }
+
+    #[test]
+    fn a_forest_keeps_its_sets_apart() {
+        let (mut rng, mut forest, mut model) = (Rng::from_seed(1), Forest::<u32>::new(60), vec![BTreeSet::new(); 4]);
+        for _ in 0..5_000 {
+            let (slot, set) = (rng.below(60), rng.below(4) as usize);
+            let former = model.iter_mut().find_map(|set| set.remove(&slot).then_some(set));
+            let other = forest.remove(slot);
+            assert_eq!(
+                other.is_some(),
+                former.is_some_and(|set| other.map_or(!set.is_empty(), |it| set.contains(&it)))
+            );
+            if let Some(member) = model[set].first() {
+                forest.insert(slot, *member, |other| other < slot);
+            }
+            model[set].insert(slot);
+            for (set, member) in model.iter().filter_map(|set| Some((set, *set.last()?))) {
+                assert!(forest.iter_from(member, |other| other < 9).eq(set.range(9..).copied()));
+            }
         }
     }
 

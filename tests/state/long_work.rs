@@ -4,7 +4,7 @@
 #[path = "../../benches/long_work/mod.rs"]
 mod histories;
 
-use bruit::{Config, Limits, MergeRule, Node, SharedOp, Span};
+use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, SharedWrite, Span};
 use histories::{Entries, HISTORIES, Network};
 
 const SMALL: u32 = 1_024;
@@ -69,25 +69,63 @@ fn a_crowd_of_writers_makes_no_long_call() {
     assert!(longest.cost <= 4 * STEP, "{longest:?}");
 }
 
-#[test]
-fn an_expiry_removes_all_that_it_has_replaced() {
-    const WRITERS: usize = 300;
-    let (mut meter, limits) = (Entries, Limits { state_value: 64, ..Limits::default() });
-    let mut network = Network::new(&mut meter, 2, &Config::default(), &limits);
-    // This value leaves no room to name the others, so only its time replaces them.
-    let (op, rule) = (SharedOp::Set(&[7; 52]), Some(MergeRule::Latest));
-    for _ in 0..WRITERS {
+/// The value of the writers of [`with_latest_values`]. It leaves no room to name others, so only its time replaces them.
+const LONG: SharedOp<'_> = SharedOp::Set(&[7; 52]);
+
+/// Returns a cluster in which many former processes have each left a value of the key `seen`, with the rule `latest`.
+fn with_latest_values(meter: &mut Entries, writers: usize) -> Network<'_> {
+    let limits = Limits { state_value: 64, ..Limits::default() };
+    let mut network = Network::new(meter, 2, &Config::default(), &limits);
+    for _ in 0..writers {
         network.start(1);
         network.run(500);
-        network.share_by(1, "seen", op, rule, Node::write_shared);
+        network.share_by(1, "seen", LONG, Some(MergeRule::Latest), Node::write_shared);
         network.run(500);
     }
-    assert_eq!(network.node(0).shared_contributions(b"seen").filter(|it| !it.dominated).count(), WRITERS);
+    assert_eq!(counting(&network, 0), writers);
     network.calls.clear();
-    network.share_by(0, "seen", op, rule, |node, now, write| node.write_shared_with_ttl(now, &write, Span::secs(5)));
-    network.run(6_000);
-    assert!(network.refused == 0 && (0..2).all(|number| network.node(number).shared(b"seen").is_none()));
-    assert!(network.calls.iter().all(|call| call.cost <= 4 * STEP));
+    network
+}
+
+fn counting(network: &Network<'_>, number: usize) -> usize {
+    network.node(number).shared_contributions(b"seen").filter(|it| !it.dominated).count()
+}
+
+fn longest(network: &Network<'_>, method: &str) -> u64 {
+    network.calls.iter().filter(|call| call.method == method).map(|call| call.cost).max().expect("it was called")
+}
+
+#[test]
+fn an_expiry_removes_all_that_it_has_replaced() {
+    let [small, large] = [30, 300].map(|writers| {
+        let mut meter = Entries;
+        let mut network = with_latest_values(&mut meter, writers);
+        let write = |node: &mut Node, now, write| node.write_shared_with_ttl(now, &write, Span::secs(5));
+        network.share_by(0, "seen", LONG, Some(MergeRule::Latest), write);
+        network.run(6_000);
+        assert!(network.refused == 0 && (0..2).all(|number| network.node(number).shared(b"seen").is_none()));
+        assert!(network.calls.iter().all(|call| call.cost <= 4 * STEP));
+        longest(&network, "write_shared")
+    });
+    assert!(large <= 2 * small, "a write touches {large} entries, and {small} among few values");
+}
+
+#[test]
+fn a_slow_clock_overwrites_many_values_in_steps() {
+    let [small, large] = [40, 400].map(|writers| {
+        let mut meter = Entries;
+        let mut network = with_latest_values(&mut meter, writers);
+        network.share_by(0, "seen", SharedOp::Set(b"slow"), Some(MergeRule::Latest), |node, now, write| {
+            node.write_shared(now, SharedWrite { wall_ms: write.wall_ms - 3_600_000, ..write })
+        });
+        assert_eq!((counting(&network, 0), network.refused), (1, 0));
+        network.agree();
+        for number in 0..2 {
+            assert!(matches!(network.node(number).shared(b"seen"), Some((_, SharedValue::Bytes(b"slow")))));
+        }
+        longest(&network, "write_shared")
+    });
+    assert!(large <= 2 * small, "a write touches {large} entries, and {small} among few values");
 }
 
 #[test]

@@ -165,10 +165,10 @@ fn keys_and_owners_cost_little_memory() {
     let key = (bytes(&limits(100_000)) - bytes(&limits(50_000))) as f64 / 50_000.0 - f64::from(TEXT);
     println!("{key:.1} bytes for a key, beside itself and its value of {TEXT} bytes together");
     // The store has three slots of 64 bytes for each permitted key, and room for two more keys with their values. Other
-    // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 219.
+    // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 256.
     // The index of names has 28 bytes and four thirds of a cell for each stamp of 18 bytes that fits into the text.
     let names = (28.0 + 16.0 / 3.0) / 18.0;
-    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 219) + f64::from(TEXT) * names;
+    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 256) + f64::from(TEXT) * names;
     assert!(key <= most, "{key:.1} bytes for each key");
     let limits = |state_bytes| Limits { state_keys: 1_000, state_bytes, ..Limits::default() };
     let text = (bytes(&limits(1 << 21)) - bytes(&limits(1 << 20))) as f64 / f64::from(1 << 20);

@@ -92,10 +92,24 @@ impl<'a> Reader<'a> {
         // The same goes for a write that was made after the entry had lapsed.
         let wins_by_time =
             by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
-        let timed = wins_by_time.then(|| self.shaped(by.key, Shape::has_clock)).into_iter().flatten();
-        let earlier =
-            timed.inspect(|_| budget.spend(1)).filter(|held| (held.head.clock, held.stamp) < (by.head.clock, by.stamp));
+        let may_go = |_, shape: Shape| wins_by_time && (shape.has_value() || !shape.is_in_totals());
+        let earlier = self.earlier_than(by, may_go).inspect(|_| budget.spend(1));
         self.targets_of(by).chain(earlier).find(|held| !stays_until_folded(held)).map(|held| held.slot)
+    }
+
+    /// Returns the entries in the wanted lists of a key whose time is before that of `held`.
+    fn earlier_than<'w>(
+        self,
+        held: Held<'a>,
+        is_wanted: impl Fn(EntrySlot, Shape) -> bool + 'w,
+    ) -> impl Iterator<Item = Held<'a>> + 'w
+    where
+        'a: 'w,
+    {
+        let time = (held.head.clock, held.stamp);
+        let lists = self.store.by_time(held.key, is_wanted, move |other| other >= time);
+        // A memory error may have changed the order.
+        lists.flatten().filter(move |(_, other)| *other < time).filter_map(move |(slot, _)| self.held_at(slot))
     }
 
     /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
@@ -115,9 +129,9 @@ impl<'a> Reader<'a> {
 
     /// Whether only its time keeps an unset ahead of a concurrent value with the rule `Latest`.
     fn decides_by_time(self, unset: &Held<'a>) -> bool {
-        let mut values = self.first_counting(unset.key, |shape| shape.rule == Some(MergeRule::Latest));
+        let has_values = |first, shape: Shape| shape.has_value() && self.store.is_left(first, shape);
         unset.head.rule == MergeRule::Latest
-            && values.any(|held| (held.head.clock, held.stamp) < (unset.head.clock, unset.stamp))
+            && self.earlier_than(*unset, has_values).any(|held| self.counted(held).is_some())
     }
 
     /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member

@@ -7,6 +7,7 @@
 use arrayvec::ArrayVec;
 
 use super::values::{Held, has_part_upto};
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
@@ -72,13 +73,18 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         head: ContributionHead,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
-        let timed = relies_on_time(&head).then(|| self.store.contributions_left(key, Shape::has_clock));
-        let timed = timed.into_iter().flatten().filter_map(move |slot| self.held_at(slot));
+        let timed = self.slots_ahead(key, head).filter_map(move |slot| self.held_at(slot));
         // A memory error may have changed the key of an entry, which no retraction could then overwrite.
-        let ahead = timed.filter(move |held| held.head.clock >= head.clock && held.key == key);
-        let ahead = ahead.filter_map(move |held| self.counted(held));
+        let ahead = timed.filter(move |held| held.key == key).filter_map(move |held| self.counted(held));
         let all = self.first_counting(key, move |shape| must_name(&head, shape)).chain(ahead);
         all.filter(move |held| held.stamp.log() != log)
+    }
+
+    /// If a write relies on its time, returns the entries that may count, and whose clocks are not behind its own.
+    pub(super) fn slots_ahead(self, key: &'a [u8], head: ContributionHead) -> impl Iterator<Item = EntrySlot> + 'a {
+        let is_left = move |first, shape| self.store.is_left(first, shape);
+        let lists = relies_on_time(&head).then(|| self.store.by_time(key, is_left, |_| false)).into_iter().flatten();
+        lists.flat_map(move |list| list.take_while(move |(_, (clock, _))| *clock >= head.clock)).map(|(slot, _)| slot)
     }
 }
 

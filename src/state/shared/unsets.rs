@@ -167,15 +167,18 @@ impl States {
         members: &Members,
         write: &SharedWrite<'_>,
     ) -> Result<(), Refusal> {
-        let (key, store) = (write.key, &self.store);
-        let new = self.writers.last_contribution.and_then(|log| self.reader().contribution_in(log, key));
+        let (key, store, keys) = (write.key, &self.store, self.reader());
+        let new = self.writers.last_contribution.and_then(|log| keys.contribution_in(log, key));
         let Some((own, log, head)) = new.map(|new| (new.slot, new.stamp.log(), new.head)) else { return Ok(()) };
         let proposals = self.folds.open_proposals(&self.installed).collect();
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let unsets = Unsets { class, proposals };
-        let is_wanted = |shape: Shape| must_name(&head, shape);
-        let is_long = store.contributions_left(key, is_wanted).nth((self.jobs.step().left() / NAME) as usize).is_some();
+        let per_step = (self.jobs.step().left() / NAME) as usize;
+        // A mark covers a whole list. So if many entries are far ahead, the write names all that have a clock.
+        let has_many_ahead = keys.slots_ahead(key, head).filter(|slot| *slot != own).nth(per_step).is_some();
+        let is_wanted = |shape: Shape| must_name(&head, shape) || has_many_ahead && shape.has_clock();
+        let is_long = store.contributions_left(key, is_wanted).nth(per_step).is_some();
         // The caller cannot learn of a later refusal.
         let fits = || Need::at_most(store, key, unsets.proposals.len()).check(store, cx).is_ok();
         if is_long && fits() && self.store.mark_unset(key, is_wanted) {

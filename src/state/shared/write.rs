@@ -10,7 +10,7 @@ use crate::state::States;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
 use crate::state::keys::write::{check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Rules, Shape, Stamp};
+use crate::state::store::{LogId, LogKind, Rules, Stamp, Time};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
@@ -122,10 +122,11 @@ impl<'a> Reader<'a> {
     /// If a contribution is further ahead, one of the two clocks is wrong. The write still supersedes it by its stamp,
     /// so one wrong clock blocks nobody. Following that clock would pass the error on to all later writes of the key.
     fn next_clock(self, write: &SharedWrite<'_>) -> u64 {
-        let is_plausible = |clock: &u64| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) <= CLOCK_AHEAD_MAX_MS;
-        let clocks = self.shaped(write.key, Shape::has_clock).map(|held| held.head.clock);
+        let is_ahead = |(clock, _): Time| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) > CLOCK_AHEAD_MAX_MS;
+        let lists = self.store.by_time(write.key, |_, _| true, is_ahead);
+        let clocks = lists.filter_map(|mut list| list.find_map(|(slot, _)| Some(self.held_at(slot)?.head.clock)));
         let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
-        wall.max(clocks.filter(is_plausible).max().unwrap_or(0).saturating_add(1))
+        wall.max(clocks.max().unwrap_or(0).saturating_add(1))
     }
 
     /// Returns the valid entries that contain what a log has added to a shared key: the log's own entry, or that of a

@@ -1,5 +1,5 @@
 //! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`,
-//! `overwritten`, `names` and `mentions` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
+//! `overwritten`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
@@ -33,6 +33,7 @@ mod sizes;
 mod sums;
 #[cfg(test)]
 mod tests;
+mod times;
 mod tracking;
 mod unset_marks;
 mod writers;
@@ -52,10 +53,11 @@ pub(crate) use pages::{ENTRIES_MAX, MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, Used};
 pub(crate) use siblings::{FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
+pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;
 
-use crate::bounded::{Arena, EntrySlot, Index, LogSlot, MultiIndex, SlotSet, Tree, boxed_slice};
+use crate::bounded::{Arena, EntrySlot, Forest, Index, LogSlot, MultiIndex, SlotSet, Tree, boxed_slice};
 use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, key_hash};
@@ -145,6 +147,7 @@ pub struct Store {
     first_siblings: Index<EntrySlot>,
     mentions: MultiIndex<EntrySlot>,
     names: Names,
+    times: Forest<EntrySlot>,
     /// A sample of all entries in the order of log and version: see [`order`].
     signposts: Tree,
     /// The slots of all logs: as a set, in the order of their ids, and for writer logs in the order of their writers.
@@ -206,6 +209,7 @@ impl Store {
             first_siblings: Index::dense(slots),
             mentions: MultiIndex::new(mentions::capacity(limits)),
             names: Names::new(limits),
+            times: Forest::new(slots),
             signposts: Tree::new(order::signposts_for(slots)),
             used_logs: SlotSet::new(logs),
             logs_by_id: Tree::new(logs),
@@ -261,6 +265,7 @@ impl Store {
             + 2 * Index::dense_memory_bytes(slots)
             + MultiIndex::memory_bytes(mentions::capacity(limits))
             + Names::memory_bytes(limits)
+            + Forest::memory_bytes(slots)
             + Tree::memory_bytes(order::signposts_for(slots))
             + SlotSet::memory_bytes(logs)
             + 2 * Tree::memory_bytes(logs)

@@ -259,6 +259,9 @@ impl Store {
             siblings[new.next as usize - 1].previous = link;
         }
         siblings[slot.index()] = new;
+        if let (Some(first), true) = (first, shape.has_clock()) {
+            self.add_time(slot, first);
+        }
     }
 
     /// Takes an entry out of its list.
@@ -267,6 +270,9 @@ impl Store {
         let old @ Sibling { previous, next, .. } = core::mem::take(&mut siblings[slot.index()]);
         if next != 0 {
             siblings[next as usize - 1].previous = previous;
+        }
+        if (previous, next) != (0, 0) && old.shape.is_some_and(Shape::has_clock) {
+            self.times.remove(slot);
         }
         if previous == 0 && self.unset.contains(slot) {
             self.unset.remove(slot);

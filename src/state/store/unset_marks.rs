@@ -74,10 +74,13 @@ impl Store {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = EntrySlot> + 'a {
-        let is_left = move |(first, shape): &(EntrySlot, Shape)| {
-            is_wanted(*shape) && shape.is_left() && !self.unset.contains(*first)
-        };
+        let is_left = move |(first, shape): &(EntrySlot, Shape)| is_wanted(*shape) && self.is_left(*first, *shape);
         self.entries_of(self.lists(shared_hash(key), key).filter(is_left)).filter(|slot| !self.is_in_hidden_log(*slot))
+    }
+
+    /// Whether the entries of a list may count: they are neither tombstones, nor marked or overwritten.
+    pub fn is_left(&self, first: EntrySlot, shape: Shape) -> bool {
+        shape.is_left() && !self.unset.contains(first)
     }
 
     /// Returns the shape of a new entry, with the lowest group number whose list is not marked.
