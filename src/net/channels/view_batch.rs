@@ -5,9 +5,9 @@ use core::net::SocketAddr;
 use crate::bounded::{EntrySlot, MemberSlot};
 use crate::members::MemberView;
 use crate::node::Node;
-use crate::state::shared::values::{Outline, Part};
-use crate::state::{AttributeEntry, SharedValue, SlotContent};
-use crate::types::{BootId, Instant, MergeRule, NodeId, Phase, Span};
+use crate::state::shared::values::Share;
+use crate::state::{AttributeEntry, SlotContent};
+use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use crate::wire::State;
 
 /// A batch has this many bytes for the texts of each record.
@@ -44,17 +44,6 @@ impl<T> MemberRecord<T> {
     }
 }
 
-/// The merged value of a shared key.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum SharedRecord {
-    Absent,
-    Bytes(Text),
-    /// The merge of the parts with this rule. Absent if there are none.
-    Parts(MergeRule),
-    /// The [values](Record::Bytes) precede it.
-    Conflict,
-}
-
 /// One item of a [`Batch`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Record {
@@ -64,15 +53,10 @@ pub(crate) enum Record {
     Vacant(EntrySlot),
     /// A slot that holds an attribute, with its key and its value.
     Attribute(EntrySlot, AttributeEntry, Text, Text),
-    /// A slot that holds a contribution to the shared key with this name.
-    Contribution(EntrySlot, Text),
-    /// Like [`Record::Contribution`], for a part with its rule, and with its amount if it is one of a counter. Otherwise
-    /// its [elements or its value](Record::Bytes) precede it.
-    Part(EntrySlot, Text, MergeRule, i128),
-    /// An element or the value of the next part, or a value of the next conflict.
+    /// A slot that holds a share of the shared key with this name. Its [elements or its value](Record::Bytes) precede it.
+    Share(EntrySlot, Text, Share),
+    /// An element or the value of the next share.
     Bytes(Text),
-    /// A shared key. The records of its changed contributions precede it.
-    Shared(Text, SharedRecord),
 }
 
 /// The times at which a [`Batch`] was filled.
@@ -145,8 +129,7 @@ impl Batch {
         })
     }
 
-    /// Adds the content of a slot of the store, and for a contribution the value of its key. Returns `false` if that does
-    /// not fit.
+    /// Adds the content of a slot of the store. Returns `false` if it does not fit.
     pub(super) fn put_slot(&mut self, node: &Node, slot: EntrySlot) -> bool {
         self.whole(|batch| match node.slot_content(slot) {
             SlotContent::Vacant => batch.push(Record::Vacant(slot)),
@@ -154,7 +137,7 @@ impl Batch {
                 let (key, value) = (batch.push_text(key), batch.push_text(value));
                 batch.push(Record::Attribute(slot, entry, key, value));
             }
-            SlotContent::Contribution(key) => batch.push_shared(node, slot, key),
+            SlotContent::Contribution(key) => batch.push_share(node, slot, key),
         })
     }
 
@@ -163,35 +146,14 @@ impl Batch {
         self.whole(|batch| batch.push(Record::Vacant(slot)))
     }
 
-    fn push_contribution(&mut self, node: &Node, slot: EntrySlot, name: Text) {
-        let (rule, amount) = match node.part_in(slot) {
-            None => return self.push(Record::Contribution(slot, name)),
-            Some(Part::Amount(amount)) => (MergeRule::Counter, amount),
-            Some(Part::Elements(elements)) => {
-                elements.for_each(|element| self.push_bytes(element));
-                (MergeRule::Set, 0)
-            }
-            Some(Part::Extreme(rule, value)) => {
-                self.push_bytes(value);
-                (rule, 0)
-            }
-        };
-        self.push(Record::Part(slot, name, rule, amount));
-    }
-
-    fn push_shared(&mut self, node: &Node, slot: EntrySlot, key: &[u8]) {
-        let name = self.push_text(key);
-        node.plain_values_with(slot).chain([slot]).for_each(|slot| self.push_contribution(node, slot, name));
-        let value = match node.outline(key) {
-            Some(Outline::Parts(rule)) => SharedRecord::Parts(rule),
-            Some(Outline::Value(_, SharedValue::Bytes(bytes))) => SharedRecord::Bytes(self.push_text(bytes)),
-            Some(Outline::Value(_, SharedValue::Conflict)) => {
-                node.conflict_values(key).for_each(|value| self.push_bytes(value));
-                SharedRecord::Conflict
-            }
-            Some(Outline::Value(..)) | None => SharedRecord::Absent,
-        };
-        self.push(Record::Shared(name, value));
+    fn push_share(&mut self, node: &Node, slot: EntrySlot, key: &[u8]) {
+        let Some((share, texts)) = node.share_in(slot) else { return self.push(Record::Vacant(slot)) };
+        for text in texts {
+            let text = self.push_text(text);
+            self.push(Record::Bytes(text));
+        }
+        let key = self.push_text(key);
+        self.push(Record::Share(slot, key, share));
     }
 
     /// Calls `push`, and takes back all that it has added unless everything fits.
@@ -220,10 +182,5 @@ impl Batch {
             self.bytes.extend_from_slice(text);
         }
         Text(start, self.bytes.len())
-    }
-
-    fn push_bytes(&mut self, bytes: &[u8]) {
-        let text = self.push_text(bytes);
-        self.push(Record::Bytes(text));
     }
 }

@@ -272,9 +272,6 @@ impl FeedWriter {
         let fits = if self.copies_all { batch.put_slot(node, slot) } else { self.copy_if_needed(node, slot, batch) };
         if !fits {
             node.changed_slots().into_iter().for_each(|marks| marks.insert(slot));
-        } else if matches!(node.slot_content(slot), SlotContent::Contribution(key) if self.copies_all || is_control(key))
-        {
-            node.unmark_plain_values(slot);
         }
         fits
     }
@@ -283,9 +280,7 @@ impl FeedWriter {
     fn copy_if_needed(&mut self, node: &Node, slot: EntrySlot, batch: &mut Batch) -> bool {
         match node.slot_content(slot) {
             SlotContent::Attribute(..) => self.copied.insert(slot),
-            SlotContent::Contribution(key) if is_control(key) => {
-                node.plain_values_with(slot).chain([slot]).for_each(|slot| self.copied.insert(slot));
-            }
+            SlotContent::Contribution(key) if is_control(key) => self.copied.insert(slot),
             SlotContent::Vacant | SlotContent::Contribution(_) => {
                 let fits = !self.copied.contains(slot) || batch.put_vacant(slot);
                 if fits {
@@ -319,6 +314,16 @@ mod tests {
         let op = SharedOp::Insert(element.as_bytes());
         let write = SharedWrite { key: b"set", op, rule: None, class: Class::Bulk, wall_ms: 0 };
         assert_eq!(node.handle_input(Instant::ZERO, Input::WriteShared(write)), Ok(()));
+    }
+
+    fn write_beside(node: &mut Node, nth: usize) {
+        let value = nth.to_le_bytes();
+        let op = SharedOp::Set(&value);
+        let write = SharedWrite { key: b"leader", op, rule: None, class: Class::Bulk, wall_ms: 0 };
+        // Each value takes two entries, and three records.
+        if nth % 5 < 2 {
+            assert_eq!(node.write_shared_beside(Instant::ZERO, &write, None), Ok(()));
+        }
     }
 
     /// Copies a full store into one large batch, with this many writes in each round. Returns the most records of a
@@ -357,6 +362,12 @@ mod tests {
             let most = most_records_in_a_round(write, writes);
             assert!(most <= COPIED_PER_ROUND + 2 * writes, "{most} with {writes} writes");
         }
+    }
+
+    #[test]
+    fn concurrent_values_are_copied_one_by_one() {
+        let most = most_records_in_a_round(write_beside, 1);
+        assert!(most <= 2 * COPIED_PER_ROUND, "{most}");
     }
 
     #[test]

@@ -34,9 +34,6 @@ pub(super) type Items<T, const N: usize> = BTreeMap<EntrySlot, Vec<(T, [Vec<u8>;
 /// Pushes the items of a slot, if it has an entry of the key.
 pub(super) type CopySlot<T, const N: usize> = fn(&Turn<'_>, &[u8], EntrySlot, &mut Copies<Row<T>, N>);
 
-/// Pushes a last item, if any, and returns a result. It sees the key at the moment that the copy shows.
-pub(super) type Finish<T, R, const N: usize> = fn(&Turn<'_>, &[u8], &mut Copies<Row<T>, N>) -> R;
-
 /// The size of a read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
@@ -81,13 +78,13 @@ impl<T, const N: usize> Read<T, N> {
     }
 }
 
-/// Returns the items of all entries of a key, and the result of `finish`.
-pub(super) fn read<T: Send + 'static, R: Send + 'static, const N: usize>(
+/// Returns the items of all entries of a key.
+pub(super) fn read<T: Send + 'static, const N: usize>(
     handle: &Inner,
     key: Key,
     size: Size,
-    (copy, finish): (CopySlot<T, N>, Finish<T, R, N>),
-) -> Result<(Items<T, N>, R), CommandError> {
+    copy: CopySlot<T, N>,
+) -> Result<Items<T, N>, CommandError> {
     let _only_one = handle.large_read.lock().unwrap_or_else(PoisonError::into_inner);
     let changes = Some(Box::new(KeyChanges { key, slots: SlotSet::new(size.slots), count: 0, is_void: false }));
     let mut read = Read { walk: KeyWalk::new(key), changes, has_begun: false, rows: Copies::new(0, 0) };
@@ -101,12 +98,12 @@ pub(super) fn read<T: Send + 'static, R: Send + 'static, const N: usize>(
             let catches_up = core::mem::replace(&mut catches_up, true);
             let read = lent.as_mut()?;
             let is_whole = read.step(turn, copy, size.entries_per_step, catches_up)?;
-            let end = is_whole.then(|| (turn.node.key_changes().take(), finish(turn, key.as_bytes(), &mut read.rows)));
+            let end = is_whole.then(|| turn.node.key_changes().take());
             Some((lent.take()?, end))
         })?;
         collect(read.rows.take(), &mut items);
-        if let Some((_changes, result)) = end {
-            return Ok((items, result));
+        if end.is_some() {
+            return Ok(items);
         }
         factor *= 2;
     }

@@ -126,6 +126,8 @@ pub(crate) struct Inner {
     survey_turns: Mutex<SurveyTurns>,
     /// The node follows one read of a large key at a time.
     large_read: Mutex<()>,
+    /// Held from the read of a counter until the write that brings it to a total.
+    import: Mutex<()>,
     /// The encryption keys, if the node has any.
     pub keys: OnceLock<Arc<OwnKeys>>,
     /// The queue at which the next call of [`Handle::next`] looks first.
@@ -209,6 +211,7 @@ impl Handle {
             viewer,
             survey_turns: Mutex::default(),
             large_read: Mutex::default(),
+            import: Mutex::default(),
             keys: OnceLock::new(),
             turn: AtomicU8::new(0),
             leaves: AtomicBool::new(false),

@@ -1,14 +1,14 @@
 //! The agent's calls for shared keys. It writes many in one call of the event loop, and shows the ages of writes.
 
-use std::sync::Arc;
+use core::ops::Range;
+use std::sync::{Arc, PoisonError};
 
 use super::{Handle, shared_reads};
 use crate::net::channels::calls::Turn;
 use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
-use crate::net::values::keys::Value;
+use crate::net::values::keys::{Merged, Value};
 use crate::node::{Input, Node};
-use crate::state::shared::values::Outline;
 use crate::state::{SharedOp, SharedValue, SharedWrite};
 use crate::types::{Class, MergeRule, Refusal, Span};
 
@@ -43,26 +43,32 @@ pub enum KeyOp {
 /// The rule of a key after a write, and the generation and version of this node's contribution.
 type Outcome = (Option<MergeRule>, (u32, u64));
 
+/// The value of a key, if it is a counter.
+#[derive(Clone, Copy)]
+struct Sum(Option<i64>);
+
 impl Handle {
     /// Makes the writes in their order, and returns the outcome of each. A refused write does not stop the others.
     #[doc(hidden)]
     #[must_use]
     pub fn write_all_shared(&self, writes: &Arc<[KeyWrite]>) -> Vec<Result<Outcome, CommandError>> {
-        let mut outcomes = Vec::with_capacity(writes.len());
+        let has_total = writes.iter().any(|write| matches!(write.op, KeyOp::BringTo(_)));
+        // Otherwise two imports could read the same sum, and both add the difference.
+        let _only_one = has_total.then(|| self.0.import.lock().unwrap_or_else(PoisonError::into_inner));
+        let (mut outcomes, mut sum) = (Vec::with_capacity(writes.len()), None);
         while outcomes.len() < writes.len() {
             let part = outcomes.len()..writes.len().min(outcomes.len() + WRITES_PER_CALL);
-            let (writes, end, mut done) = (Arc::clone(writes), part.end, Vec::with_capacity(part.len()));
-            let wall_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
-            let called = self.0.state.call(move |turn| {
-                turn.node.set_wall_clock(wall_ms);
-                for write in &writes[part.clone()] {
-                    done.push(write.carry_out(turn, wall_ms).map(|()| write.outcome(turn.node)));
-                }
-                core::mem::take(&mut done)
-            });
-            match called {
+            let end = part.end;
+            match self.write_some_shared(writes, part, sum.take()) {
                 Ok(done) => outcomes.extend(done.into_iter().map(|one| one.map_err(CommandError::Refused))),
                 Err(error) => outcomes.resize(end, Err(error)),
+            }
+            if outcomes.len() < end {
+                match shared_reads::shared(&self.0, &writes[outcomes.len()].key).map(|key| key.map(|key| key.value)) {
+                    Ok(Some(Merged::Number(number))) => sum = Some(Sum(Some(number))),
+                    Ok(Some(_) | None) => sum = Some(Sum(None)),
+                    Err(error) => outcomes.push(Err(error)),
+                }
             }
         }
         let written = writes.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
@@ -70,6 +76,28 @@ impl Handle {
             self.0.viewer.catch_up_with(key);
         }
         outcomes
+    }
+
+    /// Makes a part of the writes in one call. It ends before a write that needs the sum of a large counter, unless that
+    /// write is the first one, and its `sum` has been read.
+    fn write_some_shared(
+        &self,
+        writes: &Arc<[KeyWrite]>,
+        part: Range<usize>,
+        mut sum: Option<Sum>,
+    ) -> Result<Vec<Result<Outcome, Refusal>>, CommandError> {
+        let (writes, mut done) = (Arc::clone(writes), Vec::with_capacity(part.len()));
+        let wall_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+        self.0.state.call(move |turn| {
+            turn.node.set_wall_clock(wall_ms);
+            for write in &writes[part.clone()] {
+                if sum.is_none() && write.needs_steps(turn.node) {
+                    break;
+                }
+                done.push(write.carry_out(turn, wall_ms, sum.take()).map(|()| write.outcome(turn.node)));
+            }
+            core::mem::take(&mut done)
+        })
     }
 
     /// Returns the writes to one shared key as [`Handle::values`] does, but without a pass over the store.
@@ -83,7 +111,12 @@ impl Handle {
 }
 
 impl KeyWrite {
-    fn carry_out(&self, turn: &mut Turn<'_>, wall_ms: u64) -> Result<(), Refusal> {
+    /// Whether the write depends on the sum of a counter with many writers.
+    fn needs_steps(&self, node: &Node) -> bool {
+        matches!(self.op, KeyOp::BringTo(_)) && shared_reads::is_large(node, &self.key)
+    }
+
+    fn carry_out(&self, turn: &mut Turn<'_>, wall_ms: u64, sum: Option<Sum>) -> Result<(), Refusal> {
         let write = |op| SharedWrite { key: &self.key, op, rule: self.rule, class: self.class, wall_ms };
         let op = match &self.op {
             KeyOp::Set(value) => SharedOp::Set(value),
@@ -93,7 +126,7 @@ impl KeyWrite {
             KeyOp::SetBeside(value) => {
                 return turn.node.write_shared_beside(turn.now, &write(SharedOp::Set(value)), self.ttl);
             }
-            KeyOp::BringTo(total) => return bring_to(turn, &write(SharedOp::Unset), *total),
+            KeyOp::BringTo(total) => return bring_to(turn, &write(SharedOp::Unset), sum, *total),
         };
         match self.ttl {
             Some(ttl) => turn.node.write_shared_with_ttl(turn.now, &write(op), ttl),
@@ -102,11 +135,9 @@ impl KeyWrite {
     }
 
     fn outcome(&self, node: &Node) -> Outcome {
-        let Some(Outline::Parts(rule) | Outline::Value(rule, _)) = node.outline(&self.key) else {
-            return Outcome::default();
-        };
-        // Only an import may have written nothing.
-        if node.may_be_large(&self.key) && !matches!(self.op, KeyOp::BringTo(_)) {
+        let Some(rule) = node.shared_rule(&self.key) else { return Outcome::default() };
+        // An import may have written nothing. It reports this node's entry, unless that takes long to find.
+        if node.may_be_large(&self.key) && (!matches!(self.op, KeyOp::BringTo(_)) || self.needs_steps(node)) {
             let stamp = node.last_shown_write();
             let is_element = matches!(self.op, KeyOp::Insert(_) | KeyOp::Remove(_));
             return (Some(if is_element { MergeRule::Set } else { rule }), (stamp.life, stamp.version));
@@ -117,12 +148,12 @@ impl KeyWrite {
     }
 }
 
-/// Sets the counter that `unset` names to `total`, by adding the difference.
-fn bring_to(turn: &mut Turn<'_>, unset: &SharedWrite<'_>, total: i64) -> Result<(), Refusal> {
-    let present = match turn.node.shared(unset.key) {
-        Some((_, SharedValue::Number(present))) => Some(present),
-        Some(_) | None => None,
-    };
+/// Sets the counter that `unset` names to `total`, by adding the difference. Without a `sum`, reads it.
+fn bring_to(turn: &mut Turn<'_>, unset: &SharedWrite<'_>, sum: Option<Sum>, total: i64) -> Result<(), Refusal> {
+    let Sum(present) = sum.unwrap_or_else(|| match turn.node.shared(unset.key) {
+        Some((_, SharedValue::Number(present))) => Sum(Some(present)),
+        Some(_) | None => Sum(None),
+    });
     let mut write = |op| turn.input(Input::WriteShared(SharedWrite { op, ..*unset }));
     let added = match present {
         None => return write(SharedOp::Add(total)),

@@ -183,7 +183,7 @@ impl Handle {
     pub fn discard(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
         // A removal would create an empty set.
         let name = key.as_ref().to_vec();
-        if self.is_ready() && self.0.state.call(move |turn| turn.node.outline(&name).is_none())? {
+        if self.is_ready() && self.0.state.call(move |turn| turn.node.shared_rule(&name).is_none())? {
             return check_visible(key.as_ref()).map_err(CommandError::Refused);
         }
         self.change_shared(key.as_ref(), SharedOp::Remove(element.as_ref()), Class::Urgent)

@@ -53,6 +53,15 @@ impl<V: Clone + PartialEq> Map<V> {
         }
     }
 
+    /// Returns the key, if there is exactly one.
+    pub(super) fn only_key(&self) -> Option<&Key> {
+        self.0.as_deref().filter(|tree| tree.left.is_none() && tree.right.is_none()).map(|tree| &tree.key)
+    }
+
+    pub(super) fn last_key(&self) -> Option<&Key> {
+        core::iter::successors(self.0.as_deref(), |tree| tree.right.as_deref()).last().map(|tree| &tree.key)
+    }
+
     /// Sets the value of a key, or removes the key.
     pub(super) fn put(&mut self, key: &Key, value: Option<V>) {
         if self.get(key) == value.as_ref() {

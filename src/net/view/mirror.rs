@@ -1,25 +1,26 @@
 //! Keeps a copy of a node's members and keys from the batches of its event loop, and makes views of it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::attributes::Attributes;
 use super::map::{Key, Map};
 use super::member::ViewMember;
-use super::parts::{Merges, Part};
+use super::merge::Merge;
 use super::snapshot::{Roster, View};
 use super::value::ViewValue;
 use super::{is_control, is_reserved};
 use crate::bounded::EntrySlot;
 use crate::net::channels::shared::Shared;
-use crate::net::channels::view_batch::{Batch, MemberRecord, Moment, Record, SharedRecord};
-use crate::types::{Instant, MergeRule, NodeId};
+use crate::net::channels::view_batch::{Batch, MemberRecord, Moment, Record};
+use crate::state::shared::values::Share;
+use crate::types::{Instant, NodeId};
 use crate::wire::State;
 
 /// The key that a slot of the store holds.
 enum SlotKey {
     Attribute(NodeId, Key),
-    /// With what it adds, if it is a part.
-    Contribution(Key, Option<Part>),
+    /// With its elements or its value.
+    Share(Key, Box<(Share, Box<[Key]>)>),
 }
 
 /// A member, or a former member of which the node still holds attributes.
@@ -39,9 +40,9 @@ pub(super) struct Mirror {
     member_slots: HashMap<u32, NodeId>,
     entry_slots: HashMap<u32, SlotKey>,
     owners: HashMap<NodeId, Owner>,
-    /// For each shared key, the number of slots with a contribution, and its rule if its value is the merge of its parts.
-    contributions: HashMap<Key, (u32, Option<MergeRule>)>,
-    merges: Merges,
+    /// The shared keys that have shares, and those that have changed since the last view.
+    merges: HashMap<Key, Box<Merge>>,
+    touched_keys: HashSet<Key>,
     /// The owners that have changed since the last view.
     touched: BTreeSet<NodeId>,
     deadlines: BTreeSet<(Instant, NodeId)>,
@@ -68,8 +69,8 @@ impl Mirror {
             member_slots: HashMap::new(),
             entry_slots: HashMap::new(),
             owners: HashMap::new(),
-            contributions: HashMap::new(),
-            merges: Merges::default(),
+            merges: HashMap::new(),
+            touched_keys: HashSet::new(),
             touched: BTreeSet::new(),
             deadlines: BTreeSet::new(),
             early: Vec::new(),
@@ -93,7 +94,7 @@ impl Mirror {
 
     /// Applies the records of a batch.
     pub(super) fn apply(&mut self, batch: &Batch) {
-        let mut values = Vec::new();
+        let mut texts = Vec::new();
         for record in &batch.records {
             match *record {
                 Record::Member(slot, member) => {
@@ -106,24 +107,9 @@ impl Mirror {
                     self.touch(owner).attributes.insert(&key, slot, entry, batch.text(value));
                     self.entry_slots.insert(slot.number(), SlotKey::Attribute(owner, key));
                 }
-                Record::Contribution(slot, key) => self.put_contribution(slot, batch.text(key), None),
-                Record::Part(slot, key, rule, amount) => {
-                    let part = Part { rule, amount, values: core::mem::take(&mut values) };
-                    self.put_contribution(slot, batch.text(key), Some(part));
-                }
-                Record::Bytes(bytes) => values.push(batch.text(bytes).into()),
-                Record::Shared(key, value) => {
-                    let (key, values) = (Key::from(batch.text(key)), core::mem::take(&mut values));
-                    if let Some((_, merged_by)) = self.contributions.get_mut(&key) {
-                        *merged_by = if let SharedRecord::Parts(rule) = value { Some(rule) } else { None };
-                    }
-                    let value = match value {
-                        SharedRecord::Absent => None,
-                        SharedRecord::Bytes(bytes) => Some(ViewValue::new(batch.text(bytes))),
-                        SharedRecord::Parts(rule) => self.merges.value(&key, rule),
-                        SharedRecord::Conflict => Some(ViewValue::of_conflict(&values)),
-                    };
-                    self.put_shared(&key, value);
+                Record::Bytes(bytes) => texts.push(batch.text(bytes).into()),
+                Record::Share(slot, key, share) => {
+                    self.put_share(slot, batch.text(key), share, texts.drain(..).collect())
                 }
             }
         }
@@ -146,6 +132,7 @@ impl Mirror {
         while let Some(id) = self.touched.pop_first() {
             self.update_owner(id, moment);
         }
+        core::mem::take(&mut self.touched_keys).iter().for_each(|key| self.update_shared(key));
         let same = self.last.take().filter(|last| last.roster.by_name == self.usable);
         let is_new = same.as_ref().is_none_or(|last| last.shared != self.shared || last.control != self.control);
         let roster =
@@ -171,7 +158,9 @@ impl Mirror {
         owner.attributes.set_instance(Some((record.boot, record.generation)));
     }
 
-    fn put_shared(&mut self, key: &Key, value: Option<ViewValue>) {
+    /// Updates the value of a shared key.
+    fn update_shared(&mut self, key: &Key) {
+        let value = self.merges.get(key).and_then(|merge| merge.shown());
         if is_control(key) {
             self.control.put(key, value);
         } else if !is_reserved(key) {
@@ -179,35 +168,27 @@ impl Mirror {
         }
     }
 
-    fn put_contribution(&mut self, slot: EntrySlot, key: &[u8], part: Option<Part>) {
-        let entry = self.contributions.entry(key.into());
+    fn put_share(&mut self, slot: EntrySlot, key: &[u8], share: Share, texts: Box<[Key]>) {
+        let entry = self.merges.entry(key.into());
         let key = Key::clone(entry.key());
-        entry.or_default().0 += 1;
         // Add before removing, so that the elements that stay are not touched.
-        part.iter().for_each(|part| self.merges.add(&key, part));
+        entry.or_default().add(&share, &texts);
         self.vacate(slot);
-        self.entry_slots.insert(slot.number(), SlotKey::Contribution(key, part));
+        self.touched_keys.insert(Key::clone(&key));
+        self.entry_slots.insert(slot.number(), SlotKey::Share(key, Box::new((share, texts))));
     }
 
     fn vacate(&mut self, slot: EntrySlot) {
         match self.entry_slots.remove(&slot.number()) {
             None => {}
             Some(SlotKey::Attribute(owner, key)) => self.touch(owner).attributes.vacate(&key, slot),
-            Some(SlotKey::Contribution(key, part)) => {
-                part.iter().for_each(|part| self.merges.remove(&key, part));
-                match self.contributions.get_mut(&key) {
-                    Some((count, merged_by)) if *count > 1 => {
-                        *count -= 1;
-                        // The record with the value of the key may have come before the one of this slot.
-                        if let Some(rule) = merged_by.filter(|_| part.is_some()) {
-                            self.put_shared(&key, self.merges.value(&key, rule));
-                        }
-                    }
-                    Some(_) | None => {
-                        self.contributions.remove(&key);
-                        self.put_shared(&key, None);
-                    }
+            Some(SlotKey::Share(key, share)) => {
+                let merge = self.merges.get_mut(&key).expect("the key of each share has a merge");
+                merge.remove(&share.0, &share.1);
+                if merge.is_empty() {
+                    self.merges.remove(&key);
                 }
+                self.touched_keys.insert(key);
             }
         }
     }

@@ -47,18 +47,20 @@ impl Hash for Parts {
 
 impl ViewValue {
     pub(super) fn new(bytes: &[u8]) -> Self {
-        Self { bytes: bytes.into(), parts: None }
+        Self::of_bytes(bytes.into())
+    }
+
+    pub(super) const fn of_bytes(bytes: Key) -> Self {
+        Self { bytes, parts: None }
     }
 
     pub(super) fn of_set(elements: Map<()>) -> Self {
         Self { bytes: Arc::default(), parts: Some(Arc::new(Parts { is_set: true, all: elements })) }
     }
 
-    pub(super) fn of_conflict(values: &[Key]) -> Self {
-        let mut all = Map::default();
-        values.iter().for_each(|value| all.put(value, Some(())));
-        let bytes = values.iter().max().cloned().unwrap_or_default();
-        Self { bytes, parts: Some(Arc::new(Parts { is_set: false, all })) }
+    pub(super) fn of_conflict(values: Map<()>) -> Self {
+        let bytes = values.last_key().cloned().unwrap_or_default();
+        Self { bytes, parts: Some(Arc::new(Parts { is_set: false, all: values })) }
     }
 
     fn is_set(&self) -> bool {

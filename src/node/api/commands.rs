@@ -91,6 +91,9 @@ impl Node {
 
     /// Writes a shared key, which every member can write. Returns the identity of the write, for [`Node::survey`].
     ///
+    /// The unset of a large key goes on in the next ticks, and meanwhile adds time to each datagram with keys. So between
+    /// many such unsets, tick until [`Node::poll_timeout`] is in the future.
+    ///
     /// # Errors
     /// If this node is no member, if the operation does not fit the rule of the key, if key or value are too long, or
     /// if there is no room.

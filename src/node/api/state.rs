@@ -132,7 +132,7 @@ impl Node {
     /// Returns the contributions of all writers to a shared key, in no particular order. Contributions that do not
     /// count any more are included until they are removed.
     pub fn shared_contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
-        self.states.reader().shown_contributions(key).map(|(_, held)| held)
+        self.states.reader().shown_contributions(key)
     }
 
     /// Returns the value of a shared key and its merge rule, or `None` if nothing is held of the key.

@@ -6,8 +6,8 @@ use core::ops::Range;
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::{MemberView, ZoneView};
 use crate::node::Node;
-use crate::state::shared::values::{Outline, Part};
-use crate::state::store::{FEW, KeyChanges, KeyWalk, Shape};
+use crate::state::shared::values::Share;
+use crate::state::store::{FEW, KeyChanges, KeyWalk};
 use crate::state::{
     AttributeChange, Coverage, Inability, SharedContribution, SlotContent, StateView, TappedKeys, WriteAll,
 };
@@ -63,22 +63,6 @@ impl Node {
         core::mem::take(&mut self.states.store.mark_count)
     }
 
-    /// Removes the marks of the [plain values](Node::plain_values_with) that go with a slot.
-    pub(crate) fn unmark_plain_values(&mut self, slot: EntrySlot) {
-        let Some(mut marks) = self.states.store.changed.take() else { return };
-        self.plain_values_with(slot).for_each(|slot| marks.remove(slot));
-        self.states.store.changed = Some(marks);
-    }
-
-    /// Unless a slot has a part, returns the slots of the other entries of its shared key that [compete](Shape::competes).
-    /// A view copies them together, since the value of the key depends on all.
-    pub(crate) fn plain_values_with(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> + '_ {
-        let store = &self.states.store;
-        let is_plain = store.shape_of(slot).is_some_and(|shape| !shape.is_part());
-        let all = is_plain.then(|| store.contributions_with(store.key(slot), Shape::competes));
-        all.into_iter().flatten().filter(move |other| *other != slot)
-    }
-
     /// Whether a view would show half of a write: this node's attributes are being written in a new generation or as a
     /// group, or a key is being unset.
     pub(crate) fn is_amid_write(&self) -> bool {
@@ -106,12 +90,12 @@ impl Node {
         self.states.store.contributions(key)
     }
 
-    /// Whether a shared key has [parts](Shape::is_part), or many other entries.
+    /// Whether a shared key has [parts](crate::state::store::Shape::is_part), or many other entries.
     pub(crate) fn may_be_large(&self, key: &[u8]) -> bool {
         self.states.store.has_parts(key) || self.contribution_slots(key).nth(FEW).is_some()
     }
 
-    /// Whether the entries of a shared key take less time together than one by one.
+    /// Whether each entry of a shared key has to be compared with many others.
     pub(crate) fn has_many_unindexed(&self, key: &[u8]) -> bool {
         self.states.store.has_many_unindexed(key)
     }
@@ -121,19 +105,14 @@ impl Node {
         self.states.store.contributions_with(key, |shape| shape.rule == Some(MergeRule::Set)).next().is_some()
     }
 
-    /// Like [`Node::shared`], but does not merge parts.
-    pub(crate) fn outline<'a>(&'a self, key: &'a [u8]) -> Option<Outline<'a>> {
-        self.states.reader().outline(key)
+    /// Returns the rule of a shared key, or `None` if [`Node::shared`] would.
+    pub(crate) fn shared_rule(&self, key: &[u8]) -> Option<MergeRule> {
+        self.states.reader().rule_of(key)
     }
 
-    /// Returns the values of a conflict, without the parts of counters and sets.
-    pub(crate) fn conflict_values<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
-        self.states.reader().conflict_values(key)
-    }
-
-    /// Returns what the contribution in a slot adds to its key, or `None` if it is no part that counts.
-    pub(crate) fn part_in(&self, slot: EntrySlot) -> Option<Part<'_, impl Iterator<Item = &[u8]>>> {
-        self.states.reader().part(slot)
+    /// Returns the share of the contribution in a slot, with its elements or its value. Returns `None` unless it counts.
+    pub(crate) fn share_in(&self, slot: EntrySlot) -> Option<(Share, impl Iterator<Item = &[u8]>)> {
+        self.states.reader().share(slot)
     }
 
     /// Returns the changes of the shared key that is being read in steps. They are `None` until the reader provides them.
@@ -144,14 +123,6 @@ impl Node {
     /// Returns the slot of the next entry of a shared key.
     pub(crate) fn walk_on(&self, walk: &mut KeyWalk) -> Option<EntrySlot> {
         walk.next(&self.states.store)
-    }
-
-    /// Like [`Node::shared_contributions`], with the slot of each.
-    pub(crate) fn contributions_with_slots<'a>(
-        &'a self,
-        key: &'a [u8],
-    ) -> impl Iterator<Item = (EntrySlot, SharedContribution<'a>)> + 'a {
-        self.states.reader().shown_contributions(key)
     }
 
     /// Returns the contribution in a slot, if it is one to this key.

@@ -11,7 +11,7 @@ use crate::net::{View, ViewValue};
 use crate::node::Node;
 use crate::sim::{Observer, World};
 use crate::state::SharedValue;
-use crate::types::Instant;
+use crate::types::{Instant, MergeRule};
 
 /// The values of a node or a view, by a description of each.
 type Facts = BTreeMap<String, String>;
@@ -54,7 +54,7 @@ fn set_text<'a>(elements: impl Iterator<Item = &'a [u8]>) -> String {
 
 fn shown(view: &View) -> Facts {
     let merged = |value: &ViewValue| match value.conflict() {
-        Some(_) => "a conflict".to_owned(),
+        Some(values) => format!("a conflict of {}", set_text(values)),
         None => text(value.as_bytes()) + &set_text(value.elements()),
     };
     let mut facts: Facts =
@@ -97,6 +97,13 @@ fn shared(node: &Node, key: &[u8]) -> Option<String> {
         SharedValue::Number(number) => Some(number.to_string()),
         // A node repeats an element that several members have added. A view must not.
         SharedValue::Set => Some(set_text(node.shared_elements(key).collect::<BTreeSet<_>>().into_iter())),
-        SharedValue::Conflict => Some("a conflict".to_owned()),
+        SharedValue::Conflict => {
+            let all = node.shared_contributions(key).filter(|held| !held.dominated && !held.absent);
+            let values = all.filter(|held| !matches!(held.rule, MergeRule::Counter | MergeRule::Set));
+            Some(format!(
+                "a conflict of {}",
+                set_text(values.map(|held| held.said).collect::<BTreeSet<_>>().into_iter())
+            ))
+        }
     }
 }

@@ -77,21 +77,14 @@ pub struct SharedContribution<'a> {
     pub said: &'a [u8],
 }
 
-/// The value of a shared key, as far as it can be told without a look at all its [parts](Shape::is_part).
-#[derive(Clone, Copy)]
-pub(crate) enum Outline<'a> {
-    /// The value is the merge of the parts with this rule.
-    Parts(MergeRule),
-    Value(MergeRule, SharedValue<'a>),
-}
-
-/// The share of one [part](Shape::is_part) in the value of its key.
+/// The share of a contribution that counts in the value of its key, for a merge outside of the node.
 #[cfg(feature = "net")]
-pub(crate) enum Part<'a, Elements> {
-    Elements(Elements),
-    Amount(i128),
-    /// A candidate for a maximum or a minimum.
-    Extreme(MergeRule, &'a [u8]),
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Share {
+    pub head: crate::state::encoding::ContributionHead,
+    pub stamp: Stamp,
+    /// The amount that it adds to a counter, or else 0.
+    pub amount: i128,
 }
 
 /// One writer's decoded entry for a shared key, with its place in the store.
@@ -130,7 +123,7 @@ pub(crate) fn clamped(amount: i128) -> i64 {
 }
 
 /// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
-pub(crate) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
+pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
     if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
 }
 
@@ -336,38 +329,33 @@ impl<'a> Reader<'a> {
         MergeRule::ALL.iter().copied().filter(may_count).filter(move |rule| counts(*rule))
     }
 
-    /// Like [`Self::shared`], but does not merge parts.
-    pub(crate) fn outline(self, key: &'a [u8]) -> Option<Outline<'a>> {
-        let has_parts = self.store.contributions_left(key, Shape::is_part).next().is_some();
-        let mut rules = has_parts.then(|| self.counting_rules(key)).into_iter().flatten();
-        let (rule, value) = match (rules.next(), rules.next()) {
-            (Some(_), Some(_)) => (MergeRule::Conflict, SharedValue::Conflict),
-            (Some(rule), None) if !rule.replaces() => return Some(Outline::Parts(rule)),
-            (_, _) => {
-                // Any one unset stands for all, unless they have times.
-                let unset = self.first_counting(key, |shape| !shape.is_part() && !shape.competes()).take(1);
-                self.merge(self.first_counting(key, Shape::competes).chain(unset))?
-            }
-        };
-        Some(Outline::Value(rule, value))
+    /// Returns the rule of a key without a merge. If only unsets count, it is that of any one of them.
+    #[cfg(feature = "net")]
+    pub(crate) fn rule_of(self, key: &'a [u8]) -> Option<MergeRule> {
+        let mut rules = self.counting_rules(key);
+        match (rules.next(), rules.next()) {
+            (Some(_), Some(_)) => Some(MergeRule::Conflict),
+            (Some(rule), None) => Some(rule),
+            (None, _) => self.first_counting(key, |shape| !shape.has_value()).next().map(|unset| unset.head.rule),
+        }
     }
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
         if matches!(self.store.rules_of(key), Rules::Only(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) {
             return self.merge(self.counting(key));
         }
-        match self.outline(key)? {
-            Outline::Value(rule, value) => Some((rule, value)),
-            Outline::Parts(MergeRule::Set) => Some((MergeRule::Set, SharedValue::Set)),
-            Outline::Parts(_) => self.merge(self.each_counting(key, |_| true)),
+        let has_parts = self.store.contributions_left(key, Shape::is_part).next().is_some();
+        let mut rules = has_parts.then(|| self.counting_rules(key)).into_iter().flatten();
+        match (rules.next(), rules.next()) {
+            (Some(_), Some(_)) => Some((MergeRule::Conflict, SharedValue::Conflict)),
+            (Some(MergeRule::Set), None) => Some((MergeRule::Set, SharedValue::Set)),
+            (Some(rule), None) if !rule.replaces() => self.merge(self.each_counting(key, |_| true)),
+            (_, _) => {
+                // Any one unset stands for all, unless they have times.
+                let unset = self.first_counting(key, |shape| !shape.is_part() && !shape.competes()).take(1);
+                self.merge(self.first_counting(key, Shape::competes).chain(unset))
+            }
         }
-    }
-
-    /// Returns the values of a conflict, without the parts of counters and sets.
-    #[cfg(feature = "net")]
-    pub(crate) fn conflict_values(self, key: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + 'a {
-        let is_wanted = |shape: Shape| !matches!(shape.rule, Some(MergeRule::Counter | MergeRule::Set));
-        self.first_counting(key, is_wanted).filter(|held| !held.head.absent).map(|held| held.content)
     }
 
     fn merge(self, counting: impl Iterator<Item = Held<'a>>) -> Option<(MergeRule, SharedValue<'a>)> {
@@ -411,12 +399,9 @@ impl<'a> Reader<'a> {
         Some((rule, value))
     }
 
-    /// Returns all contributions to a shared key in their public form, with their slots.
-    pub(crate) fn shown_contributions(
-        self,
-        key: &'a [u8],
-    ) -> impl Iterator<Item = (EntrySlot, SharedContribution<'a>)> + 'a {
-        self.judged(key).map(move |(held, is_superseded)| (held.slot, self.shown(&held, is_superseded)))
+    /// Returns all contributions to a shared key in their public form.
+    pub(crate) fn shown_contributions(self, key: &'a [u8]) -> impl Iterator<Item = SharedContribution<'a>> + 'a {
+        self.judged(key).map(move |(held, is_superseded)| self.shown(&held, is_superseded))
     }
 
     /// Returns the entry in a slot as [`Self::shown_contributions`] does.
@@ -426,15 +411,19 @@ impl<'a> Reader<'a> {
         Some(self.shown(&held, self.store.is_marked(slot) || self.is_superseded(&held)))
     }
 
-    /// Returns what the entry in a slot adds to the value of its key, or `None` if it is no part that counts.
+    /// Returns the share of the entry in a slot, with its elements or its value. Returns `None` unless it counts.
     #[cfg(feature = "net")]
-    pub(crate) fn part(self, slot: EntrySlot) -> Option<Part<'a, impl Iterator<Item = &'a [u8]> + 'a>> {
-        let held = self.counted(self.held_at(slot).filter(|held| !held.head.absent && !held.head.rule.replaces())?)?;
-        Some(match held.head.rule {
-            MergeRule::Set => Part::Elements(self.elements_in(held, true).map(|found| found.element)),
-            MergeRule::Counter => Part::Amount(self.counted_amount(&held)),
-            rule => Part::Extreme(rule, held.content),
-        })
+    pub(crate) fn share(self, slot: EntrySlot) -> Option<(Share, impl Iterator<Item = &'a [u8]> + 'a)> {
+        let held = self.counted(self.held_at(slot)?)?;
+        let (mut amount, mut elements, mut value) = (0, None, None);
+        if !held.head.absent {
+            match held.head.rule {
+                MergeRule::Counter => amount = self.counted_amount(&held),
+                MergeRule::Set => elements = Some(self.elements_in(held, true).map(|found| found.element)),
+                MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => value = Some(held.content),
+            }
+        }
+        Some((Share { head: held.head, stamp: held.stamp, amount }, elements.into_iter().flatten().chain(value)))
     }
 
     fn shown(self, held: &Held<'a>, is_superseded: bool) -> SharedContribution<'a> {

@@ -38,14 +38,13 @@ impl Store {
         sum
     }
 
-    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store. A view copies the
-    /// other values of a key together, so it needs the dependents only if there are parts.
+    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store.
     pub fn mark_changed(&mut self, slot: EntrySlot) {
         if self.read.is_some() {
             self.mark_for_read(slot);
         }
         let Some(mut changed) = self.changed.take() else { return };
-        self.mark_count += self.mark_in(&mut changed, slot, |key| self.has_parts(key)) as u64;
+        self.mark_count += self.mark_in(&mut changed, slot) as u64;
         self.changed = Some(changed);
     }
 
@@ -53,15 +52,15 @@ impl Store {
     fn mark_for_read(&mut self, slot: EntrySlot) {
         let Some(mut read) = self.read.take() else { return };
         if self.records.siblings[slot.index()].shape.is_some() && self.key(slot) == read.key.as_bytes() {
-            read.count += self.mark_in(&mut read.slots, slot, |_| true);
+            read.count += self.mark_in(&mut read.slots, slot);
         }
         self.read = Some(read);
     }
 
-    /// Adds an entry to `marks`, and its dependents if its key is wanted. Returns how many were not there before.
-    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot, is_wanted: impl Fn(&[u8]) -> bool) -> usize {
+    /// Adds an entry and its dependents to `marks`. Returns how many were not there before.
+    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot) -> usize {
         let mut count = 0;
-        for slot in core::iter::once(slot).chain(self.dependents(slot, is_wanted)) {
+        for slot in core::iter::once(slot).chain(self.dependents(slot)) {
             count += usize::from(!marks.contains(slot));
             marks.insert(slot);
         }
@@ -101,11 +100,6 @@ impl Store {
             return;
         }
         self.mark_changed(slot);
-        // A free slot does not show which shared key has lost a contribution. Any other contribution to the key does.
-        if self.get(slot).is_shared() {
-            let other = self.contributions(self.key(slot)).find(|other| *other != slot);
-            other.into_iter().for_each(|other| self.mark_changed(other));
-        }
     }
 
     /// Notes that a damaged entry was removed. Neither its key nor its hash is known.

@@ -76,12 +76,10 @@ impl Store {
             .chain(self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape)))
     }
 
-    /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly. Returns none
-    /// unless its key is wanted.
-    pub fn dependents(&self, slot: EntrySlot, is_wanted: impl Fn(&[u8]) -> bool) -> impl Iterator<Item = EntrySlot> {
+    /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly.
+    pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
         let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
-        let wanted = entry.map(|_| self.key_value(slot)).filter(|(key, _)| is_wanted(key));
-        wanted.into_iter().flat_map(move |(key, value)| {
+        entry.map(|_| self.key_value(slot)).into_iter().flat_map(move |(key, value)| {
             let logs = Contribution::read(value).into_iter().flat_map(|contribution| {
                 let content = (contribution.head.rule == MergeRule::Set).then_some(contribution.content);
                 let removed = content.into_iter().flat_map(Removals::of).map(|dot| dot.log());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle, Loop, Merged, Options, ViewValue};
+use bruit::net::{CommandError, Handle, KeyOp, KeyWrite, Loop, Merged, Options, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Class, Identity, Limits, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
@@ -87,12 +87,18 @@ fn keys_of_many_writers_are_merged_from_their_parts() {
     }
     let sum = WRITERS * (WRITERS + 1) / 2;
     wait(&a, "all have arrived", |view| view.get("sum").and_then(ViewValue::parse) == Some(sum));
+    let bring_to = |total| {
+        let write = |op| KeyWrite { key: "sum".into(), op, rule: None, class: Class::Normal, ttl: None };
+        let writes = [write(KeyOp::BringTo(-1)), write(KeyOp::Add(3)), write(KeyOp::BringTo(total))];
+        assert!(a.write_all_shared(&writes.into()).iter().all(|outcome| matches!(outcome, Ok((Some(_), _)))));
+    };
+    std::thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(|| bring_to(sum))));
     let bytes = |number: i64| Merged::Bytes(number.to_string().into());
     for (key, value, text) in
         [("max", bytes(WRITERS), WRITERS), ("min", bytes(1), 1), ("sum", Merged::Number(sum), sum)]
     {
         let read = a.shared(key.as_bytes()).expect("it runs").expect("it is written");
-        assert_eq!((read.value, read.contributions.len() as i64), (value, WRITERS));
+        assert_eq!((read.value, read.contributions.len() as i64), (value, WRITERS + i64::from(key == "sum")));
         assert_eq!(a.get(key).and_then(|value| value.parse()), Some(text));
         a.unset(key).expect("room");
         assert_eq!(
@@ -120,6 +126,9 @@ fn many_concurrent_values_are_read_and_overwritten() {
         Some((read.value, read.contributions.iter().filter(|held| !held.dominated).count()))
     };
     until("all have arrived", || read(&b) == Some((Merged::Conflict, VALUES)));
+    wait(&b, "its view has all", |view| {
+        view.get("k").and_then(ViewValue::conflict).map(Iterator::count) == Some(VALUES)
+    });
     b.set("k", "1000").expect("room");
     let settled = Some((Merged::Bytes("1000".into()), 1));
     assert_eq!((read(&b), b.get("k").and_then(|value| value.parse())), (settled.clone(), Some(1_000)));
