@@ -65,7 +65,8 @@ impl<S: Slot> MultiIndex<S> {
     pub fn remove(&mut self, hash: u64, slot: S) {
         let wanted = cell_for(hash, slot);
         let position_in = |bucket: &Bucket| bucket[..CELLS].iter().position(|cell| *cell == wanted);
-        let found = self.searched(hash).enumerate().find_map(|(passed, bucket)| Some((passed, position_in(bucket)?)));
+        let found =
+            self.searched(hash, 0).enumerate().find_map(|(passed, bucket)| Some((passed, position_in(bucket)?)));
         let Some((passed, position)) = found else { return };
         self.len -= 1;
         for (nth, at) in self.path(hash).take(passed + 1).enumerate() {
@@ -77,11 +78,18 @@ impl<S: Slot> MultiIndex<S> {
         }
     }
 
-    /// Returns the slots under a hash, and in rare cases others.
-    pub fn get(&self, hash: u64) -> impl Iterator<Item = S> + '_ {
-        let cells = self.searched(hash).flat_map(|bucket| &bucket[..CELLS]);
-        let matching = cells.filter(move |cell| **cell != 0 && **cell >> SLOT_BITS == u32::from(hash as u8));
-        matching.map(|cell| S::from_number(cell % (1 << SLOT_BITS) - 1))
+    /// Returns the slots under a hash, and in rare cases others, from a *position* on. Each comes with its position, which
+    /// stays the same while the index changes. The first position is 0, and several slots can have the same.
+    pub fn get_from(&self, hash: u64, from: usize) -> impl Iterator<Item = (usize, S)> + '_ {
+        (from..).zip(self.searched(hash, from)).flat_map(move |(at, bucket)| {
+            let matches = move |cell: &&u32| **cell != 0 && **cell >> SLOT_BITS == u32::from(hash as u8);
+            bucket[..CELLS].iter().filter(matches).map(move |cell| (at, S::from_number(cell % (1 << SLOT_BITS) - 1)))
+        })
+    }
+
+    /// Returns the number of positions that the slots of a hash may have.
+    pub fn positions(&self, hash: u64) -> usize {
+        self.searched(hash, 0).count()
     }
 
     /// Returns the positions of all buckets, in the order in which the slots of a hash fill them.
@@ -90,10 +98,10 @@ impl<S: Slot> MultiIndex<S> {
         (home..self.buckets.len()).chain(0..home)
     }
 
-    /// Returns the buckets that may have slots of a hash.
-    fn searched(&self, hash: u64) -> impl Iterator<Item = &Bucket> {
+    /// Returns the buckets that may have slots of a hash, without the first ones.
+    fn searched(&self, hash: u64, skipped: usize) -> impl Iterator<Item = &Bucket> {
         let mut goes_on = true;
-        let buckets = self.path(hash).map(|at| &self.buckets[at]);
+        let buckets = self.path(hash).skip(skipped).map(|at| &self.buckets[at]);
         buckets.take_while(move |bucket| core::mem::replace(&mut goes_on, bucket[CELLS] > 0))
     }
 }
@@ -121,7 +129,8 @@ mod tests {
                 index.remove(pair.0, pair.1);
                 model.iter().position(|other| *other == pair).map(|at| model.swap_remove(at));
             }
-            let mut found: Vec<_> = index.get(pair.0).map(|slot| (pair.0, slot)).collect();
+            let mut found: Vec<_> = index.get_from(pair.0, 0).map(|(_, slot)| (pair.0, slot)).collect();
+            assert!(index.get_from(pair.0, 1).eq(index.get_from(pair.0, 0).filter(|(at, _)| *at > 0)));
             found.sort_unstable();
             model.sort_unstable();
             assert!(found.iter().eq(model.iter().filter(|other| other.0 == pair.0)));

@@ -261,7 +261,7 @@ impl Node {
                 Ok(())
             }
             Input::Write(write) => self.states.on_write(&mut self.cx, &self.members, &write),
-            Input::WriteShared(write) => self.states.on_write_shared(&mut self.cx, &self.members, &write, None),
+            Input::WriteShared(write) => write.apply(&mut self.states, &mut self.cx, &self.members, None),
             Input::ResetState => {
                 let begun = self.states.on_reset_command(&mut self.cx, &self.members);
                 self.states.work_ahead(&mut self.cx, &self.members);

@@ -129,6 +129,28 @@ fn a_slow_clock_overwrites_many_values_in_steps() {
 }
 
 #[test]
+fn an_element_of_many_members_is_inserted_and_removed() {
+    let [small, large] = [70, 280].map(|count| {
+        let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, ..Limits::for_members(300) };
+        let mut meter = Entries;
+        let mut network = Network::new(&mut meter, count, &Config::default(), &limits);
+        (1..count).for_each(|number| network.share(number, "versions", SharedOp::Insert(b"1.0")));
+        network.agree();
+        let costs = [SharedOp::Insert(b"1.0"), SharedOp::Remove(b"1.0")].map(|op| {
+            assert!(network.node(0).shared_elements(b"versions").count() >= count - 1);
+            network.calls.clear();
+            network.share(0, "versions", op);
+            longest(&network, "write_shared")
+        });
+        network.agree();
+        assert!((0..count).all(|number| network.node(number).shared_elements(b"versions").next().is_none()));
+        costs
+    });
+    assert!(large[0] <= small[0] * 5 / 4, "an insertion looks at a sample: {small:?}, {large:?}");
+    assert!(large[1] <= small[1] * 6, "a removal is in proportion to the additions: {small:?}, {large:?}");
+}
+
+#[test]
 fn a_refused_element_costs_the_same_in_a_large_set() {
     let [small, large] = [SMALL, 10 * SMALL].map(|keys| {
         let (mut meter, limits) = (Entries, Limits { state_keys: keys, state_bytes: keys * 64, ..Limits::default() });

@@ -251,17 +251,22 @@ impl Handle {
             bytes = borrowed.to_vec();
             &[]
         });
-        let host_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+        let host_ms = super::shared_writes::wall_ms();
         let wall_ms = if wall_ms == 0 { host_ms } else { wall_ms };
-        self.0.state.request(move |turn| {
+        let done = self.0.state.call(move |turn| {
             let write = SharedWrite { key: &key, op: replace_bytes(op, |_| &bytes), rule, class, wall_ms };
             turn.node.set_wall_clock(host_ms);
-            match ttl {
+            Some(match (ttl, write.op) {
+                (None, SharedOp::Remove(element)) if turn.node.has_many_additions(&key, element) => return None,
                 _ if is_beside => turn.node.write_shared_beside(turn.now, &write, ttl),
-                Some(ttl) => turn.node.write_shared_with_ttl(turn.now, &write, ttl),
-                None => turn.input(Input::WriteShared(write)),
-            }
-        })
+                (Some(ttl), _) => turn.node.write_shared_with_ttl(turn.now, &write, ttl),
+                (None, _) => turn.input(Input::WriteShared(write)),
+            })
+        })?;
+        match (done, write.op) {
+            (None, SharedOp::Remove(element)) => self.remove_in_steps(&SharedWrite { wall_ms, ..*write }, element),
+            (done, _) => done.unwrap_or(Ok(())).map_err(CommandError::Refused),
+        }
     }
 }
 

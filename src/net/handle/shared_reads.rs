@@ -12,6 +12,7 @@ use crate::net::values::keys::{Contributed, Merged, SharedKey, Value};
 use crate::net::view::merge::Merge;
 use crate::node::Node;
 use crate::state::SharedContribution;
+use crate::state::encoding::Dot;
 use crate::state::shared::values::Share;
 use crate::state::store::Store;
 use crate::types::MergeRule;
@@ -32,7 +33,7 @@ enum Item {
 
 /// Whether a read of a shared key takes several steps.
 pub(super) fn is_large(node: &Node, key: &[u8]) -> bool {
-    node.contribution_slots(key).nth(ENTRIES_PER_STEP).is_some()
+    node.has_more_entries(key, ENTRIES_PER_STEP)
 }
 
 /// Returns the items that `copy` makes of each entry of a shared key.
@@ -46,7 +47,7 @@ fn read<T: Send + 'static, const N: usize>(
         let (node, key) = (&*turn.node, key.as_bytes());
         let is_costly = node.has_set(key) || node.has_many_unindexed(key);
         let entries_per_step = if is_costly { COSTLY_PER_STEP } else { ENTRIES_PER_STEP };
-        if node.contribution_slots(key).nth(entries_per_step).is_some() {
+        if node.has_more_entries(key, entries_per_step) {
             return Some(Size { slots: Store::entry_slots(node.params().limits()), entries_per_step });
         }
         for slot in node.contribution_slots(key) {
@@ -72,6 +73,16 @@ pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, Co
 pub(super) fn writes(handle: &Inner, key: &[u8]) -> Result<Vec<Value>, CommandError> {
     let items = read(handle, key, copy_write)?;
     Ok(items.into_values().flatten().map(|(row, [key, value])| Value { key, value, ..row }).collect())
+}
+
+/// Returns the additions of an element to a set that count.
+pub(super) fn additions(handle: &Inner, key: &[u8], element: &[u8]) -> Result<Vec<Dot>, CommandError> {
+    let all = read(handle, key, copy_additions)?.into_values().flatten();
+    Ok(all.filter(|(_, [other])| other == element).map(|(dot, _)| dot).collect())
+}
+
+fn copy_additions(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Dot>, 1>) {
+    turn.node.additions_in(slot, key).for_each(|(dot, element)| _ = rows.push(Row::Item(dot), [element]));
 }
 
 fn copy_write(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Value>, 2>) {

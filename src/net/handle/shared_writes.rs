@@ -9,6 +9,7 @@ use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Merged, Value};
 use crate::node::{Input, Node};
+use crate::state::shared::additions::CHUNK;
 use crate::state::{SharedOp, SharedValue, SharedWrite};
 use crate::types::{Class, MergeRule, Refusal, Span};
 
@@ -63,12 +64,19 @@ impl Handle {
                 Ok(done) => outcomes.extend(done.into_iter().map(|one| one.map_err(CommandError::Refused))),
                 Err(error) => outcomes.resize(end, Err(error)),
             }
-            if outcomes.len() < end {
-                match shared_reads::shared(&self.0, &writes[outcomes.len()].key).map(|key| key.map(|key| key.value)) {
-                    Ok(Some(Merged::Number(number))) => sum = Some(Sum(Some(number))),
-                    Ok(Some(_) | None) => sum = Some(Sum(None)),
-                    Err(error) => outcomes.push(Err(error)),
-                }
+            let Some(write) = writes[..end].get(outcomes.len()) else { continue };
+            if let KeyOp::Remove(element) = &write.op {
+                let (key, op) = (&write.key, SharedOp::Remove(element));
+                let removal = SharedWrite { key, op, rule: write.rule, class: write.class, wall_ms: wall_ms() };
+                let last = |()| self.0.state.call(|turn| turn.node.last_shown_write());
+                let stamp = self.remove_in_steps(&removal, element).and_then(last);
+                outcomes.push(stamp.map(|stamp| (Some(MergeRule::Set), (stamp.life, stamp.version))));
+                continue;
+            }
+            match shared_reads::shared(&self.0, &write.key).map(|key| key.map(|key| key.value)) {
+                Ok(Some(Merged::Number(number))) => sum = Some(Sum(Some(number))),
+                Ok(Some(_) | None) => sum = Some(Sum(None)),
+                Err(error) => outcomes.push(Err(error)),
             }
         }
         let written = writes.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
@@ -78,8 +86,23 @@ impl Handle {
         outcomes
     }
 
-    /// Makes a part of the writes in one call. It ends before a write that needs the sum of a large counter, unless that
-    /// write is the first one, and its `sum` has been read.
+    /// Removes an element that many members have inserted: reads their additions, and removes a chunk of them in each step.
+    /// The set has the element until the last step.
+    pub(super) fn remove_in_steps(&self, write: &SharedWrite<'_>, element: &[u8]) -> Result<(), CommandError> {
+        let (additions, mut done) = (shared_reads::additions(&self.0, write.key, element)?, 0);
+        let (key, element, SharedWrite { rule, class, wall_ms, .. }) = (write.key.to_vec(), element.to_vec(), *write);
+        let result = self.0.state.call_in_steps(move |turn| {
+            let write = SharedWrite { key: &key, op: SharedOp::Remove(&element), rule, class, wall_ms };
+            let chunk = &additions[done..additions.len().min(done + CHUNK)];
+            done += chunk.len();
+            let result = turn.node.remove_additions(turn.now, &write, chunk);
+            (result.is_err() || done == additions.len()).then_some(result)
+        });
+        result?.map_err(CommandError::Refused)
+    }
+
+    /// Makes a part of the writes in one call, and ends before one that needs steps. `sum` is the present value of the first
+    /// write's counter, if the caller has read it in steps.
     fn write_some_shared(
         &self,
         writes: &Arc<[KeyWrite]>,
@@ -87,7 +110,7 @@ impl Handle {
         mut sum: Option<Sum>,
     ) -> Result<Vec<Result<Outcome, Refusal>>, CommandError> {
         let (writes, mut done) = (Arc::clone(writes), Vec::with_capacity(part.len()));
-        let wall_ms = std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64);
+        let wall_ms = wall_ms();
         self.0.state.call(move |turn| {
             turn.node.set_wall_clock(wall_ms);
             for write in &writes[part.clone()] {
@@ -110,10 +133,19 @@ impl Handle {
     }
 }
 
+/// Returns the time in milliseconds since 1970.
+pub(super) fn wall_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64)
+}
+
 impl KeyWrite {
-    /// Whether the write depends on the sum of a counter with many writers.
+    /// Whether the write depends on the entries of many writers.
     fn needs_steps(&self, node: &Node) -> bool {
-        matches!(self.op, KeyOp::BringTo(_)) && shared_reads::is_large(node, &self.key)
+        match &self.op {
+            KeyOp::BringTo(_) => shared_reads::is_large(node, &self.key),
+            KeyOp::Remove(element) => self.ttl.is_none() && node.has_many_additions(&self.key, element),
+            KeyOp::Set(_) | KeyOp::SetBeside(_) | KeyOp::Add(_) | KeyOp::Insert(_) => false,
+        }
     }
 
     fn carry_out(&self, turn: &mut Turn<'_>, wall_ms: u64, sum: Option<Sum>) -> Result<(), Refusal> {
@@ -135,7 +167,7 @@ impl KeyWrite {
     }
 
     fn outcome(&self, node: &Node) -> Outcome {
-        let Some(rule) = node.shared_rule(&self.key) else { return Outcome::default() };
+        let Some(rule) = node.written_rule(&self.key) else { return Outcome::default() };
         // An import may have written nothing. It reports this node's entry, unless that takes long to find.
         if node.may_be_large(&self.key) && (!matches!(self.op, KeyOp::BringTo(_)) || self.needs_steps(node)) {
             let stamp = node.last_shown_write();

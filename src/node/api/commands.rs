@@ -91,6 +91,8 @@ impl Node {
 
     /// Writes a shared key, which every member can write. Returns the identity of the write, for [`Node::survey`].
     ///
+    /// The removal of an element takes time for each member that has inserted it.
+    ///
     /// The unset of a large key goes on in the next ticks, and meanwhile adds time to each datagram with keys. So between
     /// many such unsets, tick until [`Node::poll_timeout`] is in the future.
     ///

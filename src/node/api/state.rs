@@ -94,7 +94,7 @@ impl Node {
     /// [`MergeRule::Latest`].
     pub fn write_shared_with_ttl(&mut self, now: Instant, write: &SharedWrite<'_>, ttl: Span) -> Result<(), Refusal> {
         self.set_now(now);
-        let done = self.states.on_write_shared(&mut self.cx, &self.members, write, Some(ttl));
+        let done = write.apply(&mut self.states, &mut self.cx, &self.members, Some(ttl));
         self.report_changes();
         done
     }

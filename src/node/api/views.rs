@@ -6,10 +6,12 @@ use core::ops::Range;
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::{MemberView, ZoneView};
 use crate::node::Node;
+use crate::state::encoding::Dot;
+use crate::state::shared::additions::CHUNK;
 use crate::state::shared::values::Share;
-use crate::state::store::{FEW, KeyChanges, KeyWalk};
+use crate::state::store::{FEW, KeyChanges, KeyWalk, Mention, Rules};
 use crate::state::{
-    AttributeChange, Coverage, Inability, SharedContribution, SlotContent, StateView, TappedKeys, WriteAll,
+    AttributeChange, Coverage, Inability, SharedContribution, SharedWrite, SlotContent, StateView, TappedKeys, WriteAll,
 };
 use crate::types::{Instant, MergeRule, NodeId, Refusal, Span};
 use crate::wire::Progress;
@@ -92,7 +94,35 @@ impl Node {
 
     /// Whether a shared key has [parts](crate::state::store::Shape::is_part), or many other entries.
     pub(crate) fn may_be_large(&self, key: &[u8]) -> bool {
-        self.states.store.has_parts(key) || self.contribution_slots(key).nth(FEW).is_some()
+        self.states.store.has_parts(key) || self.has_more_entries(key, FEW)
+    }
+
+    /// Whether a shared key has more entries than `count`, including those that wait for their removal.
+    pub(crate) fn has_more_entries(&self, key: &[u8], count: usize) -> bool {
+        self.states.store.has_more_than(key, count)
+    }
+
+    /// Whether more entries of a set have an element than a removal takes at once.
+    pub(crate) fn has_many_additions(&self, key: &[u8], element: &[u8]) -> bool {
+        self.states.store.mentioning(key, Mention::Element(element)).nth(CHUNK).is_some()
+    }
+
+    /// Returns the elements that the entry in a slot gives to this set, each with its addition.
+    pub(crate) fn additions_in(&self, slot: EntrySlot, key: &[u8]) -> impl Iterator<Item = (Dot, &[u8])> {
+        self.is_of_key(slot, key).then(|| self.states.reader().additions_at(slot)).into_iter().flatten()
+    }
+
+    /// Like [`Node::write_shared`] for the removal of an element, but removes only these additions by other logs.
+    pub(crate) fn remove_additions(
+        &mut self,
+        now: Instant,
+        write: &SharedWrite<'_>,
+        additions: &[Dot],
+    ) -> Result<(), Refusal> {
+        self.set_now(now);
+        let done = self.states.on_write_shared(&mut self.cx, &self.members, (write, additions), None);
+        self.report_changes();
+        done
     }
 
     /// Whether each entry of a shared key has to be compared with many others.
@@ -108,6 +138,14 @@ impl Node {
     /// Returns the rule of a shared key, or `None` if [`Node::shared`] would.
     pub(crate) fn shared_rule(&self, key: &[u8]) -> Option<MergeRule> {
         self.states.reader().rule_of(key)
+    }
+
+    /// Like [`Node::shared_rule`], for a key that has just got a value. It looks at no entry if all have the same rule.
+    pub(crate) fn written_rule(&self, key: &[u8]) -> Option<MergeRule> {
+        match self.states.store.rules_of(key) {
+            Rules::Only(rule) => Some(rule),
+            Rules::None | Rules::Several => self.shared_rule(key),
+        }
     }
 
     /// Returns the share of the contribution in a slot, with its elements or its value. Returns `None` unless it counts.
@@ -127,8 +165,11 @@ impl Node {
 
     /// Returns the contribution in a slot, if it is one to this key.
     pub(crate) fn contribution_in(&self, slot: EntrySlot, key: &[u8]) -> Option<SharedContribution<'_>> {
-        let is_of_key = matches!(self.slot_content(slot), SlotContent::Contribution(other) if other == key);
-        is_of_key.then(|| self.states.reader().shown_contribution(slot))?
+        self.is_of_key(slot, key).then(|| self.states.reader().shown_contribution(slot))?
+    }
+
+    fn is_of_key(&self, slot: EntrySlot, key: &[u8]) -> bool {
+        matches!(self.slot_content(slot), SlotContent::Contribution(other) if other == key)
     }
 
     /// Returns the slots of the member table that hold a member.

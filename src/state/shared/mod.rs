@@ -18,6 +18,7 @@
 //! [`Stamp`](crate::Stamp). Conflict-free replicated data types (Shapiro et al., SSS 2011): counters and
 //! observed-remove sets. Hybrid logical clocks (Kulkarni et al., OPODIS 2014), for last-writer-wins keys.
 
+pub(crate) mod additions;
 mod copies;
 mod obsolete;
 pub(crate) mod overwriting;

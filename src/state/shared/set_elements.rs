@@ -8,6 +8,7 @@
 
 use arrayvec::ArrayVec;
 
+use super::additions::Chunk;
 use super::values::{Bits, Held, is_set};
 use super::{SharedOp, SharedWrite};
 use crate::context::Context;
@@ -17,16 +18,12 @@ use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Mention, Stamp};
 use crate::types::{MergeRule, NodeId};
 
-/// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
-/// of a program that inserts its name would leave an entry.
-const DUPLICATES_REMOVED: usize = 8;
 /// The maximum number of elements in one entry, rounded up.
 const ELEMENTS_MAX: usize = 256;
 
-/// An element of a set, with the id of the write that added it and the entry that stores it.
+/// An element of a set, with the id of the write that added it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Element<'a> {
-    pub(in crate::state) holder: Held<'a>,
     pub dot: Dot,
     pub element: &'a [u8],
 }
@@ -62,12 +59,12 @@ impl<'a> Reader<'a> {
             // elements.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
             let counts = dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(&holder, &copy));
-            (!is_removed && counts).then_some(Element { holder, dot, element })
+            (!is_removed && counts).then_some(Element { dot, element })
         })
     }
 
     /// Like [`Self::elements_in`], for any entry.
-    fn elements_left(self, held: Held<'a>) -> impl Iterator<Item = Element<'a>> + 'a {
+    pub(super) fn elements_left(self, held: Held<'a>) -> impl Iterator<Item = Element<'a>> + 'a {
         self.counted(held).filter(is_set).into_iter().flat_map(move |holder| self.elements_in(holder, true))
     }
 
@@ -118,20 +115,21 @@ impl<'a> Reader<'a> {
             .chain(others.filter_map(move |slot| self.held_at(slot)).filter(has_taken_over))
     }
 
-    /// Encodes the content of the set contribution with the stamp `next`. Returns its length, and whether all new
-    /// removals fit. Returns `None` if the content cannot take the new element, or not even one new removal.
+    /// Encodes the content of the set contribution with the stamp `next`, which removes `additions` unless another
+    /// entry does. Returns its length, and whether all new removals fit. Returns `None` if the content cannot take the new element,
+    /// or not even one new removal.
     pub(super) fn encode_set(
         self,
         cx: &Context,
         members: &Members,
         next: Stamp,
-        write: &SharedWrite<'_>,
+        (write, additions): (&SharedWrite<'_>, &[Dot]),
         buf: &mut [u8],
     ) -> Option<(usize, bool)> {
         let (SharedOp::Insert(subject) | SharedOp::Remove(subject)) = write.op else { return None };
         let (key, log, inserts) = (write.key, next.log(), matches!(write.op, SharedOp::Insert(_)));
         let mut writer = ElementsWriter::new(buf)?;
-        for Element { dot, element, .. } in self.holders_of(log, key).flat_map(|held| self.elements_left(held)) {
+        for Element { dot, element } in self.holders_of(log, key).flat_map(|held| self.elements_left(held)) {
             if element != subject && dot.log() == log {
                 writer.add_element((dot.generation, dot.tag), element)?;
             }
@@ -144,24 +142,25 @@ impl<'a> Reader<'a> {
                 writer.add_removal(dot)?;
             }
         }
-        let is_wanted = |held: &Held<'_>| {
-            let has_gone = || self.writer_slot(&members.table, self.store.get(held.slot).log()).is_none();
-            held.stamp.log() != log && (!inserts || has_gone())
+        let holders = |dot: Dot| self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot));
+        let is_left = |dot: &Dot| {
+            // The new entry lacks the log's own addition, so only a copy of that needs a removal.
+            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]);
+            let mut removers = self.mentioning(key, Mention::Removal(dot.log())).filter(is_set);
+            !is_own && !removers.any(|by| Removals::of(by.content).any(|gone| gone == *dot))
         };
-        let additions = || {
-            let holders = self.mentioning(key, Mention::Element(subject)).filter(is_wanted);
-            let all = holders.flat_map(|held| self.elements_left(held)).filter(|found| found.element == subject);
-            all.take(if inserts { DUPLICATES_REMOVED } else { usize::MAX })
-        };
-        let (mut removed, mut is_whole) = (0, true);
-        for found in additions() {
-            is_whole &= writer.add_removal(found.dot).is_some();
-            removed += usize::from(is_whole);
+        let (mut listed, mut is_whole) = (Chunk::new(), true);
+        for dot in additions.iter().copied().filter(is_left) {
+            is_whole = writer.add_removal(dot).is_some();
+            if !is_whole {
+                break;
+            }
+            listed.push(dot);
         }
-        for found in additions().take(removed) {
-            self.adopt_removals(&found.holder, &mut writer);
+        for holder in listed.iter().flat_map(|dot| holders(*dot)).filter(|held| held.stamp.log() != log) {
+            self.adopt_removals(&holder, &mut writer);
         }
-        (inserts || is_whole || removed > 0).then(|| (writer.finish(), is_whole || inserts))
+        (inserts || is_whole || !listed.is_empty()).then(|| (writer.finish(), is_whole || inserts))
     }
 
     /// Copies, as far as they fit, the removals in the entry `from` that refer to entries that still have elements.

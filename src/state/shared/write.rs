@@ -7,7 +7,7 @@ use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, element_len_max};
+use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, element_len_max};
 use crate::state::keys::write::{check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Rules, Stamp, Time};
@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
         cx: &Context,
         members: &Members,
         log: LogId,
-        (write, head): (&SharedWrite<'_>, ContributionHead),
+        (write, head, additions): (&SharedWrite<'_>, ContributionHead, &[Dot]),
         proposals: impl Iterator<Item = LogId>,
         buf: &mut [u8],
     ) -> Result<Encoded, Refusal> {
@@ -92,8 +92,15 @@ impl<'a> Reader<'a> {
                 )
             }
             SharedOp::Insert(_) | SharedOp::Remove(_) => ContributionWriter::new(&head, buf, |rest| {
-                let len;
-                (len, is_whole) = self.encode_set(cx, members, self.next_stamp(log), write, rest)?;
+                let next = self.next_stamp(log);
+                let (duplicates, len);
+                let additions = if let SharedOp::Insert(element) = write.op {
+                    duplicates = self.duplicates(members, key, element, next);
+                    &duplicates
+                } else {
+                    additions
+                };
+                (len, is_whole) = self.encode_set(cx, members, next, (write, additions), rest)?;
                 Some(len)
             }),
         }
@@ -157,12 +164,35 @@ impl<'a> Reader<'a> {
     }
 }
 
+impl SharedWrite<'_> {
+    /// Carries out the write.
+    pub(crate) fn apply(
+        &self,
+        states: &mut States,
+        cx: &mut Context,
+        members: &Members,
+        ttl: Option<Span>,
+    ) -> Result<(), Refusal> {
+        let SharedOp::Remove(element) = self.op else { return states.on_write_shared(cx, members, (self, &[]), ttl) };
+        // The loop ends, because each chunk is removed or refused.
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let chunk;
+            (chunk, next) = states.reader().additions_from(self.key, element, from, states.jobs.step());
+            states.on_write_shared(cx, members, (self, &chunk), ttl)?;
+        }
+        Ok(())
+    }
+}
+
 impl States {
+    /// Writes a shared key. The removal of an element affects only this node's open log and `additions`, which are at most a
+    /// [chunk](super::additions::CHUNK).
     pub(crate) fn on_write_shared(
         &mut self,
         cx: &mut Context,
         members: &Members,
-        write: &SharedWrite<'_>,
+        (write, additions): (&SharedWrite<'_>, &[Dot]),
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         check_key(write.key)?;
@@ -181,13 +211,19 @@ impl States {
             return Err(Refusal::NotJoined);
         }
         let (kind, log) = (role.kind(), self.writers.log_to_write(cx, members, &self.store, role));
-        let mut is_whole = match self.write_contribution(cx, members, log, (write, rule), ttl) {
+        let mut is_whole = match self.write_contribution(cx, members, log, (write, rule, additions), ttl) {
             // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
             // further additions into a new log.
             Err(Refusal::ValueTooLong { .. })
                 if !rule.replaces() && self.reader().contribution_in(log, write.key).is_some() =>
             {
-                self.write_contribution(cx, members, self.writers.new_log(cx, &self.store, kind), (write, rule), ttl)?
+                self.write_contribution(
+                    cx,
+                    members,
+                    self.writers.new_log(cx, &self.store, kind),
+                    (write, rule, additions),
+                    ttl,
+                )?
             }
             written => written?,
         };
@@ -197,7 +233,7 @@ impl States {
         // The loop ends, because each iteration removes something or fails.
         while !is_whole {
             let log = self.writers.new_log(cx, &self.store, kind);
-            is_whole = self.write_contribution(cx, members, log, (write, rule), ttl)?;
+            is_whole = self.write_contribution(cx, members, log, (write, rule, additions), ttl)?;
         }
         Ok(())
     }
@@ -214,7 +250,7 @@ impl States {
         check_key(write.key)?;
         check_phase(cx)?;
         let (SharedOp::Set(value), MergeRule::Conflict) = (write.op, self.reader().rule_for(write)?) else {
-            return self.on_write_shared(cx, members, write, ttl);
+            return write.apply(self, cx, members, ttl);
         };
         self.writers.note_clock(write.wall_ms);
         let open = self.writers.log_to_write(cx, members, &self.store, Role::Values);
@@ -239,14 +275,14 @@ impl States {
         cx: &mut Context,
         members: &Members,
         log: LogId,
-        (write, rule): (&SharedWrite<'_>, MergeRule),
+        (write, rule, additions): (&SharedWrite<'_>, MergeRule, &[Dot]),
         ttl: Option<Span>,
     ) -> Result<bool, Refusal> {
         let clock = if rule == MergeRule::Latest { self.reader().next_clock(write) } else { 0 };
         let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
         self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
             let proposals = states.folds.open_proposals(&states.installed);
-            states.reader().encode_write(cx, members, log, (write, head), proposals, buf)
+            states.reader().encode_write(cx, members, log, (write, head, additions), proposals, buf)
         })
     }
 

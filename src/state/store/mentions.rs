@@ -16,6 +16,9 @@ use crate::wire::{Draft, shared_hash};
 /// bytes takes as many.
 const BYTES_PER_MENTION: usize = 16;
 
+/// The position of the entries that are not indexed. It is behind all others.
+const NOT_INDEXED: usize = 1 << 30;
+
 /// Returns the capacity of the index.
 pub(super) const fn capacity(limits: &Limits) -> usize {
     limits.state_bytes as usize / BYTES_PER_MENTION
@@ -62,18 +65,33 @@ fn for_each_mention(contribution: &Contribution<'_>, mut visit: impl FnMut(Menti
 impl Store {
     /// Returns the slots of the entries of a shared key that may have a mention. A slot may occur repeatedly.
     pub fn mentioning<'a>(&'a self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.mentioning_from(key, mention, 0).map(|(_, slot)| slot)
+    }
+
+    /// Returns the number of [positions](crate::bounded::MultiIndex::get_from) that the indexed entries with a mention may have.
+    pub fn mention_positions(&self, key: &[u8], mention: Mention<'_>) -> usize {
+        self.mentions.positions(mention.hash(shared_hash(key)))
+    }
+
+    /// Like [`Store::mentioning`], but from a [position](crate::bounded::MultiIndex::get_from) on. The entries that are not indexed come last,
+    /// and all have the same position.
+    pub fn mentioning_from<'a>(
+        &'a self,
+        key: &'a [u8],
+        mention: Mention<'a>,
+        from: usize,
+    ) -> impl Iterator<Item = (usize, EntrySlot)> + 'a {
         // Most keys have no indexed entry, and should not load the memory of the index.
         let has_any = self.siblings(key, move |shape| shape.is_indexed() && mention.fits(shape)).next().is_some();
-        let indexed = has_any.then(|| self.mentions.get(mention.hash(shared_hash(key)))).into_iter().flatten();
-        let is_of_key = move |slot: &EntrySlot| {
+        let indexed = has_any.then(|| self.mentions.get_from(mention.hash(shared_hash(key)), from));
+        let is_of_key = move |(_, slot): &(usize, EntrySlot)| {
             self.touch(1);
             self.records.siblings[slot.index()].shape.is_some()
                 && self.key(*slot) == key
                 && !self.is_in_hidden_log(*slot)
         };
-        indexed
-            .filter(is_of_key)
-            .chain(self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape)))
+        let others = self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape));
+        indexed.into_iter().flatten().filter(is_of_key).chain(others.map(|slot| (NOT_INDEXED, slot)))
     }
 
     /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly.

@@ -196,6 +196,12 @@ impl Store {
         all.next().is_some() && (!self.has_parts(key) || all.nth(FEW - 1).is_some())
     }
 
+    /// Whether a shared key has more entries than `count`. Those of hidden logs are included, since a search passes them.
+    #[cfg(feature = "net")]
+    pub fn has_more_than(&self, key: &[u8], count: usize) -> bool {
+        self.siblings(key, |_| true).nth(count).is_some()
+    }
+
     /// Returns the shape of an entry of a shared key.
     pub fn shape_of(&self, slot: EntrySlot) -> Option<Shape> {
         self.records.siblings[slot.index()].shape

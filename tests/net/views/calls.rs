@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle, KeyOp, KeyWrite, Loop, Merged, Options, ViewValue};
+use bruit::net::{CommandError, Handle, KeyOp, KeyWrite, Loop, Merged, Options, View, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Class, Identity, Limits, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 
@@ -108,6 +108,28 @@ fn keys_of_many_writers_are_merged_from_their_parts() {
     }
     a.add("sum", 5).expect("room");
     assert_eq!(a.shared(b"sum").expect("it runs").map(|key| key.value), Some(Merged::Number(5)));
+}
+
+/// The additions of each element are more than one step removes.
+#[test]
+fn an_element_of_many_members_is_removed_in_steps() {
+    const MEMBERS: usize = 70;
+    let network = Network::new();
+    let params = || params_with(&testing::config(), &Limits::for_members(128));
+    let all: Vec<_> = (0..MEMBERS).map(|nth| ready(network.builder(&format!("m{nth}")).params(params()))).collect();
+    for element in ["one", "two", "three"] {
+        all.iter().for_each(|node| node.insert("set", element).expect("room"));
+    }
+    all.iter().enumerate().for_each(|(nth, node)| node.insert("done", nth.to_string()).expect("room"));
+    wait(&all[0], "all have arrived", |view| view.get("done").is_some_and(|it| it.elements().count() == MEMBERS));
+    all[0].discard("set", "one").expect("room");
+    let write = |op| KeyWrite { key: "set".into(), op, rule: None, class: Class::Normal, ttl: None };
+    let writes = [KeyOp::Insert("four".into()), KeyOp::Remove("two".into()), KeyOp::Insert("five".into())].map(write);
+    let outcomes = all[0].write_all_shared(&writes.into());
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok((Some(MergeRule::Set), _)))), "{outcomes:?}");
+    let is_right = |view: &View| view.get("set").is_some_and(|it| it.elements().eq([&b"five"[..], b"four", b"three"]));
+    assert!(is_right(&all[0].view()));
+    wait(&all[MEMBERS - 1], "the removals have arrived", is_right);
 }
 
 /// The values are more than one step copies, and than one step overwrites.

@@ -1,0 +1,68 @@
+//! Finds the additions of one element that a write to a set removes.
+//!
+//! Each member that has inserted the element has an addition of its own. So a removal takes them in chunks, and an insertion
+//! looks only at a sample.
+
+use arrayvec::ArrayVec;
+
+use super::values::Held;
+use crate::bounded::{EntrySlot, scatter};
+use crate::members::Members;
+use crate::state::encoding::Dot;
+use crate::state::reader::Reader;
+use crate::state::store::{Budget, Mention, Stamp};
+
+/// The number of additions that a removal takes at once. About as many fit into an entry.
+pub(crate) const CHUNK: usize = 64;
+/// An insertion removes up to this many additions of the same element by writers that have gone. Otherwise each restart
+/// of a program that inserts its name would leave an entry.
+const DUPLICATES_REMOVED: usize = 8;
+
+pub(super) type Chunk = ArrayVec<Dot, CHUNK>;
+
+impl<'a> Reader<'a> {
+    fn additions_in(self, held: Held<'a>, element: &'a [u8]) -> impl Iterator<Item = Dot> + 'a {
+        self.elements_left(held).filter(move |found| found.element == element).map(|found| found.dot)
+    }
+
+    /// Returns as many additions of an element as a step may change, from a position in the index on. Also returns the
+    /// position from which to go on once they are removed, or `None` if they are the last.
+    pub(super) fn additions_from(
+        self,
+        key: &'a [u8],
+        element: &'a [u8],
+        from: usize,
+        step: Budget,
+    ) -> (Chunk, Option<usize>) {
+        let (mut chunk, len_max) = (Chunk::new(), CHUNK.min(step.left().div_ceil(Budget::CHANGE).max(1) as usize));
+        for (at, slot) in self.store.mentioning_from(key, Mention::Element(element), from) {
+            for dot in self.held_at(slot).into_iter().flat_map(|held| self.additions_in(held, element)) {
+                if chunk.len() == len_max {
+                    return (chunk, Some(at));
+                }
+                chunk.push(dot);
+            }
+        }
+        (chunk, None)
+    }
+
+    /// Returns some additions of an element by writers that have gone. Each write looks at another sample, since entries
+    /// stay in the index after their addition was removed.
+    pub(super) fn duplicates(self, members: &Members, key: &'a [u8], element: &'a [u8], write: Stamp) -> Chunk {
+        let mention = Mention::Element(element);
+        let seed = scatter(write.owner.as_u64() as u32 ^ write.life ^ write.version as u32);
+        let from = seed as usize % self.store.mention_positions(key, mention).max(1);
+        let before = self.store.mentioning_from(key, mention, 0).take_while(|(at, _)| *at < from);
+        let sample = self.store.mentioning_from(key, mention, from).chain(before).take(CHUNK);
+        let has_gone = |slot: &EntrySlot| self.writer_slot(&members.table, self.store.get(*slot).log()).is_none();
+        let holders = sample.map(|(_, slot)| slot).filter(has_gone).filter_map(|slot| self.held_at(slot));
+        holders.flat_map(|held| self.additions_in(held, element)).take(DUPLICATES_REMOVED).collect()
+    }
+
+    /// Returns the elements that the entry in a slot gives to a set, each with its addition.
+    #[cfg(feature = "net")]
+    pub(crate) fn additions_at(self, slot: EntrySlot) -> impl Iterator<Item = (Dot, &'a [u8])> + 'a {
+        let all = self.held_at(slot).into_iter().flat_map(move |held| self.elements_left(held));
+        all.map(|found| (found.dot, found.element))
+    }
+}
