@@ -74,6 +74,21 @@ fn concurrent_writes_conflict_until_overwritten() {
 }
 
 #[test]
+fn the_unset_of_a_counter_does_not_return_as_a_conflict() {
+    let (mut world, hosts) = replicas(1, 4, &Config::default(), 0);
+    // The last value has room to name only the one before it.
+    let long = "v".repeat(1_024 - 12 - 18);
+    let writes = [op("k", SharedOp::Add(1)), op("k", SharedOp::Unset), set("k", "short"), set("k", &long)];
+    for (host, write) in hosts.iter().zip(writes) {
+        world.write_shared(*host, write).expect("taken");
+        world.run_for(Span::secs(20));
+    }
+    let held = world.node(hosts[0]).expect("it runs").shared_contributions(b"k");
+    assert_eq!(held.filter(|held| held.absent && !held.dominated).count(), 1, "no value names the unset any more");
+    all_see(&world, &hosts, "k", &long);
+}
+
+#[test]
 fn overwritten_contributions_are_withdrawn() {
     let (mut world, hosts) = replicas(2, 5, &Config::default(), 0);
     for host in &hosts {

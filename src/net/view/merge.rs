@@ -8,7 +8,7 @@ use super::map::{Key, Map};
 use super::value::ViewValue;
 use crate::net::values::keys::Merged;
 use crate::state::encoding::greater;
-use crate::state::shared::values::{Share, clamped};
+use crate::state::shared::values::{Share, clamped, is_conflicting_unset};
 use crate::state::store::Stamp;
 use crate::types::MergeRule;
 
@@ -74,6 +74,8 @@ pub(crate) struct Merge {
     /// For each rule, the number of shares with a value, and that of unsets.
     valued: [u32; MergeRule::ALL.len()],
     unsets: [u32; MergeRule::ALL.len()],
+    /// The number of unsets that conflict with a value.
+    conflicting: u32,
     sum: i128,
     elements: Bag,
     /// The values of all other rules, which a conflict shows.
@@ -100,6 +102,9 @@ impl Merge {
         let (rule, Stamp { owner, life, version }) = (share.head.rule, share.stamp);
         let count = &mut if share.head.absent { &mut self.unsets } else { &mut self.valued }[rule as usize];
         *count = count.saturating_add_signed(sign);
+        if share.head.absent && is_conflicting_unset(&share.stamp) {
+            self.conflicting = self.conflicting.saturating_add_signed(sign);
+        }
         self.sum += share.amount * i128::from(sign);
         for text in texts {
             if rule == MergeRule::Set { &mut self.elements } else { &mut self.values }.apply(text, sign);
@@ -131,7 +136,7 @@ impl Merge {
         }
         let outcome = match rule {
             MergeRule::Conflict => match self.values.distinct.only_key() {
-                Some(value) if unset.is_none() => Outcome::Bytes(Key::clone(value)),
+                Some(value) if self.conflicting == 0 => Outcome::Bytes(Key::clone(value)),
                 Some(_) | None => Outcome::Conflict,
             },
             MergeRule::Latest => {

@@ -122,6 +122,12 @@ pub(crate) fn clamped(amount: i128) -> i64 {
     i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
 }
 
+/// Whether an unset conflicts with a value that does not name it. That of a counter, set, maximum or minimum does not. It
+/// stays in a log of totals until a fold, and so outlives the values that have named it.
+pub(crate) fn is_conflicting_unset(unset: &Stamp) -> bool {
+    unset.log().kind() != LogKind::Totals
+}
+
 /// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
 pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
     if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
@@ -351,9 +357,12 @@ impl<'a> Reader<'a> {
             (Some(MergeRule::Set), None) => Some((MergeRule::Set, SharedValue::Set)),
             (Some(rule), None) if !rule.replaces() => self.merge(self.each_counting(key, |_| true)),
             (_, _) => {
-                // Any one unset stands for all, unless they have times.
-                let unset = self.first_counting(key, |shape| !shape.is_part() && !shape.competes()).take(1);
-                self.merge(self.first_counting(key, Shape::competes).chain(unset))
+                // Any one unset stands for all of its kind, unless they have times.
+                let unset = |of_totals| {
+                    let is_wanted = move |it: Shape| !it.is_part() && !it.competes() && it.is_in_totals() == of_totals;
+                    self.first_counting(key, is_wanted).take(1)
+                };
+                self.merge(self.first_counting(key, Shape::competes).chain(unset(true)).chain(unset(false)))
             }
         }
     }
@@ -371,6 +380,7 @@ impl<'a> Reader<'a> {
             }
             if held.head.absent {
                 unset = Some(rule);
+                all_equal &= !is_conflicting_unset(&held.stamp);
                 return;
             }
             let (first_rule, value) = merged.get_or_insert((rule, held.content));
@@ -390,7 +400,7 @@ impl<'a> Reader<'a> {
         }
         let Some((rule, value)) = merged else { return unset.map(|rule| (rule, SharedValue::Absent)) };
         let value = match rule {
-            MergeRule::Conflict if unset.is_some() || !all_equal => SharedValue::Conflict,
+            MergeRule::Conflict if !all_equal => SharedValue::Conflict,
             MergeRule::Conflict | MergeRule::Max | MergeRule::Min => SharedValue::Bytes(value),
             MergeRule::Latest => latest,
             MergeRule::Counter => SharedValue::Number(clamped(sum)),
@@ -451,7 +461,7 @@ impl Reader<'_> {
         let key = self.store.key(slot);
         let differs = || {
             let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
-            let few = self.first_counting(key, |shape| !shape.is_part()).take(FEW / 2);
+            let few = self.first_counting(key, |shape| !shape.is_part() && !shape.is_in_totals()).take(FEW / 2);
             matches!(self.merge(few.chain(new.and_then(|new| self.counted(new)))), Some((_, SharedValue::Conflict)))
         };
         let is_conflict = || match self.store.rules_of(key) {
