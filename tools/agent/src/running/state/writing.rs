@@ -88,7 +88,7 @@ fn operation(asked: &asked::Set) -> Result<KeyOp, Failure> {
     .into_iter()
     .flatten();
     let (Some(op), None) = (ops.next(), ops.next()) else {
-        return Err(Failure::new(Code::Usage, "one of value, value_hex, add, insert and remove is expected"));
+        return Err(Failure::new(Code::Usage, "one of value, value_hex, add, total, insert and remove is expected"));
     };
     if asked.ttl_ms == Some(0) {
         return Err(Failure::new(Code::Usage, "the time to live must be at least 1 ms"));
