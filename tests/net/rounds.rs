@@ -340,7 +340,9 @@ fn calls_about_many_entries_take_many_rounds() {
     };
     let calls: [(&str, Call<'_>); 7] = [
         ("read", &|handle| assert_eq!(elements(handle), Some(COUNT))),
-        ("writes", &|handle| assert_eq!(handle.writes_to_shared(b"set").map(|all| all.len() as u32), Ok(COUNT))),
+        ("writes", &|handle| {
+            assert_eq!(handle.shared_with_writes(b"set").map(|it| Some(it?.1.len() as u32)), Ok(Some(COUNT)))
+        }),
         ("unset", &|handle| {
             assert!(handle.views().any(|view| view.get("set").is_some()));
             assert_eq!((handle.unset("set"), handle.get("set")), (Ok(()), None));

@@ -103,7 +103,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     pub fn shared(&self, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
-        super::shared_reads::shared(&self.0, key)
+        Ok(super::shared_reads::shared(&self.0, key)?.map(|(key, _)| key))
     }
 
     /// Makes every member drop its copies of the keys of other owners, and every owner send its own keys again. Durable

@@ -111,7 +111,7 @@ pub(super) fn packet_counters(caller: &Caller, members: &[NodeId]) -> Result<Vec
 }
 
 /// Returns a value without its key and its bytes.
-pub(super) fn row_of(view: &StateView<'_>) -> Value {
+fn row_of(view: &StateView<'_>) -> Value {
     let StateView { owner, life, version, class, durable, shared, age, ttl, .. } = *view;
     let (age, ttl) = (age.into(), ttl.map(Into::into));
     Value { owner, life, version, key: Vec::new(), value: Vec::new(), class, durable, shared, age, ttl }

@@ -1,31 +1,35 @@
 //! Copies one shared key out of the node: a small one in one call, and a [large one](super::large_reads) in steps.
 
+use core::time::Duration;
+
 use super::Inner;
 use super::large_reads::{self, CopySlot, Items, Row, Size};
-use super::reads::row_of;
 use crate::bounded::EntrySlot;
 use crate::events::Key;
 use crate::net::channels::calls::Turn;
 use crate::net::channels::copies::Copies;
 use crate::net::error::CommandError;
-use crate::net::values::keys::{Contributed, Merged, SharedKey, Value};
+use crate::net::values::keys::{Contributed, Merged, SharedKey};
 use crate::net::view::merge::Merge;
 use crate::node::Node;
 use crate::state::SharedContribution;
 use crate::state::encoding::Dot;
 use crate::state::shared::values::Share;
 use crate::state::store::Store;
-use crate::types::MergeRule;
+use crate::types::{Class, MergeRule};
 
 /// The number of entries that a step copies, if each has many elements or is compared with many others.
 const COSTLY_PER_STEP: usize = 8;
 /// The number of other entries that a step copies.
 const ENTRIES_PER_STEP: usize = 64;
 
+/// The age of a write, its class, and its time to live.
+pub(super) type Written = (Duration, Class, Option<Duration>);
+
 /// The meaning of a copied byte string.
 enum Item {
     /// A contribution with its rule. If it counts, its share follows.
-    Contribution(Contributed, MergeRule),
+    Contribution(Contributed, MergeRule, Written),
     Share(Share),
     /// An element or the value of the share.
     Bytes,
@@ -64,15 +68,9 @@ fn read<T: Send + 'static, const N: usize>(
     Ok(items)
 }
 
-/// Returns the merged value of a shared key, and its contributions.
-pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
+/// Returns the merged value of a shared key, its contributions, and the write of each.
+pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<(SharedKey, Vec<Written>)>, CommandError> {
     read(handle, key, copy_entry).map(assemble)
-}
-
-/// Returns the writes to a shared key, in no particular order.
-pub(super) fn writes(handle: &Inner, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-    let items = read(handle, key, copy_write)?;
-    Ok(items.into_values().flatten().map(|(row, [key, value])| Value { key, value, ..row }).collect())
 }
 
 /// Returns the additions of an element to a set that count.
@@ -85,17 +83,14 @@ fn copy_additions(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copie
     turn.node.additions_in(slot, key).for_each(|(dot, element)| _ = rows.push(Row::Item(dot), [element]));
 }
 
-fn copy_write(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Value>, 2>) {
-    if let Some(view) = turn.node.state_in(turn.now, slot).filter(|view| view.shared && view.key == key) {
-        rows.push(Row::Item(row_of(&view)), [view.key, view.value]);
-    }
-}
-
 fn copy_entry(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Row<Item>, 1>) {
-    let Some(held) = turn.node.contribution_in(slot, key) else { return };
+    let Some((held, view)) = turn.node.contribution_in(slot, key).zip(turn.node.state_in(turn.now, slot)) else {
+        return;
+    };
+    let written = (view.age.into(), view.class, view.ttl.map(Into::into));
     let SharedContribution { stamp, rule, absent, dominated, wall_ms, said } = held;
     let mut push = |item, bytes: &[u8]| _ = rows.push(Row::Item(item), [bytes]);
-    push(Item::Contribution(Contributed { stamp, absent, dominated, wall_ms, said: Vec::new() }, rule), said);
+    push(Item::Contribution(Contributed { stamp, absent, dominated, wall_ms, said: Vec::new() }, rule, written), said);
     if let Some((share, texts)) = turn.node.share_in(slot) {
         push(Item::Share(share), &[]);
         texts.for_each(|text| push(Item::Bytes, text));
@@ -103,13 +98,15 @@ fn copy_entry(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Ro
 }
 
 /// Makes a key of its items, or returns `None` if none of them counts.
-fn assemble(items: Items<Item, 1>) -> Option<SharedKey> {
+fn assemble(items: Items<Item, 1>) -> Option<(SharedKey, Vec<Written>)> {
     let (mut merge, mut all) = (Merge::default(), Vec::new());
     for items in items.into_values() {
         let (mut found, mut share, mut texts) = (None, None, Vec::new());
         for (item, [bytes]) in items {
             match item {
-                Item::Contribution(held, rule) => found = Some((Contributed { said: bytes, ..held }, rule)),
+                Item::Contribution(held, rule, written) => {
+                    found = Some((Contributed { said: bytes, ..held }, rule, written))
+                }
                 Item::Share(its_share) => share = Some(its_share),
                 Item::Bytes => texts.push(bytes.into()),
             }
@@ -119,7 +116,7 @@ fn assemble(items: Items<Item, 1>) -> Option<SharedKey> {
     }
     let (rule, value) = merge.merged()?;
     let mut contributions = Vec::with_capacity(all.len());
-    for ((mut held, its_rule), share, texts) in all {
+    for ((mut held, its_rule, written), share, texts) in all {
         // In a conflict of rules, the reader could not tell how to decode a part.
         if value == Merged::Conflict && matches!(its_rule, MergeRule::Counter | MergeRule::Set) {
             held.said = match share {
@@ -127,8 +124,9 @@ fn assemble(items: Items<Item, 1>) -> Option<SharedKey> {
                 Some(_) | None => texts.join(&b'\n'),
             };
         }
-        contributions.push(held);
+        contributions.push((held, written));
     }
-    contributions.sort_unstable_by_key(|held| held.stamp);
-    Some(SharedKey { rule, value, contributions })
+    contributions.sort_unstable_by_key(|(held, _)| held.stamp);
+    let (contributions, writes) = contributions.into_iter().unzip();
+    Some((SharedKey { rule, value, contributions }, writes))
 }

@@ -3,11 +3,12 @@
 use core::ops::Range;
 use std::sync::{Arc, PoisonError};
 
+use super::shared_reads::Written;
 use super::{Handle, shared_reads};
 use crate::net::channels::calls::Turn;
 use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
-use crate::net::values::keys::{Merged, Value};
+use crate::net::values::keys::{Merged, SharedKey};
 use crate::node::{Input, Node};
 use crate::state::shared::additions::CHUNK;
 use crate::state::{SharedOp, SharedValue, SharedWrite};
@@ -73,7 +74,7 @@ impl Handle {
                 outcomes.push(stamp.map(|stamp| (Some(MergeRule::Set), (stamp.life, stamp.version))));
                 continue;
             }
-            match shared_reads::shared(&self.0, &write.key).map(|key| key.map(|key| key.value)) {
+            match shared_reads::shared(&self.0, &write.key).map(|key| key.map(|(key, _)| key.value)) {
                 Ok(Some(Merged::Number(number))) => sum = Some(Sum(Some(number))),
                 Ok(Some(_) | None) => sum = Some(Sum(None)),
                 Err(error) => outcomes.push(Err(error)),
@@ -123,13 +124,14 @@ impl Handle {
         })
     }
 
-    /// Returns the writes to one shared key as [`Handle::values`] does, but without a pass over the store.
+    /// Like [`Handle::shared`], with the age, the class and the time to live of each contribution. Their stamps cannot
+    /// identify them, since each log of a process numbers its own writes.
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
-    pub fn writes_to_shared(&self, key: &[u8]) -> Result<Vec<Value>, CommandError> {
-        shared_reads::writes(&self.0, key)
+    pub fn shared_with_writes(&self, key: &[u8]) -> Result<Option<(SharedKey, Vec<Written>)>, CommandError> {
+        shared_reads::shared(&self.0, key)
     }
 }
 

@@ -117,6 +117,20 @@ fn a_time_to_live_goes_on_in_a_backup() {
 }
 
 #[test]
+fn each_value_of_a_conflict_keeps_its_own_expiry() {
+    let dir = scratch("export-expiries");
+    let [a] = cluster(&dir);
+    let lease = json!({"value": "lease", "ttl": "1h"});
+    let lines = [json!({"key": "p", "values": ["forever", lease]}), json!({"key": "q", "values": [lease, "lasting"]})];
+    assert_eq!(imported(&a, &format!("{}\n{}\n", lines[0], lines[1])), [2, 0, 0, 0]);
+    let lines = exported(&a);
+    let keys = lines.iter().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
+    let values: Vec<Value> = keys.flat_map(|key| key["values"].as_array().expect("a conflict").clone()).collect();
+    assert_eq!(values.len(), 4);
+    assert!(values.iter().all(|value| value["expires"].is_string() == (value["value"] == "lease")), "{lines:?}");
+}
+
+#[test]
 fn files_are_read_as_people_save_them() {
     let dir = scratch("export-saved");
     let [a] = cluster(&dir);

@@ -1,7 +1,6 @@
 //! Looks up keys: attributes, which only their owner writes, and the merged values of shared keys, which all members
 //! may write.
 
-use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::time::Duration;
 
@@ -29,10 +28,7 @@ pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
             let value = replica.handle.value(owner, &name).map_err(convert::refused)?;
             value.filter(|value| !value.shared).map(|value| attribute(&roster, value))
         }
-        None => {
-            let writes = replica.handle.writes_to_shared(&name).map_err(convert::refused)?;
-            of_next_name(&replica.handle, &roster, &mut writes.into_iter().peekable())?.pop()
-        }
+        None => shared_key_with_ages(&replica.handle, &roster, &name)?,
     };
     found.map(|key| Got { schema: 1, key }).ok_or_else(|| missing(&roster, asked, &name))
 }
@@ -154,23 +150,20 @@ pub fn conflicts(replica: &Replica) -> Result<impl Iterator<Item = Result<Key, F
 /// value, and then one for each member that has an attribute of this name.
 fn of_next_name(handle: &Handle, roster: &Roster, rest: &mut Values) -> Result<Vec<Key>, Failure> {
     let Some(name) = rest.peek().map(|value| value.key.clone()) else { return Ok(Vec::new()) };
-    let (mut writes, mut keys) = (BTreeMap::new(), Vec::new());
+    let (mut is_shared, mut keys) = (false, Vec::new());
     while let Some(value) = rest.next_if(|value| value.key == name) {
-        if value.shared {
-            writes.insert((value.owner, value.life, value.version), (value.age, value.class, value.ttl));
-        } else {
-            keys.push(attribute(roster, value));
-        }
+        is_shared |= value.shared;
+        keys.extend((!value.shared).then(|| attribute(roster, value)));
     }
-    if !writes.is_empty() {
-        let found = handle.shared(&name).map_err(convert::refused)?;
-        let written =
-            |held: &Contributed| writes.get(&(held.stamp.owner, held.stamp.life, held.stamp.version)).copied();
-        if let Some(key) = found.and_then(|found| merged(roster, &name, found, written)) {
-            keys.insert(0, key);
-        }
+    if is_shared {
+        keys.splice(..0, shared_key_with_ages(handle, roster, &name)?);
     }
     Ok(keys)
+}
+
+fn shared_key_with_ages(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
+    let found = handle.shared_with_writes(key).map_err(convert::refused)?;
+    Ok(found.and_then(|(found, writes)| merged(roster, key, found, &writes)))
 }
 
 /// Whether a shared key has a value that no write has overwritten. A later unset with the rule `latest` may hide it.
@@ -182,18 +175,15 @@ pub fn holds_value(handle: &Handle, key: &[u8]) -> Result<bool, Failure> {
 /// Returns the merged value of a shared key, without its age. Returns `None` if the key has no value.
 pub fn shared_key(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
     let found = handle.shared(key).map_err(convert::refused)?;
-    Ok(found.and_then(|found| merged(roster, key, found, |_| None)))
+    Ok(found.and_then(|found| merged(roster, key, found, &[])))
 }
 
-fn merged(
-    roster: &Roster,
-    key: &[u8],
-    found: SharedKey,
-    written: impl Fn(&Contributed) -> Option<Written>,
-) -> Option<Key> {
-    let standing: Vec<&Contributed> = found.contributions.iter().filter(|held| !held.dominated).collect();
-    let last = standing.iter().filter_map(|held| written(held)).min_by_key(|(age, ..)| *age);
-    let one = if let [one] = standing[..] { Some(one.stamp) } else { None };
+/// Describes a shared key. `writes` has an item for each contribution, or none.
+fn merged(roster: &Roster, key: &[u8], found: SharedKey, writes: &[Written]) -> Option<Key> {
+    let all = found.contributions.iter().enumerate().map(|(nth, held)| (held, writes.get(nth).copied()));
+    let standing: Vec<_> = all.filter(|(held, _)| !held.dominated).collect();
+    let last = standing.iter().filter_map(|(_, written)| *written).min_by_key(|(age, ..)| *age);
+    let one = if let [(one, _)] = standing[..] { Some(one.stamp) } else { None };
     let rule = found.rule;
     let (said, elements) = match found.value {
         Merged::Absent => return None,
@@ -215,7 +205,7 @@ fn merged(
         durable: true,
         age_ms: last.map(|(age, ..)| convert::millis(age)),
         ttl_ms: last.and_then(|(.., ttl)| ttl).map(convert::millis),
-        writers: standing.iter().map(|held| writer(roster, rule, held, written(held))).collect(),
+        writers: standing.iter().map(|(held, written)| writer(roster, rule, held, *written)).collect(),
         ..named(roster, key, one.map(|stamp| stamp.owner))
     })
 }
