@@ -181,9 +181,11 @@ impl Planner<'_> {
             {
                 self.values(&entry.content, values, present)
             }
-            (_, Some(Content::Counter(_))) if wanted.is_none() => {
-                Err("is a counter in the cluster; give one whole number of 64 bits, without a time to live".to_owned())
-            }
+            (_, Some(Content::Counter(_))) if wanted.is_none() => Err(
+                "has the rule counter in the cluster, which takes one whole number of 64 bits and no time to live; \
+                 change the line, or `bruit unset` the key first"
+                    .to_owned(),
+            ),
             _ => Err(format!(
                 "has the rule {} in the cluster, but {} in the file; change the line, or `bruit unset` the key first",
                 held.map_or("", rule_name),
