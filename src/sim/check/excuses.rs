@@ -205,6 +205,8 @@ excuses! {
     UNINDEXED_WRITERS = "unindexed_writers" for "call_work" in "latency.md": "its writers, whose entries are not indexed",
     /// The limits for keys and values are set below their defaults, and a shared key is replaced in a full store.
     OVERWRITE_IN_FULL_STORE = "overwrite_in_full_store" for "call_work" in "latency.md": "so that it is made or refused as a whole",
+    /// A node is told to leave while one of its unsets has steps left.
+    LEAVE_AMID_UNSET = "leave_amid_unset" for "call_work" in "latency.md": "the rest of an unset that is in progress",
 }
 
 impl Excuse {

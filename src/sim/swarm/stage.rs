@@ -198,6 +198,7 @@ impl Stage {
         coverage.count_many("judged", Excuse::UNINDEXED_WRITERS.rule, calls.all);
         coverage.count_many("excuse", Excuse::UNINDEXED_WRITERS.name, calls.unindexed);
         coverage.count_many("excuse", Excuse::OVERWRITE_IN_FULL_STORE.name, calls.at_once);
+        coverage.count_many("excuse", Excuse::LEAVE_AMID_UNSET.name, calls.at_leave);
     }
 
     fn judge_quiet(&self, judgements: &mut Judgements) -> Vec<Violation> {

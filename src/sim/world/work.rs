@@ -19,6 +19,8 @@ const BESIDES: u64 = 400;
 const UNINDEXED: u64 = 400;
 /// An overwrite that may lack room takes no steps. It may touch so many more for each entry of the store.
 const PER_ENTRY_AT_ONCE: u64 = 32;
+/// A node that leaves finishes its unsets. Each retraction may list only two entries, and looks for an empty log to release.
+const PER_ENTRY_AT_LEAVE: u64 = 80;
 
 /// Counts the calls that were checked, and those that have needed one of the exceptions in `docs/latency.md`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,6 +28,14 @@ pub(in crate::sim) struct CheckedCalls {
     pub all: u64,
     pub unindexed: u64,
     pub at_once: u64,
+    pub at_leave: u64,
+}
+
+/// A reason for which a call may touch each entry of the store.
+#[derive(Clone, Copy)]
+enum Whole {
+    Overwrite,
+    Leave,
 }
 
 /// Whether an input replaces a shared key in a full store, whose entries are too short to list many others.
@@ -46,8 +56,9 @@ impl World<dyn AnyObserver + '_> {
         input: Input<'_>,
     ) -> Result<(), Refusal> {
         let bytes = if let Input::Datagram { bytes, .. } = input { bytes.len() } else { 0 };
-        let at_once = if may_lack_room(node, &input) { PER_ENTRY_AT_ONCE * u64::from(node.state_used().0) } else { 0 };
-        self.check_work(id, node, (bytes, at_once), |node| node.handle_input(now, input))
+        let finishes_unsets = matches!(input, Input::Leave) && node.is_amid_unset();
+        let whole = may_lack_room(node, &input).then_some(Whole::Overwrite).or(finishes_unsets.then_some(Whole::Leave));
+        self.check_work(id, node, (bytes, whole), |node| node.handle_input(now, input))
     }
 
     /// Like [`World::observe_call`], for a call that reads or writes at most `bytes` bytes. If this world checks the work,
@@ -59,17 +70,18 @@ impl World<dyn AnyObserver + '_> {
         bytes: usize,
         call: impl FnOnce(&mut Node) -> T,
     ) -> T {
-        self.check_work(id, node, (bytes, 0), call)
+        self.check_work(id, node, (bytes, None), call)
     }
 
     fn check_work<T>(
         &mut self,
         id: HostId,
         node: &mut Node,
-        (bytes, at_once): (usize, u64),
+        (bytes, whole): (usize, Option<Whole>),
         call: impl FnOnce(&mut Node) -> T,
     ) -> T {
         let (before, damaged) = (node.entries_touched(), node.counters().state_corrupt);
+        let entries = u64::from(node.state_used().0);
         let result = self.observe_call(id, || call(node));
         let touched = node.entries_touched() - before;
         let allowed = BESIDES + PER_LOOK * u64::from(self.hosts[id.index()].build.step()) + PER_BYTE * bytes as u64;
@@ -79,8 +91,13 @@ impl World<dyn AnyObserver + '_> {
         calls.all += 1;
         if touched > allowed {
             let has_older = self.hosts.iter().any(|host| host.build.protocol() < FOLDS_SINCE);
-            *(if at_once > 0 { &mut calls.at_once } else { &mut calls.unindexed }) += 1;
-            let allowed = allowed + at_once + if has_older { UNINDEXED } else { 0 };
+            let (count, per_entry) = match whole {
+                Some(Whole::Overwrite) => (&mut calls.at_once, PER_ENTRY_AT_ONCE),
+                Some(Whole::Leave) => (&mut calls.at_leave, PER_ENTRY_AT_LEAVE),
+                None => (&mut calls.unindexed, 0),
+            };
+            *count += 1;
+            let allowed = allowed + per_entry * entries + if has_older { UNINDEXED } else { 0 };
             assert!(
                 touched <= allowed,
                 "a call of {} has touched {touched} entries, and may touch {allowed}",
