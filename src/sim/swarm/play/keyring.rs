@@ -8,7 +8,7 @@ use crate::node::Node;
 use crate::seal::KEYS_MAX;
 use crate::sim::keys::numbered_keys;
 use crate::sim::swarm::script::numbers;
-use crate::types::Phase;
+use crate::types::{BootId, Phase};
 
 /// The key files of all hosts. Keys have numbers, and newer ones have higher numbers.
 #[derive(Debug)]
@@ -17,12 +17,14 @@ pub(super) struct KeyFiles {
     template: Vec<u8>,
     files: BTreeMap<u32, Vec<u8>>,
     newest: u8,
+    /// The processes that have followed the last `remove`.
+    followers: Vec<BootId>,
 }
 
 impl KeyFiles {
     /// Returns `None` if the library cannot encrypt.
     pub fn new() -> Option<Self> {
-        numbered_keys(&[1]).map(|_| Self { template: vec![1], files: BTreeMap::new(), newest: 1 })
+        numbered_keys(&[1]).map(|_| Self { template: vec![1], files: BTreeMap::new(), newest: 1, followers: Vec::new() })
     }
 
     /// Returns the file of a host. Creates it if the host is new.
@@ -61,7 +63,11 @@ impl Player<'_> {
         let knows =
             |a: &u32, b: &u32| node(a).zip(node(b)).is_some_and(|(a, b)| a.members().any(|m| m.id == b.me().id));
         let can_tell = |other: &u32| has_only_newest(other) && (knows(by, other) || knows(other, by));
-        let is_lost = in_phase(Phase::Joining).any(has_only_newest) && !in_phase(Phase::Joined).any(can_tell);
+        // Those that restart one after the other join each other.
+        let has_followed = |number: &u32| node(number).is_some_and(|node| keys.followers.contains(&node.me().boot));
+        let are_replaced = in_phase(Phase::Joined).any(has_only_newest) && !self.hosts.keys().any(has_followed);
+        let have_restarted = are_replaced || in_phase(Phase::Joining).any(has_only_newest);
+        let is_lost = have_restarted && !in_phase(Phase::Joined).any(can_tell);
         let follows = in_phase(Phase::Joined).count() == 1 && in_phase(Phase::Joining).any(|other| knows(by, other));
         (is_lost && !follows).then_some(())?;
         self.use_key(*by)
@@ -116,6 +122,8 @@ impl Player<'_> {
         let (commanded, keys) = (self.commanded_by(by)?, self.keys.as_ref()?);
         let newest = keys.newest;
         commanded.iter().all(|number| keys.files[number][0] == newest).then_some(())?;
+        let nodes = commanded.iter().filter_map(|number| self.stage.world.node(self.hosts[number].id));
+        self.keys.as_mut()?.followers = nodes.map(|node| node.me().boot).collect();
         self.edit_keys(&commanded, |file| file.retain(|key| *key == newest))
     }
 }
