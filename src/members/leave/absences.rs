@@ -57,11 +57,13 @@ pub(crate) struct Absences {
     unlisted: Option<(NodeId, Instant)>,
     /// The latest members that an operator has removed, and when.
     removed: ArrayVec<(NodeId, Instant), 8>,
+    /// The sender of the last leave message with the time of its death, if it was held as dead.
+    dead_leaver: Option<(NodeId, Instant)>,
 }
 
 impl Absences {
     pub(in crate::members) fn new(limits: &Limits) -> Self {
-        Self { list: Vec::with_capacity(Self::capacity(limits)), unlisted: None, removed: ArrayVec::new() }
+        Self { list: Vec::with_capacity(Self::capacity(limits)), unlisted: None, removed: ArrayVec::new(), dead_leaver: None }
     }
 
     const fn capacity(limits: &Limits) -> usize {
@@ -106,6 +108,19 @@ impl Absences {
         if member.state != State::Left {
             self.note(cx, table, member.id, since, Some((member.boot, table.addr(slot))));
         }
+    }
+
+    /// Notes that the leave message of the member at `slot` is about to be applied.
+    pub(super) fn note_farewell(&mut self, table: &Table, slot: MemberSlot) {
+        let member = table.get(slot);
+        self.dead_leaver = (member.state == State::Dead).then_some((member.id, member.settles_or_down_at));
+    }
+
+    /// Waits for a member that has just left with unconfirmed keys. If it was held as dead, that absence goes on. With
+    /// a new one, a fold that has begun meanwhile would take it for a member that knows of the fold.
+    pub(in crate::members) fn note_keys_kept(&mut self, cx: &Context, table: &Table, id: NodeId) {
+        let died_at = self.dead_leaver.take_if(|(leaver, _)| *leaver == id).map(|(_, at)| at);
+        self.note(cx, table, id, died_at.unwrap_or(cx.now()), None);
     }
 
     /// Stops waiting for the missing processes that match the member at `slot`, which has come up. Returns since

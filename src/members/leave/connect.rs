@@ -96,6 +96,7 @@ impl Members {
             let claim =
                 Claim { state: State::Left, incarnation: raw.incarnation().max(member.incarnation), ..member.claim() };
             cx.counters.claims_news += 1;
+            self.absences.note_farewell(&self.table, slot);
             self.apply_member_state(cx, slot, &claim, now);
             self.announce(cx, slot, Form::Claim, None);
         }
