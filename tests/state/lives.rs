@@ -5,7 +5,7 @@ use core::time::Duration;
 use bruit::sim::Death;
 use bruit::{Config, Span, Write};
 
-use super::support::{converged, durable, held, own, removed, replicas, value_at, write};
+use super::support::{Cluster, converged, durable, held, own, removed, replicas, value_at, write};
 
 #[test]
 fn only_durable_keys_outlive_their_owner() {
@@ -46,6 +46,42 @@ fn a_new_generation_wins_with_a_lower_version() {
     world.run_for(Span::secs(5));
     for host in &hosts {
         assert_eq!(value_at(&world, *host, hosts[2], "config").as_deref(), Some("new"));
+    }
+}
+
+#[test]
+fn an_owner_rises_above_any_forgotten_generation() {
+    let config = Config { down_retention: Duration::from_secs(5), ..Config::default() };
+    // A listing has four bits of a generation.
+    for (ahead, writes) in (1..=17).flat_map(|ahead| [(ahead, false), (ahead, true)]) {
+        let (mut world, hosts) = replicas(1, 3, &config, 0);
+        let restart = |world: &mut Cluster, nth: usize, seeds: &[usize]| {
+            let seeds: Vec<_> = seeds.iter().map(|seed| world.addr(hosts[*seed])).collect();
+            world.restart(hosts[nth], None, &seeds).expect("as before");
+            world.run_for(Span::secs(5));
+        };
+        for _ in 0..ahead {
+            world.crash(hosts[0], Death::Refusing);
+            restart(&mut world, 0, &[1]);
+        }
+        write(&mut world, hosts[0], durable("config", "a")).expect("taken");
+        world.run_for(Span::secs(5));
+        world.crash(hosts[0], Death::Refusing);
+        world.run_for(Span::secs(30));
+        // The successors of the others have the key, but no record of its owner.
+        for (nth, seed) in [(1, 2), (2, 1)] {
+            world.crash(hosts[nth], Death::Refusing);
+            restart(&mut world, nth, &[seed]);
+        }
+        restart(&mut world, 0, &[]);
+        if writes {
+            write(&mut world, hosts[0], own("load", "1")).expect("taken");
+        }
+        let seed = world.addr(hosts[1]);
+        world.join(hosts[0], &[seed]);
+        world.run_for(Span::secs(30));
+        assert!(converged(&world, &hosts), "{ahead} generations ahead");
+        assert_eq!(value_at(&world, hosts[0], hosts[0], "config").as_deref(), Some("a"), "{ahead} generations ahead");
     }
 }
 

@@ -204,10 +204,10 @@ impl OwnLogs<'_> {
         let (log, other) = (candidates.next(), candidates.next());
         drop(candidates);
         let Some(log) = log else {
-            // If the log is of this node's name, in its present generation or a later one, another process has written
-            // it.
+            // If the log is of this node's name, another process has written it. Only its pages tell whether that had a
+            // later generation, since the bits in the record wrap around.
             let may_be_own = theirs.owner == LogDigest::alike(self.named.owner).0;
-            response.may_show_namesake |= may_be_own && theirs.is_as_late_as(self.named.generation);
+            response.may_show_namesake |= may_be_own;
             // This node does not hold the log, and knows only a part of the owner's id. So request the log by this
             // part. The peer knows the whole id.
             if may_be_own {
