@@ -17,6 +17,7 @@ ROWS: list[tuple[str, str]] = [
     ("a set gets an element for every second key, shrinks, and is unset", "sets"),
     ("one key gets 256 concurrent values (2,560; 6,250), which are overwritten or expire", "values"),
     ("all members set one key at once, again and again, or unset a counter (10; 100 members)", "crowd"),
+    ("all members remove the same elements of a set at once, and insert them (10; 100 members)", "elements"),
 ]
 
 
@@ -28,9 +29,9 @@ def phases(setup: Setup, history: str, sizes: list[int]) -> list[dict[str, str]]
 
 def longest(setup: Setup) -> str:
     """Measures the longest call of each history."""
-    sizes = {"members": MEMBERS, "crowd": CROWD, "keys": KEYS}
+    sizes = {"members": MEMBERS, "crowd": CROWD, "elements": CROWD, "keys": KEYS}
     if setup.smoke:
-        sizes = {"members": [8, 16], "crowd": [8, 16], "keys": [512, 768, 1_024]}
+        sizes = {"members": [8, 16], "crowd": [8, 16], "elements": [8, 16], "keys": [512, 768, 1_024]}
     measured = [phase for history, its_sizes in sizes.items() for phase in phases(setup, history, its_sizes)]
     rows = []
     for title, history in ROWS:

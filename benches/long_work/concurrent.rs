@@ -79,3 +79,36 @@ pub fn crowd(meter: &mut dyn Meter, count: u32) -> Network<'_> {
     assert_eq!(network.refused, 0);
     network
 }
+
+/// All members insert or remove the same elements of a set at the same moment. The size is their number.
+pub fn elements(meter: &mut dyn Meter, count: u32) -> Network<'_> {
+    const ELEMENTS: u8 = 8;
+    let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, ..Limits::for_members(count + 24) };
+    let mut network = Network::new(meter, count as usize, &Config::default(), &limits);
+    let left = |network: &Network<'_>| network.node(1).shared_elements(b"hosts").count() as u32;
+    network.phase = "all remove the elements of one member";
+    (0..=ELEMENTS).for_each(|nth| network.share(0, "hosts", SharedOp::Insert(&[nth])));
+    network.agree();
+    for number in 1..count as usize {
+        (0..ELEMENTS).for_each(|nth| network.share(number, "hosts", SharedOp::Remove(&[nth])));
+    }
+    network.agree();
+    assert_eq!(left(&network), 1);
+    network.phase = "one removes the last";
+    network.share(1, "hosts", SharedOp::Remove(&[ELEMENTS]));
+    network.agree();
+    assert_eq!(left(&network), 0);
+    network.phase = "all insert them again";
+    for number in 0..count as usize {
+        (0..ELEMENTS).for_each(|nth| network.share(number, "hosts", SharedOp::Insert(&[nth])));
+    }
+    network.agree();
+    assert_eq!(left(&network), u32::from(ELEMENTS) * count);
+    network.phase = "one unsets the set, and inserts again";
+    network.share(0, "hosts", SharedOp::Unset);
+    network.share(0, "hosts", SharedOp::Insert(&[0]));
+    network.run(10_000);
+    network.agree();
+    assert_eq!((left(&network), network.refused), (1, 0));
+    network
+}

@@ -10,7 +10,7 @@ mod network;
 use std::time::Duration;
 
 use bruit::{Config, Limits, Node, SharedOp, SharedValue, Span};
-pub use concurrent::crowd;
+pub use concurrent::{crowd, elements};
 pub use network::{Call, Meter, Network};
 
 /// Plays a history of a size, and returns its network.

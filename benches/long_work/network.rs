@@ -35,6 +35,8 @@ pub struct Network<'a> {
     meter: &'a mut dyn Meter,
     params: Params,
     nodes: Vec<Option<Node>>,
+    /// The parts of the latest snapshot of each measured node.
+    snapshots: [Vec<u8>; MEASURED],
     now: Instant,
     /// The datagrams that arrive in the next millisecond, each with its sender and its receiver.
     datagrams: VecDeque<(usize, usize, Vec<u8>)>,
@@ -64,6 +66,7 @@ impl<'a> Network<'a> {
             meter,
             params: Params::new(config, limits).expect("valid limits"),
             nodes: (0..count).map(|_| None).collect(),
+            snapshots: Default::default(),
             now: Instant::ZERO,
             datagrams: VecDeque::new(),
             rng: Rng::from_seed(1),
@@ -87,9 +90,20 @@ impl<'a> Network<'a> {
 
     /// Starts a node without keys, in place of the one with this number.
     pub fn start(&mut self, number: usize) {
+        self.start_with(number, |_, _| {});
+    }
+
+    /// Starts a node again from its last snapshot, with a wall clock that is ahead.
+    pub fn restore(&mut self, number: usize, ahead_ms: u64) {
+        let (wall_ms, snapshot) = (self.wall_ms() + ahead_ms, std::mem::take(&mut self.snapshots[number]));
+        self.start_with(number, |node, now| node.restore(now, wall_ms, &snapshot).expect("the snapshot has ended"));
+    }
+
+    fn start_with(&mut self, number: usize, prepare: impl FnOnce(&mut Node, Instant)) {
         let (name, boot) = (format!("n{number}").parse().expect("a name"), BootId::from_u64(self.rng.next_u64()));
         let identity = Identity { name, cluster: "long", addr: addr_of(number), boot, zone: "", tags: &[] };
         let mut node = Node::new(self.params.clone(), &identity, self.rng.next_u64(), self.now).expect("valid");
+        prepare(&mut node, self.now);
         node.watch_prefix(self.now, b"").expect("the first watch");
         if number < MEASURED {
             node.keep_snapshots();
@@ -154,7 +168,12 @@ impl<'a> Network<'a> {
             let (wall_ms, mut buf) = (self.wall_ms(), [0; PART_LEN]);
             let part = stores
                 .then(|| self.call(number, "poll_snapshot", |node, now| node.poll_snapshot(now, wall_ms, &mut buf)));
-            if part.flatten().is_some_and(|part| part.is_last) {
+            let Some(part) = part.flatten() else { continue };
+            if part.is_first {
+                self.snapshots[number].clear();
+            }
+            self.snapshots[number].extend_from_slice(&buf[..part.len]);
+            if part.is_last {
                 self.command(number, "snapshot_stored", Node::snapshot_stored);
             }
         }

@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// Checks that the tables of the node agree with each other, and that everything that waits has a timer. This takes
-    /// time in proportion to the number of members, so it is meant for simulations and tests.
+    /// time in proportion to the number of members and entries, so it is meant for simulations and tests.
     ///
     /// # Panics
     /// If they do not agree, which is a bug in this library. No peer and no driver can cause it.
@@ -120,6 +120,7 @@ impl Node {
         let (cx, members) = (&self.cx, &self.members);
         members.check_invariants();
         self.questions.check_invariants();
+        self.states.store.check_aside(|slot| self.states.estimates.has_lapsed(slot));
         cx.check_timers();
         if cx.phase() == crate::Phase::Left {
             assert_eq!(cx.next_due(), None, "a node that has left does nothing any more");

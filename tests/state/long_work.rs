@@ -5,7 +5,7 @@
 mod histories;
 
 use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, SharedWrite, Span};
-use histories::{Entries, HISTORIES, Network};
+use histories::{Entries, HISTORIES, Meter, Network};
 
 const SMALL: u32 = 1_024;
 /// The entries that one step of a job may touch.
@@ -148,6 +148,88 @@ fn an_element_of_many_members_is_inserted_and_removed() {
     });
     assert!(large[0] <= small[0] * 5 / 4, "an insertion looks at a sample: {small:?}, {large:?}");
     assert!(large[1] <= small[1] * 6, "a removal is in proportion to the additions: {small:?}, {large:?}");
+}
+
+#[test]
+fn many_removers_of_an_element_cost_as_much_as_few() {
+    let [small, large] = [10, 100].map(|count| {
+        let calls = histories::elements(&mut Entries, count).calls;
+        let last = calls.iter().find(|call| call.phase == "one removes the last").expect("it is a phase");
+        assert_eq!(last.method, "write_shared");
+        last.cost
+    });
+    assert!(large <= 2 * small, "a removal touches {large} entries, and {small} after few removers");
+}
+
+#[test]
+fn restarted_inserters_remove_the_additions_of_their_predecessors() {
+    // More than an insertion looks at.
+    const COUNT: usize = 100;
+    let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, ..Limits::default() };
+    let mut meter = Entries;
+    let mut network = Network::new(&mut meter, COUNT, &Config::default(), &limits);
+    (0..COUNT).for_each(|number| network.share(number, "versions", SharedOp::Insert(b"1.0")));
+    network.agree();
+    for number in 1..COUNT {
+        network.start(number);
+        network.run(400);
+        network.share(number, "versions", SharedOp::Insert(b"1.0"));
+    }
+    network.agree();
+    let additions = network.node(0).shared_elements(b"versions").count();
+    assert!(network.refused == 0 && (COUNT..COUNT + 10).contains(&additions), "{additions} additions");
+}
+
+/// Returns the entries that a read of a shared key touches.
+fn cost_of_read(node: &Node, key: &str) -> u64 {
+    let before = node.entries_touched();
+    let _value = node.shared(key.as_bytes());
+    node.entries_touched() - before
+}
+
+#[test]
+fn a_read_skips_the_writers_that_a_fold_has_replaced() {
+    /// Reads after each call, from the moment at which the checkpoint counts.
+    struct Reads;
+    impl Meter for Reads {
+        fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
+            call(node);
+            if node.folding().checkpoints > 0 { cost_of_read(node, "old") } else { 0 }
+        }
+    }
+    let (mut meter, limits) = (Reads, Limits { state_owners: 240, ..Limits::default() });
+    let mut network = Network::new(&mut meter, 2, &Config::default(), &limits);
+    // A fold covers the older half of the writers.
+    for nth in 0..250 {
+        network.start(1);
+        network.run(500);
+        network.share(1, if nth < 100 { "old" } else { "new" }, SharedOp::Add(1));
+        network.run(500);
+    }
+    network.run(30_000);
+    assert!(matches!(network.node(0).shared(b"old"), Some((_, SharedValue::Number(100)))));
+    let longest = longest(&network, "tick");
+    assert!((1..16).contains(&longest), "a read touches {longest} entries");
+}
+
+#[test]
+fn a_read_skips_the_values_that_have_lapsed() {
+    let mut meter = Entries;
+    let mut network = Network::new(&mut meter, 2, &Config::default(), &Limits::default());
+    for nth in 0..200 {
+        let write = |node: &mut Node, now, write| node.write_shared_beside(now, &write, Some(Span::secs(600)));
+        network.share_by(0, "seen", SharedOp::Set(&[nth]), None, write);
+    }
+    network.agree();
+    network.run(30_000);
+    network.restore(1, 3_600_000);
+    assert_eq!(counting(&network, 1), 0);
+    let cost = cost_of_read(network.node(1), "seen");
+    assert!(cost < 16, "a read touches {cost} entries");
+    network.run(30_000);
+    assert_eq!(counting(&network, 1), 200, "they count again with their true ages");
+    network.share(1, "seen", SharedOp::Set(b"settled"));
+    assert_eq!(counting(&network, 1), 1);
 }
 
 #[test]

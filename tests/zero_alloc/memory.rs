@@ -165,20 +165,16 @@ fn keys_and_owners_cost_little_memory() {
     let key = (bytes(&limits(100_000)) - bytes(&limits(50_000))) as f64 / 50_000.0 - f64::from(TEXT);
     println!("{key:.1} bytes for a key, beside itself and its value of {TEXT} bytes together");
     // The store has three slots of 64 bytes for each permitted key, and room for two more keys with their values. Other
-    // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 256.
-    // The index of names has 28 bytes and four thirds of a cell for each stamp of 18 bytes that fits into the text.
-    let names = (28.0 + 16.0 / 3.0) / 18.0;
-    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 256) + f64::from(TEXT) * names;
+    // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 210.
+    // The index of names has 28 bytes and four thirds of a cell for each 16 bytes of text.
+    let names = (28.0 + 16.0 / 3.0) / 16.0;
+    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 210) + f64::from(TEXT) * names;
     assert!(key <= most, "{key:.1} bytes for each key");
     let limits = |state_bytes| Limits { state_keys: 1_000, state_bytes, ..Limits::default() };
     let text = (bytes(&limits(1 << 21)) - bytes(&limits(1 << 20))) as f64 / f64::from(1 << 20);
     println!("{text:.3} bytes for a byte of key and value");
     // The store allocates three times the permitted bytes. One byte in 32 is kept free, so that entries can be moved.
-    // The index of mentions has 64 bytes for 11 mentions, and room for one in 16 bytes.
-    assert!(
-        text < 3.0 * 32.0 / 31.0 + 64.0 / 11.0 / 16.0 + names + 0.001,
-        "{text:.3} bytes for each byte of key and value"
-    );
+    assert!(text < 3.0 * 32.0 / 31.0 + names + 0.001, "{text:.3} bytes for each byte of key and value");
     let limits = |state_owners| Limits { state_owners, ..Limits::default() };
     let owner = (bytes(&limits(20_000)) - bytes(&limits(10_000))) as f64 / 10_000.0;
     println!("{owner:.1} bytes for a life of an owner");

@@ -63,7 +63,12 @@ pub(crate) struct Absences {
 
 impl Absences {
     pub(in crate::members) fn new(limits: &Limits) -> Self {
-        Self { list: Vec::with_capacity(Self::capacity(limits)), unlisted: None, removed: ArrayVec::new(), dead_leaver: None }
+        Self {
+            list: Vec::with_capacity(Self::capacity(limits)),
+            unlisted: None,
+            removed: ArrayVec::new(),
+            dead_leaver: None,
+        }
     }
 
     const fn capacity(limits: &Limits) -> usize {

@@ -9,7 +9,7 @@ use crate::node::Node;
 use crate::state::encoding::Dot;
 use crate::state::shared::additions::CHUNK;
 use crate::state::shared::values::Share;
-use crate::state::store::{FEW, KeyChanges, KeyWalk, Mention, Rules};
+use crate::state::store::{FEW, KeyChanges, KeyWalk, Mention, Rules, Shape};
 use crate::state::{
     AttributeChange, Coverage, Inability, SharedContribution, SharedWrite, SlotContent, StateView, TappedKeys, WriteAll,
 };
@@ -94,7 +94,7 @@ impl Node {
 
     /// Whether a shared key has [parts](crate::state::store::Shape::is_part), or many other entries.
     pub(crate) fn may_be_large(&self, key: &[u8]) -> bool {
-        self.states.store.has_parts(key) || self.has_more_entries(key, FEW)
+        self.states.store.has_shape(key, Shape::is_part) || self.has_more_entries(key, FEW)
     }
 
     /// Whether a shared key has more entries than `count`, including those that wait for their removal.

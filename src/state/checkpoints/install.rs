@@ -49,6 +49,8 @@ struct LogPlan {
     folded_upto: u64,
     /// The version after which the writes are lost, if any are.
     lost_after: Option<u64>,
+    /// Whether each entry may have targets that need a look.
+    reads_all: bool,
 }
 
 impl States {
@@ -165,12 +167,14 @@ impl States {
                     let is_replaced = replaces(&install.new, store, id);
                     let is_rival = install.is_rival && (self.installed.is(id) || id == install.new.id);
                     let has_folded = id.kind() == LogKind::Named || is_replaced && id.kind() == LogKind::Values;
+                    let folded_upto = if has_folded { install.new.version_of(store, id) } else { 0 };
                     *plan = LogPlan {
-                        folded_upto: if has_folded { install.new.version_of(store, id) } else { 0 },
+                        folded_upto,
                         // Two rivals may differ in any key, and their source logs are gone. So report the keys of both.
                         lost_after: if is_rival { Some(0) } else { install.me.lost_after(store, &install.new, id) },
+                        reads_all: folded_upto > 0 || is_replaced && id.kind() == LogKind::Values,
                     };
-                    let visits_all = plan.folded_upto > 0 || is_replaced && id.kind() == LogKind::Values;
+                    let visits_all = plan.reads_all || is_replaced && id.kind() == LogKind::Totals;
                     if let Some(after) = if visits_all { Some(0) } else { plan.lost_after } {
                         tour.enter(store, log, after);
                     }
@@ -179,9 +183,17 @@ impl States {
                     }
                 }
                 Stop::Entry(slot) if self.store.get(slot).is_shared() => {
+                    let (has_moved, stamp) = (self.store.note_doom(slot), self.store.stamp_of(slot));
+                    let is_dropped = plan.lost_after.is_some_and(|after| stamp.version > after);
+                    if has_moved {
+                        budget.spend_on(&self.store, slot);
+                    }
+                    if !plan.reads_all && !is_dropped {
+                        budget.spend(Budget::SEARCH);
+                        continue;
+                    }
                     budget.spend_on(&self.store, slot);
-                    let stamp = self.store.stamp_of(slot);
-                    if plan.lost_after.is_some_and(|after| stamp.version > after) {
+                    if is_dropped {
                         // The search in the manifest, for an entry that may have overwritten this one.
                         budget.spend(2 * Budget::CHANGE);
                         let (folds, keys) = self.folds_and_keys();

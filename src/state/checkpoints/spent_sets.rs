@@ -16,8 +16,8 @@ use crate::state::reader::Reader;
 use crate::state::shared::values::is_set;
 use crate::state::store::{Budget, KeyWalk, Stamp, Store};
 
-/// The maximum number of passes in which the search for needed removals must reach a fixed point. Otherwise all entries
-/// stay until the next fold.
+/// The maximum number of passes in which the search for needed removals must reach a fixed point. Otherwise a last
+/// pass spares all entries until the next fold.
 const PASSES_MAX: u8 = 16;
 
 /// A [job](crate::state::jobs) that passes over the doomed entries, and spares some.
@@ -65,7 +65,7 @@ impl SpentSets {
             }
             budget.spend(1);
             let Some(slot) = store.first_doomed_from(self.next) else {
-                if store.first_doomed_from(EntrySlot::FIRST).is_none() || self.pass == PASSES_MAX && self.has_spared {
+                if store.first_doomed_from(EntrySlot::FIRST).is_none() {
                     store.end_doom();
                     return Some(false);
                 }
@@ -80,6 +80,7 @@ impl SpentSets {
             let keys = Reader { store, estimates, installed };
             let spared = match keys.held_at(slot) {
                 None => Some(slot),
+                Some(_) if self.pass > PASSES_MAX => Some(slot),
                 Some(held) if self.pass == 0 => {
                     self.set = marks.begin_key(&held).map(|walk| (walk, None));
                     None
@@ -90,6 +91,7 @@ impl SpentSets {
                 }
             };
             if let Some(slot) = spared {
+                budget.spend_on(store, slot);
                 store.set_doomed(slot, false);
                 self.has_spared = true;
             }

@@ -105,7 +105,7 @@ impl States {
         if !self.store.get(slot).is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
-        self.estimates.set_lapsed(slot, true);
+        self.estimates.set_lapsed(&mut self.store, slot, true);
         self.store.mark_changed(slot);
         self.settle_or_schedule(cx, members, slot);
     }

@@ -119,7 +119,7 @@ impl States {
         self.store.set_born(slot, Born::ago(cx.now(), age));
         self.store.mark_changed(slot);
         if self.estimates.has_lapsed(slot) && !is_expired(cx, &self.store.draft(slot), age) {
-            self.estimates.set_lapsed(slot, false);
+            self.estimates.set_lapsed(&mut self.store, slot, false);
             if !self.store.get(slot).is_tombstone() {
                 self.emit_changed(cx, slot, false);
                 self.reader().emit_conflict(cx, slot);

@@ -14,7 +14,7 @@
 use arrayvec::ArrayVec;
 
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
-use crate::state::store::{Budget, LogId, Stop, Store, Tour};
+use crate::state::store::{Aside, Budget, LogId, Stop, Store, Tour};
 use crate::types::{BootId, Instant, NodeId, Span};
 
 /// The number of rounds after the last news. One is not enough: the member may have its ages from this node.
@@ -145,8 +145,13 @@ impl Estimates {
         }
     }
 
-    pub fn set_lapsed(&mut self, slot: EntrySlot, has_lapsed: bool) {
-        if has_lapsed { self.lapsed.insert(slot) } else { self.lapsed.remove(slot) }
+    pub fn set_lapsed(&mut self, store: &mut Store, slot: EntrySlot, has_lapsed: bool) {
+        if has_lapsed {
+            self.lapsed.insert(slot)
+        } else {
+            self.lapsed.remove(slot)
+        }
+        store.set_aside(slot, Aside::Lapsed, has_lapsed);
     }
 
     /// Clears the marks of a slot, because it gets another entry.

@@ -25,37 +25,35 @@ impl<'a> Reader<'a> {
         self.elements_left(held).filter(move |found| found.element == element).map(|found| found.dot)
     }
 
-    /// Returns as many additions of an element as a step may change, from a position in the index on. Also returns the
-    /// position from which to go on once they are removed, or `None` if they are the last.
+    /// Returns as many additions of an element as a step may change, from a position in the index on, and whether
+    /// they are the last. Advances `position` to where the search goes on once they are removed.
     pub(super) fn additions_from(
         self,
         key: &'a [u8],
         element: &'a [u8],
-        from: usize,
+        position: &mut Option<u32>,
         step: Budget,
-    ) -> (Chunk, Option<usize>) {
+    ) -> (Chunk, bool) {
         let (mut chunk, len_max) = (Chunk::new(), CHUNK.min(step.left().div_ceil(Budget::CHANGE).max(1) as usize));
-        for (at, slot) in self.store.mentioning_from(key, Mention::Element(element), from) {
+        for (at, slot) in self.store.mentioning_from(key, Mention::Element(element), *position) {
+            *position = at.or(*position);
             for dot in self.held_at(slot).into_iter().flat_map(|held| self.additions_in(held, element)) {
                 if chunk.len() == len_max {
-                    return (chunk, Some(at));
+                    return (chunk, false);
                 }
                 chunk.push(dot);
             }
         }
-        (chunk, None)
+        (chunk, true)
     }
 
     /// Returns some additions of an element by writers that have gone. Each write looks at another sample, since entries
     /// stay in the index after their addition was removed.
     pub(super) fn duplicates(self, members: &Members, key: &'a [u8], element: &'a [u8], write: Stamp) -> Chunk {
-        let mention = Mention::Element(element);
         let seed = scatter(write.owner.as_u64() as u32 ^ write.life ^ write.version as u32);
-        let from = seed as usize % self.store.mention_positions(key, mention).max(1);
-        let before = self.store.mentioning_from(key, mention, 0).take_while(|(at, _)| *at < from);
-        let sample = self.store.mentioning_from(key, mention, from).chain(before).take(CHUNK);
+        let sample = self.store.sample_mentioning(key, Mention::Element(element), (CHUNK, seed));
         let has_gone = |slot: &EntrySlot| self.writer_slot(&members.table, self.store.get(*slot).log()).is_none();
-        let holders = sample.map(|(_, slot)| slot).filter(has_gone).filter_map(|slot| self.held_at(slot));
+        let holders = sample.filter(has_gone).filter_map(|slot| self.held_at(slot));
         holders.flat_map(|held| self.additions_in(held, element)).take(DUPLICATES_REMOVED).collect()
     }
 

@@ -15,7 +15,7 @@ use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::value_len_max;
 use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Shape, Stamp};
+use crate::state::store::{Aside, LogId, LogKind, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::{Nature, RawSequence};
 
@@ -128,7 +128,7 @@ impl Reader<'_> {
             result.is_whole &= has_former || log.kind() != LogKind::Named || !relies_on_time(head);
             // The program has not seen a lapsed value, so the write is concurrent with it.
             let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
-            let is_wanted = move |shape: Shape| shape.has_value() && may_name(shape);
+            let is_wanted = move |shape: Shape| shape.has_value() && may_name(shape) && !shape.is_aside(Aside::Lapsed);
             for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
                 if !name(&held, writer) {
                     break;

@@ -8,15 +8,16 @@
 
 use arrayvec::ArrayVec;
 
-use super::additions::Chunk;
+use super::additions::{CHUNK, Chunk};
 use super::values::{Bits, Held, is_set};
 use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Mention, Stamp};
+use crate::state::store::{LogId, LogKind, Mention, Shape, Stamp};
 use crate::types::{MergeRule, NodeId};
+use crate::wire::shared_hash;
 
 /// The maximum number of elements in one entry, rounded up.
 const ELEMENTS_MAX: usize = 256;
@@ -42,13 +43,17 @@ fn has_dot(held: &Held<'_>, dot: Dot) -> bool {
 impl<'a> Reader<'a> {
     /// Returns the additions to a set that were not removed, grouped by contribution.
     pub(crate) fn elements(self, key: &'a [u8]) -> impl Iterator<Item = Element<'a>> + 'a {
-        let has_removals = self.store.contributions_with(key, |shape| shape.has_removals()).next().is_some();
-        self.counting(key).filter(is_set).flat_map(move |holder| self.elements_in(holder, has_removals))
+        let has_removals = self.store.has_shape(key, Shape::has_removals);
+        self.counting(key).filter(is_set).flat_map(move |holder| self.elements_unless_removed(holder, has_removals))
     }
 
-    /// Returns the additions that were not removed in a contribution that [counts](Self::counted). `has_removals` may
-    /// be `false` if no entry of the set has any.
-    pub(super) fn elements_in(self, holder: Held<'a>, has_removals: bool) -> impl Iterator<Item = Element<'a>> + 'a {
+    /// Returns the additions that were not removed in a contribution that [counts](Self::counted).
+    pub(super) fn elements_in(self, holder: Held<'a>) -> impl Iterator<Item = Element<'a>> + 'a {
+        self.elements_unless_removed(holder, self.store.has_shape(holder.key, Shape::has_removals))
+    }
+
+    /// Like [`Self::elements_in`]. `has_removals` says whether any entry of the set has removals.
+    fn elements_unless_removed(self, holder: Held<'a>, has_removals: bool) -> impl Iterator<Item = Element<'a>> + 'a {
         let removed = if has_removals { self.removed_in(&holder) } else { Bits::NONE };
         elements_of(holder.stamp.owner, holder.content).enumerate().filter_map(move |(nth, (dot, element))| {
             let is_removed = removed.get(nth)
@@ -65,12 +70,12 @@ impl<'a> Reader<'a> {
 
     /// Like [`Self::elements_in`], for any entry.
     pub(super) fn elements_left(self, held: Held<'a>) -> impl Iterator<Item = Element<'a>> + 'a {
-        self.counted(held).filter(is_set).into_iter().flat_map(move |holder| self.elements_in(holder, true))
+        self.counted(held).filter(is_set).into_iter().flat_map(move |holder| self.elements_in(holder))
     }
 
     /// Whether an entry of a set counts, but has no element left.
     pub(in crate::state) fn is_empty_part(self, held: Held<'a>) -> bool {
-        self.counted(held).is_some_and(|holder| self.elements_in(holder, true).next().is_none())
+        self.counted(held).is_some_and(|holder| self.elements_in(holder).next().is_none())
     }
 
     /// Returns a bit for each addition in a contribution, set if the addition was removed.
@@ -78,12 +83,29 @@ impl<'a> Reader<'a> {
         let (log, mut removed) = (holder.stamp.log(), Bits::NONE);
         let dots: ArrayVec<Dot, ELEMENTS_MAX> = elements_of(log.owner, holder.content).map(|(dot, _)| dot).collect();
         if dots.iter().all(|dot| dot.log() == log) {
-            let removals = self
-                .mentioning(holder.key, Mention::Removal(log))
-                .filter(is_set)
-                .flat_map(|by| Removals::of(by.content));
-            for gone in removals.filter(|gone| gone.log() == log) {
-                dots.iter().enumerate().filter(|(_, dot)| dot.tag == gone.tag).for_each(|(nth, _)| removed.set(nth));
+            let apply = |removed: &mut Bits<{ ELEMENTS_MAX / 64 }>, by: Held<'_>| {
+                for gone in Removals::of(by.content).filter(|gone| is_set(&by) && gone.log() == log) {
+                    dots.iter()
+                        .enumerate()
+                        .filter(|(_, dot)| dot.tag == gone.tag)
+                        .for_each(|(nth, _)| removed.set(nth));
+                }
+            };
+            let unindexed = self.shaped(holder.key, |shape| shape.has_removals() && !shape.is_indexed());
+            unindexed.for_each(|by| apply(&mut removed, by));
+            // All members may have removed the same addition. One of them is enough, and often has the next ones too.
+            let key = (holder.key, shared_hash(holder.key));
+            for (nth, dot) in dots.iter().enumerate() {
+                if removed.get(nth) {
+                    continue;
+                }
+                let removers = self.store.indexed_mentioning(key, Mention::Removal(*dot), None);
+                for by in removers.filter_map(|(_, slot)| self.held_at(slot)) {
+                    apply(&mut removed, by);
+                    if removed.get(nth) {
+                        break;
+                    }
+                }
             }
             return removed;
         }
@@ -146,7 +168,7 @@ impl<'a> Reader<'a> {
         let is_left = |dot: &Dot| {
             // The new entry lacks the log's own addition, so only a copy of that needs a removal.
             let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]);
-            let mut removers = self.mentioning(key, Mention::Removal(dot.log())).filter(is_set);
+            let mut removers = self.mentioning(key, Mention::Removal(*dot)).filter(is_set);
             !is_own && !removers.any(|by| Removals::of(by.content).any(|gone| gone == *dot))
         };
         let (mut listed, mut is_whole) = (Chunk::new(), true);
@@ -239,7 +261,7 @@ impl<'a> Reader<'a> {
     /// Whether an entry has a removal that is needed after the doomed entries have gone, and that no other one repeats.
     ///
     /// Only a later log counts as a repetition. Otherwise one member could drop this entry and another one the other, and
-    /// both drops would travel to all.
+    /// both drops would travel to all. Of very many removers only the first are asked, so a few more than one may stay.
     pub(in crate::state) fn has_needed_removals(self, cx: &Context, members: &Members, held: &Held<'a>) -> bool {
         let stays = |other: &Held<'_>| !self.store.is_doomed(other.slot);
         let rank = |held: &Held<'_>| (held.stamp.log().era(), held.stamp.log());
@@ -253,7 +275,7 @@ impl<'a> Reader<'a> {
                     && !self.is_superseded(&other)
             };
             self.needs_removal(cx, members, held.key, dot, stays)
-                && !self.mentioning(held.key, Mention::Removal(dot.log())).any(repeats)
+                && !self.mentioning(held.key, Mention::Removal(dot)).take(CHUNK).any(repeats)
         })
     }
 }

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::events::Event;
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
 use crate::state::reader::Reader;
-use crate::state::store::{FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
+use crate::state::store::{Aside, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 
 /// A read of a shared key compares this many writers' entries with all others in one pass.
@@ -212,6 +212,7 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
+        let is_wanted = move |shape: Shape| is_wanted(shape) && !shape.is_aside(Aside::HeldBack);
         self.store.contributions_with(key, is_wanted).filter_map(move |slot| self.held_at(slot))
     }
 
@@ -429,7 +430,7 @@ impl<'a> Reader<'a> {
         if !held.head.absent {
             match held.head.rule {
                 MergeRule::Counter => amount = self.counted_amount(&held),
-                MergeRule::Set => elements = Some(self.elements_in(held, true).map(|found| found.element)),
+                MergeRule::Set => elements = Some(self.elements_in(held).map(|found| found.element)),
                 MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => value = Some(held.content),
             }
         }

@@ -175,10 +175,10 @@ impl SharedWrite<'_> {
     ) -> Result<(), Refusal> {
         let SharedOp::Remove(element) = self.op else { return states.on_write_shared(cx, members, (self, &[]), ttl) };
         // The loop ends, because each chunk is removed or refused.
-        let mut next = Some(0);
-        while let Some(from) = next {
+        let (mut position, mut is_last) = (None, false);
+        while !is_last {
             let chunk;
-            (chunk, next) = states.reader().additions_from(self.key, element, from, states.jobs.step());
+            (chunk, is_last) = states.reader().additions_from(self.key, element, &mut position, states.jobs.step());
             states.on_write_shared(cx, members, (self, &chunk), ttl)?;
         }
         Ok(())

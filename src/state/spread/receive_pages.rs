@@ -436,7 +436,7 @@ impl States {
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
         if is_estimate {
             self.estimates.mark(now, slot);
-            self.estimates.set_lapsed(slot, is_expired);
+            self.estimates.set_lapsed(&mut self.store, slot, is_expired);
         }
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
         self.writers.finish(id);

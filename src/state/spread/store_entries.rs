@@ -10,7 +10,7 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::encoding::Contribution;
-use crate::state::store::{Born, EntryStage, Full, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
+use crate::state::store::{Aside, Born, EntryStage, Full, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
@@ -66,6 +66,8 @@ impl States {
         }
         if entry.is_shared() && !self.store.is_held_back(slot) {
             self.on_contribution_counts(cx, members, slot, from.is_some());
+        } else if entry.is_shared() {
+            self.store.set_aside(slot, Aside::HeldBack, true);
         }
         if from.is_some() {
             self.apply_removal(slot);
@@ -101,6 +103,7 @@ impl States {
             if !entry.is_shared() || !id.kind().is_of_writer() {
                 continue;
             }
+            self.store.set_aside(slot, Aside::HeldBack, false);
             let is_former = |other: &EntrySlot| {
                 self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version()
             };

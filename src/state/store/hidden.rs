@@ -8,7 +8,7 @@
 //! - *Doomed* logs and entries are marked one by one, and stay visible until all of them are hidden together. Pages
 //!   still have a doomed entry, since its log goes on.
 
-use super::Store;
+use super::{Aside, Shape, Store};
 use crate::bounded::{EntrySlot, LogSlot, SlotSet};
 
 /// The logs and entries that are hidden, or are about to be.
@@ -74,6 +74,11 @@ impl Store {
         self.hidden.has_any && (self.is_in_hidden_log(slot) || self.hidden.hides_doomed && self.is_doomed(slot))
     }
 
+    /// Whether all entries of this shape are hidden.
+    pub(super) const fn hides(&self, shape: Shape) -> bool {
+        shape.is_aside(Aside::Doomed) && self.hidden.hides_doomed
+    }
+
     /// Whether an entry is in a log that waits for its removal.
     pub fn is_garbage(&self, slot: EntrySlot) -> bool {
         self.is_in_hidden_log(slot) && self.hidden.draft != Some(self.get(slot).log())
@@ -115,7 +120,17 @@ impl Store {
     pub fn set_doomed(&mut self, slot: EntrySlot, is_doomed: bool) {
         debug_assert!(!self.hidden.hides_doomed && self.get(slot).is_held(), "all are hidden together");
         let doomed = &mut self.hidden.doomed_entries;
-        if is_doomed { doomed.insert(slot) } else { doomed.remove(slot) }
+        if is_doomed {
+            doomed.insert(slot)
+        } else {
+            doomed.remove(slot)
+        }
+        self.note_doom(slot);
+    }
+
+    /// Sets an entry [aside](super::aside) if it or its log is doomed, and otherwise back. Returns whether it has moved.
+    pub fn note_doom(&mut self, slot: EntrySlot) -> bool {
+        self.set_aside(slot, Aside::Doomed, self.is_doomed(slot) || self.is_in_doomed_log(slot))
     }
 
     pub fn is_doomed(&self, slot: EntrySlot) -> bool {
@@ -143,12 +158,10 @@ impl Store {
         self.mark_all_changed();
     }
 
-    /// Clears all marks of doom, because the doomed logs and entries are removed, or shall stay.
+    /// Notes that all doomed logs and entries are removed or spared.
     pub fn end_doom(&mut self) {
         let hidden = &mut self.hidden;
-        debug_assert!(!hidden.hides_doomed || hidden.doomed_logs.is_empty() && hidden.doomed_entries.is_empty());
-        hidden.doomed_logs.clear();
-        hidden.doomed_entries.clear();
+        debug_assert!(hidden.doomed_logs.is_empty() && hidden.doomed_entries.is_empty());
         hidden.hides_doomed = false;
         hidden.update();
     }

@@ -1,46 +1,33 @@
-//! Finds the entries of a shared key that have an element, or that remove an element of a log.
+//! Finds the entries of a shared key that have an element, or that remove an addition.
 //!
-//! A large set takes many entries. So the store indexes all that these entries *mention*. Other
+//! A large set takes many entries. So the store indexes all that these entries *mention*, among its [names](super::names). Other
 //! entries are few for each key, and are not indexed: a search returns all of them that have a fitting shape. The same
 //! happens to an entry for which the index has no room, so a full index costs only time.
 
+use super::names::ListId;
 use super::siblings::Shape;
-use super::{LogId, LogKind, Store};
+use super::{LogKind, Store};
 use crate::bounded::EntrySlot;
-use crate::config::Limits;
-use crate::state::encoding::{Contribution, Elements, Removals};
+use crate::state::encoding::{Contribution, Dot, Elements, Removals};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::{Draft, shared_hash};
-
-/// The index has room for one mention in this many bytes of `limits.state_bytes`. A removal or an element of seven
-/// bytes takes as many.
-const BYTES_PER_MENTION: usize = 16;
-
-/// The position of the entries that are not indexed. It is behind all others.
-const NOT_INDEXED: usize = 1 << 30;
-
-/// Returns the capacity of the index.
-pub(super) const fn capacity(limits: &Limits) -> usize {
-    limits.state_bytes as usize / BYTES_PER_MENTION
-}
 
 /// Something that an entry of a shared key refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mention<'a> {
     /// An element of a set that the entry has.
     Element(&'a [u8]),
-    /// A log of which the entry removes an element.
-    Removal(LogId),
+    /// An addition that the entry removes.
+    Removal(Dot),
 }
 
 impl Mention<'_> {
-    fn hash(self, key_hash: NodeId) -> u64 {
+    fn list(self, key_hash: NodeId) -> ListId {
         let own = match self {
             Self::Element(element) => shared_hash(element).as_u64(),
-            Self::Removal(log) => !log.owner.as_u64() ^ u64::from(log.generation),
+            Self::Removal(dot) => !dot.owner.as_u64() ^ (u64::from(dot.generation) << 32 | u64::from(dot.tag)),
         };
-        let mixed = (own ^ key_hash.as_u64() >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        mixed ^ mixed >> 32
+        ListId::of_mention(own.wrapping_add(key_hash.as_u64()).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
     /// Whether an entry of this shape can have such a mention.
@@ -52,46 +39,57 @@ impl Mention<'_> {
     }
 }
 
-/// Calls `visit` with all that a contribution mentions. Successive removals in the same log count once.
+/// Calls `visit` with all that a contribution mentions.
 fn for_each_mention(contribution: &Contribution<'_>, mut visit: impl FnMut(Mention<'_>)) {
     if contribution.head.rule == MergeRule::Set {
         Elements::of(contribution.content).for_each(|(.., element)| visit(Mention::Element(element)));
-        let mut last = None;
-        let logs = Removals::of(contribution.content).map(|dot| dot.log());
-        logs.filter(|log| last.replace(*log) != Some(*log)).for_each(|log| visit(Mention::Removal(log)));
+        Removals::of(contribution.content).for_each(|dot| visit(Mention::Removal(dot)));
     }
 }
 
 impl Store {
     /// Returns the slots of the entries of a shared key that may have a mention. A slot may occur repeatedly.
     pub fn mentioning<'a>(&'a self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.mentioning_from(key, mention, 0).map(|(_, slot)| slot)
+        self.mentioning_from(key, mention, None).map(|(_, slot)| slot)
     }
 
-    /// Returns the number of [positions](crate::bounded::MultiIndex::get_from) that the indexed entries with a mention may have.
-    pub fn mention_positions(&self, key: &[u8], mention: Mention<'_>) -> usize {
-        self.mentions.positions(mention.hash(shared_hash(key)))
+    /// Returns `len` of the entries that may have a mention, or all if there are no more. `seed` selects them.
+    pub fn sample_mentioning<'a>(
+        &'a self,
+        key: &'a [u8],
+        mention: Mention<'a>,
+        (len, seed): (usize, u32),
+    ) -> impl Iterator<Item = EntrySlot> + 'a {
+        let list = mention.list(shared_hash(key));
+        let from = self.names.list_from(list, None).nth(len).and_then(|_| self.names.any_position(list, seed));
+        let around = from.into_iter().flat_map(move |_| self.mentioning(key, mention));
+        self.mentioning_from(key, mention, from).map(|(_, slot)| slot).chain(around).take(len)
     }
 
-    /// Like [`Store::mentioning`], but from a [position](crate::bounded::MultiIndex::get_from) on. The entries that are not indexed come last,
-    /// and all have the same position.
+    /// Like [`Store::mentioning`], but from a [position](super::names::Names::list_from) on. The entries that are not
+    /// indexed come last, and have no position.
     pub fn mentioning_from<'a>(
         &'a self,
         key: &'a [u8],
         mention: Mention<'a>,
-        from: usize,
-    ) -> impl Iterator<Item = (usize, EntrySlot)> + 'a {
-        // Most keys have no indexed entry, and should not load the memory of the index.
-        let has_any = self.siblings(key, move |shape| shape.is_indexed() && mention.fits(shape)).next().is_some();
-        let indexed = has_any.then(|| self.mentions.get_from(mention.hash(shared_hash(key)), from));
-        let is_of_key = move |(_, slot): &(usize, EntrySlot)| {
-            self.touch(1);
-            self.records.siblings[slot.index()].shape.is_some()
-                && self.key(*slot) == key
-                && !self.is_in_hidden_log(*slot)
-        };
+        from: Option<u32>,
+    ) -> impl Iterator<Item = (Option<u32>, EntrySlot)> + 'a {
+        let indexed = self.indexed_mentioning((key, shared_hash(key)), mention, from);
         let others = self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape));
-        indexed.into_iter().flatten().filter(is_of_key).chain(others.map(|slot| (NOT_INDEXED, slot)))
+        indexed.map(|(at, slot)| (Some(at), slot)).chain(others.map(|slot| (None, slot)))
+    }
+
+    /// Like [`Store::mentioning_from`], for the indexed entries of a key with this hash.
+    pub fn indexed_mentioning<'a>(
+        &'a self,
+        (key, hash): (&'a [u8], NodeId),
+        mention: Mention<'a>,
+        from: Option<u32>,
+    ) -> impl Iterator<Item = (u32, EntrySlot)> + 'a {
+        self.names.list_from(mention.list(hash), from).filter(move |(_, slot)| {
+            self.touch(1);
+            self.key(*slot) == key && !self.is_in_hidden_log(*slot)
+        })
     }
 
     /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly.
@@ -120,13 +118,11 @@ impl Store {
             let is_set = kind == LogKind::Values && new.head.rule == MergeRule::Set && !new.head.absent;
             // No mention takes fewer than nine bytes.
             let mentions = if new.head.rule == MergeRule::Set { new.content.len() / 9 } else { 0 };
-            (is_set || new.has_stamps() && kind.is_of_writer())
-                && mentions <= self.mentions.room()
-                && new.stamp_count() <= self.names.room()
+            (is_set || new.has_stamps() && kind.is_of_writer()) && mentions + new.stamp_count() <= self.names.room()
         });
         if let Some(new) = &indexed {
-            new.named_stamps().for_each(|named| self.names.insert(key_hash, named, slot));
-            for_each_mention(new, |mention| self.mentions.insert(mention.hash(key_hash), slot));
+            new.named_stamps().for_each(|named| self.names.insert(ListId::of_write(key_hash, named), slot));
+            for_each_mention(new, |mention| self.names.insert(mention.list(key_hash), slot));
         }
         if kind != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
             self.removals.insert(slot);
@@ -134,14 +130,10 @@ impl Store {
         self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), kind, indexed.is_some()));
     }
 
-    /// Takes an entry out of the indexes of its shared key, if it has one. The mentions of a damaged entry may stay.
+    /// Takes an entry out of the indexes of its shared key, if it has one.
     pub(super) fn unindex_contribution(&mut self, slot: EntrySlot) {
-        let sibling = self.records.siblings[slot.index()];
-        let Some(shape) = sibling.shape else { return };
-        if let Some(old) = shape.is_indexed().then(|| Contribution::read(self.records.content(slot).2)).flatten() {
-            for_each_mention(&old, |mention| self.mentions.remove(mention.hash(sibling.key_hash()), slot));
-        }
-        if shape.has_stamps() {
+        let Some(shape) = self.shape_of(slot) else { return };
+        if shape.is_indexed() {
             self.names.remove(slot);
         }
         self.remove_sibling(slot);

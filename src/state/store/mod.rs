@@ -1,5 +1,5 @@
 //! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`,
-//! `overwritten`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
+//! `overwritten`, `aside`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
@@ -11,6 +11,7 @@
 //! write. For the same reason, a superseded entry stays in the fingerprint as a [ghost](EntryStage::Superseded) until
 //! its successor has settled.
 
+mod aside;
 mod born;
 mod changed;
 mod cursors;
@@ -40,6 +41,7 @@ mod writers;
 
 pub use super::encoding::Stamp;
 pub(crate) use super::encoding::{LogId, LogKind};
+pub(crate) use aside::Aside;
 pub(crate) use born::Born;
 pub(crate) use changed::KeyChanges;
 pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
@@ -57,7 +59,7 @@ pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;
 
-use crate::bounded::{Arena, EntrySlot, Forest, Index, LogSlot, MultiIndex, SlotSet, Tree, boxed_slice};
+use crate::bounded::{Arena, EntrySlot, Forest, Index, LogSlot, SlotSet, Tree, boxed_slice};
 use crate::config::Limits;
 use crate::types::{NodeId, Span};
 use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, key_hash};
@@ -145,7 +147,6 @@ pub struct Store {
     key_index: Index<EntrySlot>,
     /// Finds the first entry of each list of [`siblings`] by the hash of the key.
     first_siblings: Index<EntrySlot>,
-    mentions: MultiIndex<EntrySlot>,
     names: Names,
     times: Forest<EntrySlot>,
     /// A sample of all entries in the order of log and version: see [`order`].
@@ -207,7 +208,6 @@ impl Store {
             unset: SlotSet::new(slots),
             key_index: Index::dense(slots),
             first_siblings: Index::dense(slots),
-            mentions: MultiIndex::new(mentions::capacity(limits)),
             names: Names::new(limits),
             times: Forest::new(slots),
             signposts: Tree::new(order::signposts_for(slots)),
@@ -248,7 +248,6 @@ impl Store {
             store.key_index.fault_in();
             store.first_siblings.fault_in();
             store.owner_index.fault_in();
-            store.mentions.fault_in();
             store.names.fault_in();
         }
         store
@@ -263,7 +262,6 @@ impl Store {
             + Arena::<PACE>::memory_bytes(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits))
             + 4 * SlotSet::memory_bytes(slots)
             + 2 * Index::dense_memory_bytes(slots)
-            + MultiIndex::memory_bytes(mentions::capacity(limits))
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
             + Tree::memory_bytes(order::signposts_for(slots))

@@ -3,23 +3,51 @@
 //! If many members overwrite a key at once, all their entries name the same writes. So the names of one write form a list,
 //! in the order of their arrival, and an index has the first name of each list. No operation depends on the length of a list.
 //!
+//! The [mentions](super::mentions) of sets are in the same table.
+//!
 //! Only writer logs are indexed, and only while there is room. A search looks at each other entry that has stamps.
 
 use super::siblings::writer_hash;
 use super::{LogId, Stamp, Store};
-use crate::bounded::{EntrySlot, Index, boxed_slice};
+use crate::bounded::{EntrySlot, Index, boxed_slice, scatter};
 use crate::config::Limits;
 use crate::state::encoding::Contribution;
 use crate::types::NodeId;
 use crate::wire::{RawSequence, shared_hash};
 
-/// One stamp in one entry.
+/// The table has room for one name in this many bytes of `limits.state_bytes`. A removal or an element of seven bytes
+/// takes as many, and a stamp more.
+const BYTES_PER_NAME: usize = 16;
+/// The number of random positions at which [`Names::any_position`] looks.
+const TRIES: u32 = 64;
+
+/// Identifies a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ListId {
+    hash: u32,
+    version: u64,
+}
+
+impl ListId {
+    /// Returns the list of the entries that name a write to the key with this hash.
+    pub const fn of_write(key_hash: NodeId, write: Stamp) -> Self {
+        Self { hash: (name_hash(key_hash, write.log()).as_u64() >> 32) as u32, version: write.version }
+    }
+
+    /// Returns the list for the hash of a mention.
+    pub const fn of_mention(hash: u64) -> Self {
+        Self { hash: (hash >> 32) as u32, version: hash & u32::MAX as u64 }
+    }
+}
+
+/// One stamp or mention in one entry.
 #[derive(Clone, Copy, Debug)]
 struct Name {
     /// The upper half of the hash of the key and the log, which is all that an index uses.
     hash: u32,
     version: RawSequence,
     is_first: bool,
+    is_used: bool,
     slot: EntrySlot,
     /// The neighbours in the list. The first name follows the last.
     previous: u32,
@@ -29,6 +57,10 @@ struct Name {
 }
 
 impl Name {
+    fn is_in(&self, list: ListId) -> bool {
+        self.hash == list.hash && self.version.get() == list.version && self.is_used
+    }
+
     const fn hash(&self) -> NodeId {
         NodeId::from_u64((self.hash as u64) << 32)
     }
@@ -47,9 +79,8 @@ pub(super) struct Names {
     capacity: usize,
 }
 
-/// Returns the number of stamps that fit into a store at its limit.
 const fn capacity(limits: &Limits) -> usize {
-    limits.state_bytes as usize / Stamp::LEN
+    limits.state_bytes as usize / BYTES_PER_NAME
 }
 
 /// Returns the hash under which the names of a log's writes to a key are indexed.
@@ -83,20 +114,20 @@ impl Names {
         self.capacity - self.len
     }
 
-    /// Adds that the entry in `slot` names a write to the key with this hash. The caller has checked the room.
-    pub fn insert(&mut self, key_hash: NodeId, write: Stamp, slot: EntrySlot) {
+    /// Adds the entry in `slot` to the end of a list. The caller has checked the room.
+    pub fn insert(&mut self, list: ListId, slot: EntrySlot) {
         let at = self.free.checked_sub(1).unwrap_or(self.all.len() as u32);
         let mut new = Name {
-            hash: (name_hash(key_hash, write.log()).as_u64() >> 32) as u32,
-            version: RawSequence::new(write.version),
+            hash: list.hash,
+            version: RawSequence::new(list.version),
             is_first: false,
+            is_used: true,
             slot,
             previous: at,
             next: at,
             link: core::mem::replace(&mut self.of_entry[slot.index()], at + 1),
         };
-        let is_same = |other: &Name| other.hash == new.hash && other.version.get() == write.version;
-        if let Some(first) = self.firsts.find(new.hash(), |first| is_same(&self.all[first as usize])) {
+        if let Some(first) = self.first_of(list) {
             (new.previous, new.next) = (core::mem::replace(&mut self.all[first as usize].previous, at), first);
             self.all[new.previous as usize].next = at;
         } else {
@@ -124,18 +155,43 @@ impl Names {
                 self.firsts.replace_slot(old.hash(), at, old.next);
             }
             self.all[at as usize].link = core::mem::replace(&mut self.free, link);
+            self.all[at as usize].is_used = false;
             self.len -= 1;
             link = old.link;
         }
     }
 
+    fn first_of(&self, list: ListId) -> Option<u32> {
+        self.firsts.find(NodeId::from_u64(u64::from(list.hash) << 32), |first| self.all[first as usize].is_in(list))
+    }
+
+    fn has_at(&self, list: ListId, position: u32) -> bool {
+        self.all.get(position as usize).is_some_and(|name| name.is_in(list))
+    }
+
+    /// Returns the entries of a list, each with its *position*, which stays the same while others come and go. Begins at
+    /// `from`, or with the first entry if the list has no such position.
+    pub fn list_from(&self, list: ListId, from: Option<u32>) -> impl Iterator<Item = (u32, EntrySlot)> {
+        self.rest_from(from.filter(|from| self.has_at(list, *from)).or_else(|| self.first_of(list)))
+    }
+
+    fn rest_from(&self, from: Option<u32>) -> impl Iterator<Item = (u32, EntrySlot)> {
+        let next = |at: &u32| Some(self.all[*at as usize].next).filter(|next| !self.all[*next as usize].is_first);
+        core::iter::successors(from, next).map(|at| (at, self.all[at as usize].slot))
+    }
+
+    /// Tries to draw a position of a list. The larger the list's share of the table, the likelier is a result.
+    pub fn any_position(&self, list: ListId, seed: u32) -> Option<u32> {
+        let mut drawn = (0..TRIES).filter_map(|nth| scatter(seed.wrapping_add(nth)).checked_rem(self.all.len() as u32));
+        drawn.find(|at| self.has_at(list, *at))
+    }
+
     /// Returns each named version of a log with the entries that name it, and in rare cases others.
     fn lists(&self, key_hash: NodeId, log: LogId) -> impl Iterator<Item = (u64, impl Iterator<Item = EntrySlot>)> {
         let hash = name_hash(key_hash, log);
-        let firsts = self.firsts.alike(hash, u32::BITS).map(|first| &self.all[first as usize]);
-        firsts.filter(move |first| u64::from(first.hash) == hash.as_u64() >> 32).map(|first| {
-            let next = |name: &&Name| Some(&self.all[name.next as usize]).filter(|next| !next.is_first);
-            (first.version.get(), core::iter::successors(Some(first), next).map(|name| name.slot))
+        self.firsts.alike(hash, u32::BITS).filter_map(move |at| {
+            let (first, slots) = (&self.all[at as usize], self.rest_from(Some(at)).map(|(_, slot)| slot));
+            (u64::from(first.hash) == hash.as_u64() >> 32).then(|| (first.version.get(), slots))
         })
     }
 }
@@ -171,14 +227,14 @@ mod tests {
 
     #[test]
     fn they_match_a_list_in_the_order_of_arrival() {
-        let limits = Limits { state_bytes: 40 * Stamp::LEN as u32, ..Limits::default() };
+        let limits = Limits { state_bytes: 40 * BYTES_PER_NAME as u32, ..Limits::default() };
         let (mut rng, mut names, mut model) = (Rng::from_seed(1), Names::new(&limits), Vec::new());
         let key = shared_hash(b"key");
         for _ in 0..5_000 {
             let (owner, slot) = (NodeId::from_u64(rng.below(3).into()), EntrySlot::new(rng.below(12)));
             let write = Stamp { owner, life: 8 * rng.below(2), version: u64::from(rng.below(3)) << 40 | 1 };
             if rng.below(5) > 0 && names.room() > 0 {
-                names.insert(key, write, slot);
+                names.insert(ListId::of_write(key, write), slot);
                 model.push((write, slot));
             } else {
                 names.remove(slot);
@@ -186,7 +242,12 @@ mod tests {
             }
             let lists = names.lists(key, write.log()).filter(|(version, _)| *version == write.version);
             let expected = model.iter().filter(|(other, _)| *other == write).map(|(_, slot)| *slot);
-            assert!(lists.flat_map(|(_, slots)| slots).eq(expected));
+            assert!(lists.flat_map(|(_, slots)| slots).eq(expected.clone()));
+            let (list, from) = (ListId::of_write(key, write), rng.below(50));
+            let whole: Vec<_> = names.list_from(list, None).collect();
+            let skipped = whole.iter().position(|(at, _)| *at == from).unwrap_or(0);
+            assert!(whole.iter().map(|(_, slot)| *slot).eq(expected));
+            assert_eq!(names.list_from(list, Some(from)).collect::<Vec<_>>(), whole[skipped..]);
             assert_eq!(names.room(), 40 - model.len());
         }
         assert_eq!(names.all.len(), 40, "it was full, and did not grow");

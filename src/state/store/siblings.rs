@@ -3,7 +3,7 @@
 //! The entries of a key that have the same [`Shape`] form a list, and an index has the first entry of each list. So a
 //! write finds the few entries that concern it, without a look at the others.
 
-use super::{LogKind, Store};
+use super::{Aside, LogKind, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
@@ -23,6 +23,8 @@ pub struct Shape {
     flags: u8,
     /// Separates the entries that are [unset](super::unset_marks) from later ones of the same shape.
     pub(super) group: u8,
+    /// One bit for each reason for which the entries are set [aside](super::aside).
+    pub(super) aside: u8,
 }
 
 impl Shape {
@@ -43,7 +45,7 @@ impl Shape {
             | (u8::from(!contribution.head.retracts) * Self::MAY_COUNT)
             | (u8::from(contribution.head.rule == MergeRule::Latest) * Self::CLOCK)
             | (u8::from(kind == LogKind::Totals) * Self::TOTALS);
-        Self { rule, flags, group: if contribution.head.retracts { OVERWRITTEN } else { 0 } }
+        Self { rule, flags, group: if contribution.head.retracts { OVERWRITTEN } else { 0 }, aside: 0 }
     }
 
     /// Whether the entry sets or unsets its key. Otherwise it is a retraction, a tombstone or malformed.
@@ -51,9 +53,12 @@ impl Shape {
         self.flags & Self::MAY_COUNT != 0
     }
 
-    /// Whether the entry [may count](Self::may_count), and is not known to be overwritten.
+    /// Whether the entry [may count](Self::may_count), and is not known to be overwritten, held back or lapsed.
     pub(super) const fn is_left(self) -> bool {
-        self.may_count() && self.group != OVERWRITTEN
+        self.may_count()
+            && self.group != OVERWRITTEN
+            && !self.is_aside(Aside::HeldBack)
+            && !self.is_aside(Aside::Lapsed)
     }
 
     /// Whether the entry has a value. Otherwise it may be an unset.
@@ -103,7 +108,7 @@ impl Shape {
 
     /// Returns a number that orders the lists of a key.
     pub(super) fn rank(self) -> u32 {
-        u32::from_le_bytes([self.rule.map_or(0, |rule| rule as u8 + 1), self.flags, self.group, 0])
+        u32::from_le_bytes([self.rule.map_or(0, |rule| rule as u8 + 1), self.flags, self.group, self.aside])
     }
 }
 
@@ -157,6 +162,7 @@ impl Store {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = EntrySlot> + 'a {
+        let is_wanted = move |shape| is_wanted(shape) && !self.hides(shape);
         self.siblings(key, is_wanted).filter(|slot| !self.is_in_hidden_log(*slot))
     }
 
@@ -184,16 +190,16 @@ impl Store {
         }
     }
 
-    /// Whether a shared key has [parts](Shape::is_part), of which there may be many.
-    pub fn has_parts(&self, key: &[u8]) -> bool {
-        self.lists(shared_hash(key), key).any(|(_, shape)| shape.is_part())
+    /// Whether a shared key has an entry of a wanted shape. Entries that are hidden or held back are included.
+    pub fn has_shape(&self, key: &[u8], is_wanted: impl Fn(Shape) -> bool) -> bool {
+        self.lists(shared_hash(key), key).any(|(_, shape)| is_wanted(shape))
     }
 
     /// Whether a shared key has values or unsets whose stamps are not [indexed](super::names), and that are best judged
     /// together. They may all name each other. If the key has parts, that is worth it only for many.
     pub fn has_many_unindexed(&self, key: &[u8]) -> bool {
         let mut all = self.siblings(key, |it| it.has_unindexed_stamps() && it.may_count() && !it.is_part());
-        all.next().is_some() && (!self.has_parts(key) || all.nth(FEW - 1).is_some())
+        all.next().is_some() && (!self.has_shape(key, Shape::is_part) || all.nth(FEW - 1).is_some())
     }
 
     /// Whether a shared key has more entries than `count`. Those of hidden logs are included, since a search passes them.
@@ -246,7 +252,7 @@ impl Store {
 
     /// Adds an entry that has just been stored to the list of its key and shape.
     pub(super) fn add_sibling(&mut self, slot: EntrySlot, key: &[u8], hash: NodeId, shape: Shape) {
-        let shape = if self.unset.is_empty() { shape } else { self.unmarked_shape(hash, key, shape) };
+        let shape = if self.unset.is_empty() { shape } else { self.fitting_shape(hash, key, shape, false) };
         let first = self.lists(hash, key).find(|(_, other)| *other == shape);
         self.link_sibling(slot, hash, shape, first.map(|(first, _)| first));
     }

@@ -4,7 +4,7 @@
 //! without a look at all concurrent values. Most lists have one entry, whose tree takes neither time nor physical memory.
 
 use super::siblings::Shape;
-use super::{Records, Stamp, Store};
+use super::{Aside, Records, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::Contribution;
 use crate::wire::shared_hash;
@@ -30,7 +30,8 @@ impl Store {
         is_later: impl Fn(Time) -> bool + Copy + 'a,
     ) -> impl Iterator<Item = impl Iterator<Item = (EntrySlot, Time)> + 'a> + 'a {
         let lists = self.lists(shared_hash(key), key);
-        lists.filter(move |(first, shape)| shape.has_clock() && is_wanted(*first, *shape)).map(move |(first, _)| {
+        let shown = lists.filter(|(_, shape)| !self.hides(*shape) && !shape.is_aside(Aside::HeldBack));
+        shown.filter(move |(first, shape)| shape.has_clock() && is_wanted(*first, *shape)).map(move |(first, _)| {
             let slots = self.times.iter_from(first, move |slot| is_later(self.records.time_of(slot)));
             slots.inspect(|_| self.touch(1)).map(|slot| (slot, self.records.time_of(slot)))
         })

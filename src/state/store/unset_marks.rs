@@ -19,7 +19,9 @@ impl Store {
         if may_mark {
             let mut marks = core::mem::take(&mut self.unset);
             let lists = self.lists(shared_hash(key), key);
-            lists.filter(|(_, it)| it.is_left() && is_wanted(*it)).for_each(|(first, _)| marks.insert(first));
+            lists
+                .filter(|(_, it)| it.is_left() && !self.hides(*it) && is_wanted(*it))
+                .for_each(|(first, _)| marks.insert(first));
             self.unset = marks;
             self.restart_read();
         }
@@ -78,15 +80,15 @@ impl Store {
         self.entries_of(self.lists(shared_hash(key), key).filter(is_left)).filter(|slot| !self.is_in_hidden_log(*slot))
     }
 
-    /// Whether the entries of a list may count: they are neither tombstones, nor marked or overwritten.
+    /// Whether the entries of a list may count: they are neither tombstones, nor marked, overwritten or set aside.
     pub fn is_left(&self, first: EntrySlot, shape: Shape) -> bool {
-        shape.is_left() && !self.unset.contains(first)
+        shape.is_left() && !self.hides(shape) && !self.unset.contains(first)
     }
 
-    /// Returns the shape of a new entry, with the lowest group number whose list is not marked.
+    /// Returns the shape of an entry with or without a mark: with the next group number whose list is new or marked alike.
     #[cold]
-    pub(super) fn unmarked_shape(&self, hash: NodeId, key: &[u8], mut shape: Shape) -> Shape {
-        while self.lists(hash, key).any(|(first, other)| other == shape && self.unset.contains(first)) {
+    pub(super) fn fitting_shape(&self, hash: NodeId, key: &[u8], mut shape: Shape, is_marked: bool) -> Shape {
+        while self.lists(hash, key).any(|(first, other)| other == shape && self.unset.contains(first) != is_marked) {
             shape.group += 1;
         }
         shape
@@ -94,15 +96,23 @@ impl Store {
 
     /// Moves an entry to the first list from this group number on that is not marked.
     pub(super) fn regroup(&mut self, slot: EntrySlot, group: u8) {
-        let old = self.records.siblings[slot.index()];
-        let Some(shape) = old.shape else { return };
+        if let Some(mut shape) = self.shape_of(slot) {
+            shape.group = group;
+            self.move_to(slot, shape, false);
+        }
+    }
+
+    /// Moves an entry to a list of this shape, or with a higher group number. That list is marked if `is_marked` says so.
+    pub(super) fn move_to(&mut self, slot: EntrySlot, wanted: Shape, is_marked: bool) {
+        let hash = self.records.siblings[slot.index()].key_hash();
         self.remove_sibling(slot);
-        let (hash, key) = (old.key_hash(), self.key(slot));
-        let mut wanted = shape;
-        wanted.group = group;
-        let shape = self.unmarked_shape(hash, key, wanted);
-        let first = self.lists(hash, key).find(|(_, other)| *other == shape);
-        self.link_sibling(slot, hash, shape, first.map(|(first, _)| first));
+        let key = self.key(slot);
+        let shape = self.fitting_shape(hash, key, wanted, is_marked);
+        let first = self.lists(hash, key).find(|(_, other)| *other == shape).map(|(first, _)| first);
+        self.link_sibling(slot, hash, shape, first);
+        if is_marked {
+            self.unset.insert(first.unwrap_or(slot));
+        }
         self.mark_changed(slot);
     }
 }

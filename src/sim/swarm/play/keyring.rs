@@ -24,7 +24,12 @@ pub(super) struct KeyFiles {
 impl KeyFiles {
     /// Returns `None` if the library cannot encrypt.
     pub fn new() -> Option<Self> {
-        numbered_keys(&[1]).map(|_| Self { template: vec![1], files: BTreeMap::new(), newest: 1, followers: Vec::new() })
+        numbered_keys(&[1]).map(|_| Self {
+            template: vec![1],
+            files: BTreeMap::new(),
+            newest: 1,
+            followers: Vec::new(),
+        })
     }
 
     /// Returns the file of a host. Creates it if the host is new.
