@@ -233,6 +233,21 @@ fn a_read_skips_the_values_that_have_lapsed() {
 }
 
 #[test]
+fn the_index_has_room_for_a_store_full_of_short_elements() {
+    let (mut meter, limits) = (Entries, Limits { state_bytes: 128 << 10, ..Limits::default() });
+    let mut network = Network::new(&mut meter, 1, &Config::default(), &limits);
+    let mut elements = (0..u16::MAX).map(u16::to_le_bytes);
+    let [half, full] = [limits.state_bytes / 2, limits.state_bytes].map(|bytes| {
+        network.calls.clear();
+        while network.node(0).state_used().2 < bytes as usize {
+            network.share(0, "ports", SharedOp::Insert(&elements.next().expect("the store fills up")));
+        }
+        longest(&network, "write_shared")
+    });
+    assert!(full <= half * 3 / 2, "an insertion touches {full} entries, and {half} in a store that is half full");
+}
+
+#[test]
 fn a_refused_element_costs_the_same_in_a_large_set() {
     let [small, large] = [SMALL, 10 * SMALL].map(|keys| {
         let (mut meter, limits) = (Entries, Limits { state_keys: keys, state_bytes: keys * 64, ..Limits::default() });

@@ -261,7 +261,8 @@ impl<'a> Reader<'a> {
     /// Whether an entry has a removal that is needed after the doomed entries have gone, and that no other one repeats.
     ///
     /// Only a later log counts as a repetition. Otherwise one member could drop this entry and another one the other, and
-    /// both drops would travel to all. Of very many removers only the first are asked, so a few more than one may stay.
+    /// both drops would travel to all. Of very many removers only the first are asked. The logs that are later than
+    /// all of these keep their entries until another fold.
     pub(in crate::state) fn has_needed_removals(self, cx: &Context, members: &Members, held: &Held<'a>) -> bool {
         let stays = |other: &Held<'_>| !self.store.is_doomed(other.slot);
         let rank = |held: &Held<'_>| (held.stamp.log().era(), held.stamp.log());

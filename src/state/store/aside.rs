@@ -12,7 +12,7 @@ use crate::bounded::EntrySlot;
 pub enum Aside {
     /// The entry or its log is [doomed](super::hidden). It counts until all doomed entries are hidden.
     Doomed = 1,
-    /// It is [held back](Store::is_held_back).
+    /// It is [held back](Store::is_held_back). It overwrites and removes nothing yet, so its [names](super::names) wait too.
     HeldBack = 2,
     /// It has [lapsed](crate::state::disk::estimates).
     Lapsed = 4,
@@ -33,6 +33,13 @@ impl Store {
         };
         let moves = !applies || self.list_from(slot).nth(FEW / 2).is_some();
         if moves {
+            if reason == Aside::HeldBack && shape.is_indexed() {
+                if applies {
+                    self.names.remove(slot);
+                } else if !self.add_names_again(slot) {
+                    shape = shape.unindexed();
+                }
+            }
             shape.aside ^= reason as u8;
             shape.group = if shape.group == OVERWRITTEN { OVERWRITTEN } else { 0 };
             self.move_to(slot, shape, self.is_marked(slot));
@@ -53,6 +60,64 @@ impl Store {
             for (reason, applies) in reasons {
                 assert!(applies || !shape.is_aside(reason), "{:?} is no longer {reason:?}", self.stamp_of(slot));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::state::encoding::{ContributionHead, ContributionWriter};
+    use crate::state::store::{Born, LogId, LogKind, Stamp};
+    use crate::types::{Class, Instant, MergeRule, Span};
+    use crate::wire::{Draft, Nature};
+
+    const KEY: &[u8] = b"key";
+    const WRITERS: usize = 20;
+
+    /// Returns a store in which many writers have overwritten the same write, their slots, and that write.
+    fn crowded() -> (Store, Vec<EntrySlot>, Stamp) {
+        let log = |nth: usize| LogId::of_writer(LogKind::Values, 1, (nth as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let (mut store, mut buf, old) = (Store::new(&Limits::default()), [0; 64], log(0).at(2));
+        let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
+        let mut writer = ContributionWriter::with(&head, &mut buf, b"new").expect("it fits");
+        writer.add_stamp(old).expect("it fits");
+        let (len, nature) =
+            (writer.len(), Nature { class: Class::Normal, durable: true, shared: true, removed: false });
+        let draft = Draft { version: 2, check: 1, nature, ttl_ms: 0, key: KEY, value: &buf[..len] };
+        let write = |id: LogId| {
+            let log = store.add_log(id.owner, id.generation, Instant::ZERO).expect("there is room");
+            store.insert(log, &draft, Born::ago(Instant::ZERO, Span::ZERO)).expect("there is room")
+        };
+        let slots = (1..=WRITERS).map(log).map(write).collect();
+        (store, slots, old)
+    }
+
+    #[test]
+    fn searches_find_few_entries_that_are_held_back() {
+        let (mut store, slots, old) = crowded();
+        for (applies, found) in [(true, FEW / 2), (false, WRITERS)] {
+            for slot in &slots {
+                store.set_aside(*slot, Aside::HeldBack, applies);
+            }
+            assert_eq!(store.contributions_left(KEY, |_| true).count(), found);
+            assert_eq!(store.indexed_superseders(KEY, old).count(), found);
+            assert_eq!(store.contributions(KEY).count(), WRITERS);
+        }
+    }
+
+    #[test]
+    fn an_unset_entry_stays_unset_when_it_moves() {
+        let (mut store, slots, _) = crowded();
+        assert!(store.mark_unset(KEY, |_| true));
+        let (unset, later) = slots.split_at(WRITERS / 2);
+        later.iter().for_each(|slot| store.unmark(*slot));
+        for is_doomed in [true, false] {
+            slots.iter().for_each(|slot| store.set_doomed(*slot, is_doomed));
+            assert_eq!(store.has_shape(KEY, |shape| shape.is_aside(Aside::Doomed)), is_doomed);
+            assert!(unset.iter().all(|slot| store.is_marked(*slot)));
+            assert_eq!(store.contributions_left(KEY, |_| true).count(), later.len());
         }
     }
 }

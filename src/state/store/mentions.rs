@@ -4,7 +4,7 @@
 //! entries are few for each key, and are not indexed: a search returns all of them that have a fitting shape. The same
 //! happens to an entry for which the index has no room, so a full index costs only time.
 
-use super::names::ListId;
+use super::names::{ListId, Names};
 use super::siblings::Shape;
 use super::{LogKind, Store};
 use crate::bounded::EntrySlot;
@@ -39,12 +39,17 @@ impl Mention<'_> {
     }
 }
 
-/// Calls `visit` with all that a contribution mentions.
-fn for_each_mention(contribution: &Contribution<'_>, mut visit: impl FnMut(Mention<'_>)) {
-    if contribution.head.rule == MergeRule::Set {
-        Elements::of(contribution.content).for_each(|(.., element)| visit(Mention::Element(element)));
-        Removals::of(contribution.content).for_each(|dot| visit(Mention::Removal(dot)));
+/// Indexes all that the contribution in `slot` names or mentions. Returns `false` and adds nothing if there is no room.
+fn add_names(names: &mut Names, key_hash: NodeId, new: &Contribution<'_>, slot: EntrySlot) -> bool {
+    let set = if new.head.rule == MergeRule::Set { new.content } else { &[] };
+    // No mention takes fewer than nine bytes.
+    let has_room = set.len() / 9 + new.stamp_count() <= names.room();
+    if has_room {
+        new.named_stamps().for_each(|named| names.insert(ListId::of_write(key_hash, named), slot));
+        Elements::of(set).for_each(|(.., element)| names.insert(Mention::Element(element).list(key_hash), slot));
+        Removals::of(set).for_each(|dot| names.insert(Mention::Removal(dot).list(key_hash), slot));
     }
+    has_room
 }
 
 impl Store {
@@ -66,7 +71,7 @@ impl Store {
         self.mentioning_from(key, mention, from).map(|(_, slot)| slot).chain(around).take(len)
     }
 
-    /// Like [`Store::mentioning`], but from a [position](super::names::Names::list_from) on. The entries that are not
+    /// Like [`Store::mentioning`], but from a [position](Names::list_from) on. The entries that are not
     /// indexed come last, and have no position.
     pub fn mentioning_from<'a>(
         &'a self,
@@ -114,20 +119,20 @@ impl Store {
     pub(super) fn index_contribution(&mut self, slot: EntrySlot, draft: &Draft<'_>, key_hash: NodeId) {
         let contribution = if draft.nature.removed { None } else { Contribution::read(draft.value) };
         let kind = self.log(self.get(slot).log()).id().kind();
-        let indexed = contribution.filter(|new| {
+        let is_indexed = contribution.is_some_and(|new| {
             let is_set = kind == LogKind::Values && new.head.rule == MergeRule::Set && !new.head.absent;
-            // No mention takes fewer than nine bytes.
-            let mentions = if new.head.rule == MergeRule::Set { new.content.len() / 9 } else { 0 };
-            (is_set || new.has_stamps() && kind.is_of_writer()) && mentions + new.stamp_count() <= self.names.room()
+            (is_set || new.has_stamps() && kind.is_of_writer()) && add_names(&mut self.names, key_hash, &new, slot)
         });
-        if let Some(new) = &indexed {
-            new.named_stamps().for_each(|named| self.names.insert(ListId::of_write(key_hash, named), slot));
-            for_each_mention(new, |mention| self.names.insert(mention.list(key_hash), slot));
-        }
         if kind != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
             self.removals.insert(slot);
         }
-        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), kind, indexed.is_some()));
+        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), kind, is_indexed));
+    }
+
+    /// Adds the names of an entry again, after they were removed. Returns whether there was room.
+    pub(super) fn add_names_again(&mut self, slot: EntrySlot) -> bool {
+        let (_, key, value) = self.records.content(slot);
+        Contribution::read(value).is_some_and(|it| add_names(&mut self.names, shared_hash(key), &it, slot))
     }
 
     /// Takes an entry out of the indexes of its shared key, if it has one.

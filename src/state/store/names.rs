@@ -15,9 +15,9 @@ use crate::state::encoding::Contribution;
 use crate::types::NodeId;
 use crate::wire::{RawSequence, shared_hash};
 
-/// The table has room for one name in this many bytes of `limits.state_bytes`. A removal or an element of seven bytes
-/// takes as many, and a stamp more.
-const BYTES_PER_NAME: usize = 16;
+/// The table has room for one name in this many bytes of `limits.state_bytes`. An element of one byte takes as many,
+/// and a removal or a stamp more.
+const BYTES_PER_NAME: usize = 10;
 /// The number of random positions at which [`Names::any_position`] looks.
 const TRIES: u32 = 64;
 
@@ -211,7 +211,7 @@ impl Store {
         lists.into_iter().flatten().map(move |(version, slots)| (version, slots.filter(is_of_key)))
     }
 
-    /// Returns the slots of the indexed entries that supersede a write to a shared key, even if they are held back.
+    /// Returns the slots of the indexed entries that supersede a write to a shared key. A few may be held back.
     pub fn indexed_superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
         let lists = self.indexed_namers(key, write.log()).filter(move |(version, _)| *version >= write.version);
         let supersedes =

@@ -102,6 +102,10 @@ impl Shape {
         self.flags & Self::INDEXED != 0
     }
 
+    pub(super) const fn unindexed(self) -> Self {
+        Self { flags: self.flags & !Self::INDEXED, ..self }
+    }
+
     pub const fn has_unindexed_stamps(self) -> bool {
         self.has_stamps() && !self.is_indexed()
     }
