@@ -13,6 +13,7 @@ ROWS: list[tuple[str, str]] = [
     ("members join, half are cut off, the cut heals (100; 1,000 members)", "members"),
     ("writers of counters come and go, with folds; a newcomer copies all", "folds"),
     ("an owner of many attributes writes under loss, changes a tag and restarts; the state is reset", "attributes"),
+    ("an owner of attributes changes a tag 256 times (2,560; 6,250), and restarts", "generations"),
     ("many keys expire or are removed, new ones take their room, a member returns", "removals"),
     ("a set gets an element for every second key, shrinks, and is unset", "sets"),
     ("one key gets 256 concurrent values (2,560; 6,250), which are overwritten or expire", "values"),

@@ -9,7 +9,7 @@ mod network;
 
 use std::time::Duration;
 
-use bruit::{Config, Limits, Node, SharedOp, SharedValue, Span};
+use bruit::{Class, Config, Limits, Node, SharedOp, SharedValue, Span, Write};
 pub use concurrent::{crowd, elements};
 pub use network::{Call, Meter, Network};
 
@@ -17,9 +17,10 @@ pub use network::{Call, Meter, Network};
 pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;
 
 /// The histories about keys, by name. Their size is `limits.state_keys`.
-pub const HISTORIES: [(&str, History); 5] = [
+pub const HISTORIES: [(&str, History); 6] = [
     ("folds", folds),
     ("attributes", attributes),
+    ("generations", generations),
     ("removals", removals),
     ("sets", sets),
     ("values", concurrent::values),
@@ -106,6 +107,41 @@ fn attributes(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     network.start(3);
     network.agree();
     assert_eq!(attribute_count(network.node(0)), 0);
+    network
+}
+
+/// An owner of attributes changes a tag once for every sixteenth key that the store may have. Each change leaves a log.
+fn generations(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
+    let (mut network, mut version) = (cluster(meter, 4, keys), 0);
+    let mut retag = |network: &mut Network<'_>, times: u32, pause_ms: u64| {
+        for _ in 0..times {
+            version += 1;
+            let set = |node: &mut Node, now| node.set_tags(now, [("version", version.to_string().as_str())]);
+            network.command(3, "set_tags", set).expect("a short tag");
+            network.run(pause_ms);
+        }
+    };
+    let write = |network: &mut Network<'_>, key: &str, value| {
+        let write = Write { key: key.as_bytes(), value, class: Class::Normal, durable: true, ttl: None };
+        network.command(3, "write", |node, now| node.write(now, write)).expect("there is room");
+        network.run(3_000);
+    };
+    network.phase = "an owner changes a tag again and again";
+    ["kept", "removed"].into_iter().for_each(|key| write(&mut network, key, Some(b"x")));
+    retag(&mut network, keys / 16, 200);
+    (network.phase, network.cut) = ("a member returns that has missed a removal and many changes", 1);
+    write(&mut network, "removed", None);
+    retag(&mut network, 20, 200);
+    network.cut = 0;
+    retag(&mut network, 40, 1_000);
+    assert!((0..4).all(|number| attribute_count(network.node(number)) == 1));
+    network.phase = "a newcomer copies all logs, and the owner restarts";
+    network.start(2);
+    network.agree();
+    assert!(network.node(2).state_used().1 > keys / 16);
+    network.start(3);
+    network.agree();
+    assert_eq!(attribute_count(network.node(3)), 1);
     network
 }
 

@@ -60,6 +60,14 @@ impl<S: Slot> Tree<S> {
         self.forest.partition_point(self.root?, is_before)
     }
 
+    /// Returns the last slot that `is_before` accepts.
+    pub fn last_before(&self, is_before: impl Fn(S) -> bool) -> Option<S> {
+        // The search turns right at each such slot.
+        let last = core::cell::Cell::new(None);
+        self.partition_point(|slot| is_before(slot).then(|| last.set(Some(slot))).is_some());
+        last.get()
+    }
+
     /// Returns the slots in their order, without those that `is_before` accepts.
     pub fn iter_from<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
         core::iter::successors(self.partition_point(is_before), |slot| self.forest.next(*slot))

@@ -46,6 +46,11 @@ fn the_attributes_of_an_owner_take_steps() {
 }
 
 #[test]
+fn former_generations_cost_nothing() {
+    is_bounded("generations", SMALL);
+}
+
+#[test]
 fn removals_take_steps() {
     is_bounded("removals", SMALL);
 }

@@ -30,6 +30,8 @@ const FAST_FROM_SEED: u64 = 50;
 const ATTRIBUTES_SALT: u64 = 0x7669_6577;
 /// One in this many histories has that scene.
 const MISSED_WRITE_ONE_IN: u32 = 4;
+/// One in so many of the others ends with an owner that takes many generations.
+const MANY_GENERATIONS_ONE_IN: u32 = 6;
 /// Gives the pace of long work random numbers of its own.
 const STEPS_SALT: u64 = 0x7374_6570;
 /// Gives the unsets that take several entries random numbers of their own.
@@ -153,9 +155,11 @@ impl History {
 
     /// Sometimes ends the history with a scene in which a member misses the write of an attribute.
     fn draw_missed_write(&mut self, mut rng: Rng) {
+        let end = self.steps.iter().map(|(at, _)| *at).max().unwrap_or(Span::ZERO);
         if rng.below(MISSED_WRITE_ONE_IN) == 0 {
-            let end = self.steps.iter().map(|(at, _)| *at).max().unwrap_or(Span::ZERO);
             self.steps.extend(Scenes::new(rng, &self.setting, &self.features).missed_write(end));
+        } else if rng.below(MANY_GENERATIONS_ONE_IN) == 0 {
+            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).many_generations(end));
         }
     }
 

@@ -33,6 +33,10 @@ impl States {
             return Some(log);
         }
         self.release_old_logs(cx, members);
+        if !cx.is_member() {
+            // A seed or a snapshot also has the dormant logs.
+            self.store.rest_old_logs(owner);
+        }
         let added = self.store.add_log(owner, generation, now);
         let (me, id) = (cx.me.id, LogId { owner, generation });
         // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
@@ -56,8 +60,8 @@ impl States {
     /// Releases a few empty logs whose owners have been gone for a while, unless there are fewer than `limits.state_owners`.
     pub(super) fn release_old_logs(&mut self, cx: &Context, members: &Members) {
         let recent = cx.now() - members.settle_time() * EMPTY_LOG_SETTLE_TIMES;
-        // All restored logs are recent.
-        let owners_max = if self.first_copy.is_restoring() { u32::MAX } else { cx.params.limits.state_owners };
+        // The logs from a snapshot or a seed are all recent.
+        let owners_max = if cx.is_member() { cx.params.limits.state_owners } else { u32::MAX };
         // A log that has forgotten tombstones stays longer, because only its record shows a stale replica that a key
         // was removed.
         let ample = Store::own_logs_max(&cx.params.limits) / 2;
@@ -109,6 +113,10 @@ impl States {
         }
         let member = members.table.get(slot);
         let (id, generation) = (member.id, member.incarnation.generation());
+        self.store.rest_old_logs(id);
+        if let Some(log) = self.store.find_log(id, generation) {
+            self.store.wake_log(log);
+        }
         let mut previous = None;
         while let Some(log) = self.store.next_log_of(id, previous) {
             previous = Some(log);

@@ -5,7 +5,7 @@
 //! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
 //! again.
 
-use super::receive_pages::{PageResult, is_own_present_log, is_plausible_page};
+use super::receive_pages::{PageResult, is_own_present_log, is_plausible_page, wake_for};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot, boxed_slice};
 use crate::config::Limits;
 use crate::context::{Context, Sender};
@@ -125,6 +125,7 @@ impl States {
             Ok(log) => log,
             Err(result) => return result,
         };
+        wake_for(sender, &mut self.store, cx, log);
         if self.store.log(log).lost && is_own_present_log(cx, members, owner, generation) {
             // A memory error has destroyed an entry somewhere in this log.
             self.gaps.request_damaged_log(sender, self.store.log(log));

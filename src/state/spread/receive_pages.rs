@@ -16,13 +16,13 @@ use arrayvec::ArrayVec;
 use super::gossip::schedule_round_within;
 use super::store_entries::replaced_by;
 use crate::bounded::{LogSlot, MemberSlot};
-use crate::context::{Context, Sender, Timer};
+use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::store::{Born, Log, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
+use crate::state::{States, answer};
 use crate::types::{Class, NodeId, Span};
-use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
+use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, StateWant, WholePage};
 
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
@@ -128,6 +128,7 @@ impl States {
         self.on_page_from(cx, members, sender.slot);
         let result = match held.map_or_else(|| self.log_for_page(cx, members, id), Ok) {
             Ok(log) => {
+                wake_for(sender, &mut self.store, cx, log);
                 if self.estimates.is_in_doubt() && !self.first_copy.is_restoring() {
                     self.compare_ages(cx, members, (sender, source_of(members, sender, page).transit), page);
                 }
@@ -458,6 +459,15 @@ impl States {
         }
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
+    }
+}
+
+/// Wakes a dormant log of which a page has arrived, and sends it back. No listing has shown the sender that it is empty, and
+/// it may be dormant again before the next one.
+pub(super) fn wake_for(sender: Sender, store: &mut Store, cx: &mut Context, log: LogSlot) {
+    if store.wake_log(log) && cx.is_member() && sender.slot.is_some() {
+        let want = StateWant { owner: store.log(log).owner, life: store.log(log).generation, after: 0 };
+        answer(cx, sender, Message::StateReply { want });
     }
 }
 

@@ -1,19 +1,19 @@
-//! Finds, adds and removes logs.
+//! Finds, adds and removes logs. The searches by owner leave out [dormant](super::dormant) logs.
 
+use super::dormant::dormant_hash;
 use super::log::Log;
 use super::{LogId, LogKind, Store, Used};
 use crate::bounded::LogSlot;
 use crate::types::{Instant, NodeId};
-use crate::wire::{LogDigest, UNLISTED, state_bucket_of};
+use crate::wire::{LogDigest, UNLISTED};
 
 impl Store {
     /// Returns the slot of the log of an owner's generation.
     #[must_use]
     pub fn find_log(&self, owner: NodeId, generation: u32) -> Option<LogSlot> {
-        self.owner_index.find(owner, |at| {
-            let log = &self.records.logs[at.index()];
-            (log.owner, log.generation) == (owner, generation) && !self.is_hidden(at)
-        })
+        let id = LogId { owner, generation };
+        let find = |hash| self.owner_index.find(hash, |at| self.log(at).id() == id && !self.is_hidden(at));
+        find(owner).or_else(|| (!self.dormant.is_empty()).then(|| find(dormant_hash(id)))?)
     }
 
     /// Returns the slots of all logs whose owners have ids from `first` to `last`, in the order of their ids.
@@ -21,16 +21,29 @@ impl Store {
         self.all_logs_in(LogId { owner: first, generation: 0 }, last).filter(|at| !self.is_hidden(*at))
     }
 
-    /// Returns the slots of the logs with a higher id than `after`, in the order of their ids.
+    /// Returns the slots of the logs with a higher id than `after`, including dormant ones, in the order of their ids.
     pub fn logs_after(&self, after: LogId) -> impl Iterator<Item = LogSlot> + '_ {
-        self.all_logs_in(after, NodeId::from_u64(u64::MAX)).filter(|at| !self.is_hidden(*at))
+        self.logs_by_id
+            .iter_from(move |at| self.log(at).id() <= after)
+            .inspect(|_| self.touch(1))
+            .filter(|at| !self.is_hidden(*at))
     }
 
     /// Returns the slots of the logs after the id `after` and up to the owner `last`, including hidden ones. No log has
     /// the generation 0.
     pub(super) fn all_logs_in(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        let from_first = self.logs_by_id.iter_from(move |at| self.log(at).id() <= after);
-        from_first.take_while(move |at| self.log(*at).owner <= last).inspect(|_| self.touch(1))
+        let logs_after = move |after: LogId| self.logs_by_id.iter_from(move |at| self.log(at).id() <= after);
+        let mut logs = logs_after(after);
+        core::iter::from_fn(move || {
+            loop {
+                let at = logs.next().filter(|at| self.log(*at).owner <= last)?;
+                self.touch(1);
+                if !self.dormant.contains(at) {
+                    return Some(at);
+                }
+                logs = logs_after(self.end_of_dormant(self.log(at).id()));
+            }
+        })
     }
 
     /// Returns the slots of the logs whose owner ids have the same prefix as `owner`. A [listing](crate::state) has
@@ -38,7 +51,7 @@ impl Store {
     pub fn logs_listed_as(&self, owner: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
         let (first, last) = LogDigest::alike(owner);
         let alike = move |at: &LogSlot| (first..=last).contains(&self.log(*at).owner) && !self.is_hidden(*at);
-        self.owner_index.alike(owner, UNLISTED.count_ones()).filter(alike)
+        self.owner_index.alike(owner, UNLISTED.count_ones()).filter(alike).filter(|at| !self.dormant.contains(*at))
     }
 
     /// Returns the log at a slot.
@@ -75,7 +88,7 @@ impl Store {
         };
         debug_assert!(!self.records.logs[at.index()].in_use);
         self.records.logs[at.index()] = Log { owner, generation, owner_down_since: now, in_use: true, ..Log::NONE };
-        self.owner_index.insert(owner, at);
+        self.index_log(at);
         self.used_logs.insert(at);
         if self.log(at).id().kind() == LogKind::Checkpoint {
             self.arriving = Some((at, Used::default()));
@@ -83,7 +96,6 @@ impl Store {
         let logs = &self.records.logs;
         self.logs_by_id.insert(at, |other| logs[other.index()].id() < LogId { owner, generation });
         self.log_count += 1;
-        self.bucket_logs[state_bucket_of(owner)] += 1;
         Some(at)
     }
 
@@ -93,7 +105,8 @@ impl Store {
         assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_loss(at);
-        self.owner_index.remove_slot(log.owner, at, |at| self.records.owner(at));
+        self.unindex_log(at);
+        self.dormant.remove(at);
         self.used_logs.remove(at);
         self.arriving.take_if(|(log, _)| *log == at);
         self.logs_by_id.remove(at);
@@ -104,7 +117,6 @@ impl Store {
         self.records.logs[at.index()] = Log { first: self.free_log, ..Log::NONE };
         self.free_log = at.number() + 1;
         self.log_count -= 1;
-        self.bucket_logs[state_bucket_of(log.owner)] -= 1;
     }
 
     /// Returns the first slot at or after `at` that has a log.
@@ -128,12 +140,14 @@ impl Store {
 
     /// Returns the highest generation among the logs of an owner.
     pub fn last_generation_of(&self, owner: NodeId) -> Option<u32> {
-        self.logs_in(owner, owner).map(|log| self.log(log).generation).max()
+        let last = self.logs_by_id.last_before(|at| self.log(at).owner <= owner).map(|at| self.log(at))?;
+        (last.owner == owner).then_some(last.generation)
     }
 
-    /// Returns the next log of an owner after `previous`, in the order of slots.
+    /// Returns the next log of an owner after `previous`, in the order of generations.
     pub fn next_log_of(&self, id: NodeId, previous: Option<LogSlot>) -> Option<LogSlot> {
-        self.logs_in(id, id).filter(|log| previous.is_none_or(|previous| *log > previous)).min()
+        let generation = previous.map_or(0, |previous| self.log(previous).generation);
+        self.all_logs_in(LogId { owner: id, generation }, id).find(|at| !self.is_hidden(*at))
     }
 
     /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under

@@ -1,4 +1,4 @@
-//! Stores the keys and values of all members. `logs` manages the logs, `order` links the entries of a log, `siblings`,
+//! Stores the keys and values of all members. `logs` and `dormant` manage the logs, `order` links the entries of a log, `siblings`,
 //! `overwritten`, `aside`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
@@ -15,6 +15,7 @@ mod aside;
 mod born;
 mod changed;
 mod cursors;
+mod dormant;
 mod entry;
 mod hidden;
 mod key_walk;
@@ -158,6 +159,7 @@ pub struct Store {
     /// For each slot of a log: the number under which it was [archived](Store::archive), or 0.
     archived_as: Vec<u64>,
     hidden: Hidden,
+    dormant: SlotSet<LogSlot>,
     /// The first entry of each list that [is marked as unset](unset_marks).
     unset: SlotSet<EntrySlot>,
     /// Finds the slots of logs by the id of their owner.
@@ -170,7 +172,7 @@ pub struct Store {
     settling_count: u32,
     /// The maximum number of entries, without superseded ones.
     entries_max: u32,
-    /// The number of logs in each [bucket](crate::state).
+    /// The number of logs in each [bucket](crate::state), without the [`dormant`] ones.
     bucket_logs: Box<[u32]>,
     /// The changes that snapshots need to know. `None` if the node keeps no snapshots.
     pub tracker: Option<Box<tracking::Tracker>>,
@@ -212,6 +214,7 @@ impl Store {
             times: Forest::new(slots),
             signposts: Tree::new(order::signposts_for(slots)),
             used_logs: SlotSet::new(logs),
+            dormant: SlotSet::new(logs),
             logs_by_id: Tree::new(logs),
             logs_by_writer: Tree::new(logs),
             archived_as: Vec::with_capacity(logs),
@@ -265,7 +268,7 @@ impl Store {
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
             + Tree::memory_bytes(order::signposts_for(slots))
-            + SlotSet::memory_bytes(logs)
+            + 2 * SlotSet::memory_bytes(logs)
             + 2 * Tree::memory_bytes(logs)
             + Hidden::memory_bytes(slots, logs)
             + Index::dense_memory_bytes(logs)
@@ -432,6 +435,7 @@ impl Store {
     /// key and a value that are no longer needed. They are overwritten if the new ones have the same length, and
     /// removed otherwise.
     fn store(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born, old_text: Option<u32>) -> EntrySlot {
+        self.wake_log(log);
         let slot = self.take_slot();
         let Records { entries, arena, .. } = &mut self.records;
         let ttl = draft.ttl_ms.to_le_bytes();

@@ -34,6 +34,32 @@ impl Scenes<'_> {
         self.steps
     }
 
+    /// Lets an owner remove a durable attribute and change a tag many times, while a member is cut off and after it is back.
+    /// The log with the attribute is dormant by then.
+    pub fn many_generations(mut self, end: Span) -> Vec<(Span, Step)> {
+        let (owner, reader) = (self.member(), self.member());
+        self.at = end;
+        self.wait(2);
+        self.write_attribute(owner, 0, Deed::Durable(7));
+        let kept = self.one_of(&[Deed::Ephemeral(14), Deed::Durable(14)]);
+        self.write_attribute(owner, 1, kept);
+        self.wait(2);
+        self.add(Act::Partition(1 << (reader % 64)));
+        let (removed_at, healed_at) = (self.one_of(&[0, 1, 5]), self.one_of(&[10, 16, 19]));
+        for nth in 0..20 {
+            if nth == removed_at {
+                self.write_attribute(owner, 0, Deed::Remove);
+                self.wait(1);
+            }
+            self.add(Step::Retag(owner, nth));
+            self.wait((nth % 2).into());
+            if nth == healed_at {
+                self.add(Act::Heal);
+            }
+        }
+        self.steps
+    }
+
     fn write_attribute(&mut self, owner: u32, key: u8, deed: Deed) {
         let class = self.one_of(&[Class::Urgent, Class::Urgent, Class::Normal]);
         self.add(Act::Write(owner, class, deed, key, 1));
