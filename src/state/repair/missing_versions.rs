@@ -33,7 +33,7 @@ pub(in crate::state) struct IncompleteLog {
     /// The highest known version. Each version after `held_upto` and up to this one is either held or in a gap.
     pub known_upto: u64,
     /// The lowest version up to which a sender had forgotten tombstones, among the pages that have arrived since the
-    /// gaps of this log were recorded.
+    /// gaps of this log were recorded, and that go on after this version.
     pub floor: u64,
     /// Whether a peer no longer has some entries of the log, which stay here until all missing versions have arrived.
     pub has_maybe_removed: bool,
@@ -262,7 +262,11 @@ impl Gaps {
             }
         }
         let log = &mut self.logs[index];
-        (log.known_upto, log.floor) = (log.known_upto.max(upto), log.floor.min(floor));
+        log.known_upto = log.known_upto.max(upto);
+        // A page that lies below its floor sets no bound for later ones. The floor of a long page is cut off at its end.
+        if floor < upto {
+            log.floor = log.floor.min(floor);
+        }
     }
 
     /// Returns the version up to which nothing of a log is missing. Without a gap, this is the highest known version.
