@@ -7,7 +7,7 @@ use bruit::sim::{HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Mode, Profile, Span, Write};
 
-use super::support::own;
+use super::support::{durable, own, removed};
 use crate::common::clusters::{busy, formed, short_link};
 use crate::common::params::params_with;
 
@@ -60,6 +60,31 @@ fn with_modes(seed: u64, nodes: u32, modes: &[Mode], profile: Profile) -> (Clust
 
 fn roots(world: &Cluster, hosts: &[HostId]) -> Vec<u64> {
     hosts.iter().map(|host| world.node(*host).expect("it runs").state_root()).collect()
+}
+
+#[test]
+fn a_dormant_log_is_told_from_one_sixteen_generations_later() {
+    for mode in Mode::ALL {
+        let (mut world, hosts) = with_modes(1, 3, &[mode], Profile::Lan);
+        let (owner, away) = (hosts[0], hosts[2]);
+        world.write(owner, durable("removed", "x")).expect("taken");
+        world.write(owner, durable("kept", "x")).expect("taken");
+        world.run_for(Span::secs(10));
+        world.network.partition(&[&[away]]);
+        world.write(owner, removed("removed")).expect("taken");
+        for nth in 0..16 {
+            world.run_for(Span::secs(3));
+            world.set_tags(owner, &[("version", &nth.to_string())]).expect("a short tag");
+        }
+        for _ in 0..8 {
+            world.write(owner, durable("kept", "y")).expect("taken");
+        }
+        world.run_for(Span::secs(60));
+        world.network.heal();
+        world.run_for(Span::secs(120));
+        assert!(roots(&world, &hosts).windows(2).all(|pair| pair[0] == pair[1]), "{mode:?}");
+        assert!(hosts.iter().all(|host| count(&world, *host) == 1), "{mode:?}");
+    }
 }
 
 fn count(world: &Cluster, host: HostId) -> usize {

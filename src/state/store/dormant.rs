@@ -2,7 +2,8 @@
 //!
 //! Each restart and each change of tags leaves such a log. It has to stay, since only its floor shows a returning member
 //! that its keys are gone. But there may be thousands, so all but the latest are *dormant*: only their whole id finds them.
-//! Joiners and snapshots still copy them. A page of a dormant log wakes it.
+//! Joiners and snapshots still copy them. A page of a dormant log wakes it, and so does a request. It rests again with
+//! the next generation of its owner, or the next [check of its sums](super::SumCheck).
 
 use super::{LogId, Store};
 use crate::bounded::LogSlot;

@@ -7,7 +7,7 @@
 
 use super::entry::EntryStage;
 use super::log::Log;
-use super::{Budget, LogCursor, LogId, Store};
+use super::{Budget, LogCursor, LogId, LogKind, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::wire::{state_bucket_of, state_bucket_range};
 
@@ -138,7 +138,11 @@ impl SumCheck {
                 let Some(log) = store.all_logs_in(self.last_log, last).next() else {
                     return Some(store.repair_bucket(self.bucket, self.corrections) | self.has_corrected);
                 };
-                let &Log { owner_is_up, ghosts, .. } = store.log(log);
+                let &Log { owner, owner_is_up, ghosts, .. } = store.log(log);
+                if owner != self.last_log.owner && store.log(log).id().kind() == LogKind::Named {
+                    budget.spend(Budget::CHANGE);
+                    store.rest_old_logs(owner);
+                }
                 budget.spend(Budget::SEARCH);
                 self.last_log = store.log(log).id();
                 self.present = Some((LogCursor::new(store, log, 0), Log { owner_is_up, ..Log::NONE }));
