@@ -18,7 +18,7 @@ impl Node {
         }
         self.states.jobs.refill();
         let (mut has_work, mut has_held_rumors) = (false, false);
-        // The bound guarantees termination. Few timers are due again at once, such as `Forget` with more work to do.
+        // The bound guarantees termination. Few timers are due again at once.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
             has_work |= timer == Timer::StateWork;
@@ -102,7 +102,7 @@ impl Node {
             }
             Timer::Relay(index) => self.members.on_relay_timer(&mut self.cx, index),
             Timer::Suspicion(record) => self.members.on_suspicion_timer(&mut self.cx, record),
-            Timer::Forget => self.members.on_forget_timer(&mut self.cx, due),
+            Timer::Forget => self.members.on_forget_timer(&mut self.cx),
             Timer::Zones => self.on_zones_timer(),
             Timer::FastWatch => self.members.on_fast_timer(&mut self.cx),
             Timer::Predecessor => self.members.on_predecessor_timer(&mut self.cx),

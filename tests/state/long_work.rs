@@ -253,6 +253,41 @@ fn the_index_has_room_for_a_store_full_of_short_elements() {
 }
 
 #[test]
+fn a_seed_passes_over_few_empty_logs_for_one_datagram() {
+    let [small, large] = [300, 900].map(|generations| {
+        let mut meter = Entries;
+        let mut network = Network::new(&mut meter, 3, &Config::default(), &Limits::default());
+        network.write(0, "kept", Some(b"x"), None);
+        for _ in 0..generations {
+            network.start(1);
+            network.run(300);
+            network.write(1, "load", Some(b"x"), None);
+            network.run(200);
+        }
+        assert!(network.node(0).state_used().1 > generations);
+        network.calls.clear();
+        network.start(2);
+        network.agree();
+        longest(&network, "poll_transmit")
+    });
+    assert!(large <= small * 3 / 2, "a datagram touches {large} entries and logs, and {small} among few logs");
+}
+
+#[test]
+fn a_late_tick_forgets_few_members() {
+    let mut meter = Entries;
+    let mut network = Network::new(&mut meter, 60, &Config::default(), &Limits::for_members(64));
+    network.cut = 20;
+    network.run(60_000);
+    assert_eq!(network.node(0).members_up(), 20);
+    let left = [0, 1, 2].map(|millis| {
+        network.command(0, "tick", |node, now| node.tick(now + Span::secs(3_600) + Span::millis(millis)));
+        network.node(0).members().count()
+    });
+    assert_eq!(left, [44, 28, 20]);
+}
+
+#[test]
 fn a_refused_element_costs_the_same_in_a_large_set() {
     let [small, large] = [SMALL, 10 * SMALL].map(|keys| {
         let (mut meter, limits) = (Entries, Limits { state_keys: keys, state_bytes: keys * 64, ..Limits::default() });

@@ -8,13 +8,17 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::events::{Capacity, Event};
 use crate::members::Members;
-use crate::types::{Instant, NodeId, Phase};
+use crate::types::{NodeId, Phase, Span};
 use crate::wire::{Claim, Profile, State};
 
 /// The maximum number of members that are probed at once because they have been silent for long.
 const PROBED_MAX: usize = 4;
 /// The maximum number of recently changed members that [`Members::replace_newcomer`] considers for eviction.
 const NEWCOMERS_MAX: usize = 64;
+
+/// The number of members that are forgotten in one call, and the pause before the next ones.
+const FORGOTTEN_AT_ONCE: usize = 16;
+const FORGOTTEN_APART: Span = Span::millis(1);
 
 impl Table {
     /// Warns if the member that was just added has made the table nearly full.
@@ -53,10 +57,12 @@ impl Members {
     pub(crate) fn make_room_for_next_profile(&mut self, cx: &mut Context, slot: MemberSlot, text_len: usize) -> bool {
         loop {
             let enough = text_len <= self.table.room_for_next_profile(slot);
-            let may_evict = !enough && self.changes.has_room();
-            let others = self.roster.down().iter().copied().filter(|other| *other != slot && may_evict);
-            let Some(first) = others.min_by_key(|other| (self.table.get(*other).settles_or_down_at, *other)) else {
+            if enough || !self.changes.has_room() {
                 return enough;
+            }
+            let others = self.roster.down().iter().copied().filter(|other| *other != slot);
+            let Some(first) = others.min_by_key(|other| (self.table.get(*other).settles_or_down_at, *other)) else {
+                return false;
             };
             self.evict(cx, first);
         }
@@ -66,21 +72,27 @@ impl Members {
     /// that went down first, so one timer is enough for all members.
     pub(in crate::members) fn arm_forget(&mut self, cx: &mut Context) {
         match self.roster.first_down() {
-            Some(slot) => cx.arm(Timer::Forget, self.table.get(slot).settles_or_down_at + cx.params.down_retention),
+            Some(slot) => {
+                // Members that wait for their batch must not look like a lack of processor time.
+                let due = self.table.get(slot).settles_or_down_at + cx.params.down_retention;
+                cx.arm(Timer::Forget, due.max(cx.now()));
+            }
             None => cx.disarm(Timer::Forget),
         }
     }
 
-    /// Forgets the members that had been down for long enough when the timer was due.
-    pub(crate) fn on_forget_timer(&mut self, cx: &mut Context, due: Instant) {
-        let retention = cx.params.down_retention;
-        // If the list of changes fills up, the timer fires again at once for the remaining members.
-        while self.changes.has_room() {
+    /// Forgets the next batch of members that have been down for long enough.
+    pub(crate) fn on_forget_timer(&mut self, cx: &mut Context) {
+        let (now, retention) = (cx.now(), cx.params.down_retention);
+        for _ in 0..FORGOTTEN_AT_ONCE {
             let first = self.roster.first_down();
-            let Some(slot) = first.filter(|slot| self.table.get(*slot).settles_or_down_at + retention <= due) else {
-                return;
+            let Some(slot) = first.filter(|slot| self.table.get(*slot).settles_or_down_at + retention <= now) else {
+                return self.arm_forget(cx);
             };
             self.forget(cx, slot);
+        }
+        if self.roster.down_len() > 0 {
+            cx.arm(Timer::Forget, now + FORGOTTEN_APART);
         }
     }
 

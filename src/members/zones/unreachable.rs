@@ -4,6 +4,8 @@
 //! return without a refutation. But views, reads, surveys and fences use [`Members::shown_state`], in which they are
 //! dead. After `down_after`, this node *gives them up*: it marks their entries dead, without announcing that either.
 
+use arrayvec::ArrayVec;
+
 use super::topology::Topology;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
@@ -59,15 +61,18 @@ impl Members {
         if self.zones.unreachable_len() == 0 {
             return;
         }
-        for _ in 0..DEATHS_AT_ONCE {
-            let since = |slot: MemberSlot| self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
-            let is_lost = |slot: &MemberSlot| {
-                self.zones.is_unreachable(*slot) && since(*slot).is_some_and(|at| now.since(at) >= down_after)
-            };
-            let Some(slot) = self.roster.up().iter().copied().find(is_lost) else { return };
-            self.give_up(cx, slot, &Claim { state: State::Dead, ..self.table.get(slot).claim() });
+        let since = |slot: MemberSlot| self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
+        let is_lost = |slot: &MemberSlot| {
+            self.zones.is_unreachable(*slot) && since(*slot).is_some_and(|at| now.since(at) >= down_after)
+        };
+        let lost: ArrayVec<_, DEATHS_AT_ONCE> =
+            self.roster.up().iter().copied().filter(is_lost).take(DEATHS_AT_ONCE).collect();
+        for slot in &lost {
+            self.give_up(cx, *slot, &Claim { state: State::Dead, ..self.table.get(*slot).claim() });
         }
-        cx.arm_earlier(Timer::Zones, now + DEATHS_APART);
+        if lost.is_full() {
+            cx.arm_earlier(Timer::Zones, now + DEATHS_APART);
+        }
     }
 
     /// Marks a member dead without announcing it, because the only evidence is that its zone does not answer.

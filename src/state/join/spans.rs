@@ -9,6 +9,9 @@ use crate::state::{States, push_answer};
 use crate::types::{DropReason, Instant, Phase};
 use crate::wire::{Kind, RawStateSpan, RawStateWalk, SECTION_HEADER, StatePoint, Writer};
 
+/// After this many empty logs that a joiner does not need, it gets one anyway. So the work for a datagram has a bound.
+const SKIPPED_MAX: usize = 8;
+
 impl States {
     /// Handles the request of a joining node for a part of the state.
     pub(crate) fn on_state_walk(
@@ -116,15 +119,16 @@ fn entries_len(store: &Store, now: Instant, log: LogSlot, after: u64, upto: u64)
 /// Returns the first log that has entries after a point of the state, and the version after which these entries
 /// begin. The state is in the order of owner, generation and version.
 fn next_log_after(store: &Store, at: StatePoint) -> Option<(LogSlot, u64)> {
-    let has_more = |log: &LogSlot| {
+    let has_more = |(skipped, log): &(usize, LogSlot)| {
         let record = store.log(*log);
         let same = (record.owner, record.generation) == (at.owner, at.life);
         let after = if same { at.after } else { 0 };
         // Include an empty log that has forgotten tombstones: it keeps the joiner from accepting removed entries
         // from a returning member.
-        (!record.is_empty() || record.floor > 0) && record.complete > after
+        (!record.is_empty() || record.floor > 0 || *skipped >= SKIPPED_MAX) && record.complete > after
     };
-    let log = store.logs_after(LogId { owner: at.owner, generation: at.life.saturating_sub(1) }).find(has_more)?;
+    let logs = store.logs_after(LogId { owner: at.owner, generation: at.life.saturating_sub(1) });
+    let (_, log) = logs.enumerate().find(has_more)?;
     let is_same = (store.log(log).owner, store.log(log).generation) == (at.owner, at.life);
     Some((log, if is_same { at.after } else { 0 }))
 }
