@@ -507,7 +507,8 @@ fn invalid_state_commands_are_explained() {
     done(&a, &["set", "n", "--add", "1"]);
     let value = "v".repeat(1_025);
     done(&a, &["set", "v", &value[1..], "--mine"]);
-    let cases: [(&[&str], &str); 10] = [
+    let cases: [(&[&str], &str); 11] = [
+        (&["set", "none", "x", "--rule", "counter"], "a counter takes --add"),
         (&["set", &longer, "x"], "65 bytes; it can have 1 to 64"),
         (&["set", "v", &value, "--mine"], "1025 bytes, and the limit for this key is 1024"),
         (&["set", "n", "x"], "has the merge rule counter"),

@@ -7,7 +7,8 @@ use crate::protocol::view::{Folding, Stranded};
 
 /// The advice while a fold waits for a member.
 pub const REMEDY: &str = "Start that member or repair the network to it, and upgrade it if it has an earlier version. If it \
-                          is gone for good, pass its name or id to `bruit remove`; otherwise the wait ends after protocol.down_retention";
+                          is gone for good, pass its name or id to `bruit remove`; otherwise the wait ends after protocol.down_retention. \
+                          If it is up, its store may have no room for the fold: raise limits.state_keys and limits.state_bytes";
 
 /// Asks the event loop for the state of the folding. Returns `None` if it does not answer.
 pub fn described(handle: &Handle) -> Option<Folding> {

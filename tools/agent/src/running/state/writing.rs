@@ -60,7 +60,14 @@ pub fn set_all(replica: &Replica, requests: &[asked::Set]) -> Vec<Result<Written
     let answer = |(asked, check): (&asked::Set, Result<(), Failure>)| {
         check?;
         let (outcome, write) = outcomes.next().expect("each write has an outcome");
-        let outcome = outcome.map_err(|error| refused(replica, error, write.ttl.is_some()))?;
+        let outcome = outcome.map_err(|error| match error {
+            // The key may not exist: the request itself has named this rule.
+            CommandError::Refused(Refusal::OtherRule { rule }) if write.rule == Some(rule) && write.ttl.is_none() => {
+                Failure::new(Code::Failed, format!("this write does not fit the merge rule {}", rule.name()))
+                    .advise("a counter takes --add, a set takes --insert or --remove, and the other rules take a value")
+            }
+            other => refused(replica, other, write.ttl.is_some()),
+        })?;
         let (rule, (generation, version)) = if asked.brief { (None, (0, 0)) } else { outcome };
         let rule = rule.map(|rule| rule.name().to_owned());
         Ok(Written { shared: true, rule, ..written(replica, &write.key, generation, version) })
