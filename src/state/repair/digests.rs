@@ -28,6 +28,8 @@ const RESPONSE_LOGS_MAX: usize = 128;
 const FOLLOWED_SETTLE_TIMES: u32 = 2;
 /// The maximum number of logs in a listing.
 const LISTED_MAX: usize = u8::MAX as usize - 1;
+/// A listing with fewer logs of one owner than this has left none of them out for lack of room.
+const SURELY_LISTED: usize = 16;
 /// The slots of the logs in a [listing](crate::state).
 type Listed = ArrayVec<LogSlot, LISTED_MAX>;
 /// The records of a listing.
@@ -293,6 +295,25 @@ impl OwnLogs<'_> {
                 response.send_once(StateWant { owner: record.owner, life: record.generation, after: 0 });
             }
         }
+    }
+}
+
+/// Stops fetching a log again if the listing of its owner shows that this process has not written it. The log then goes to
+/// the owner, which takes a higher generation. A request has that effect only from protocol version 2 on.
+pub(super) fn end_futile_refetch(store: &mut Store, id: LogId, listing: &StateListing<'_>) {
+    let Some(log) = store.find_log(id.owner, id.generation) else { return };
+    let (known, bucket) = (store.log(log).complete_before_refetch, state_bucket_of(id.owner));
+    if known <= store.log(log).complete {
+        return;
+    }
+    let head = listing.head;
+    let is_covered =
+        (head.first()..=head.last()).contains(&id.owner) && head.buckets().from(bucket).next() == Some(bucket);
+    let of_owner = || listing.logs().filter(|theirs| theirs.owner == LogDigest::alike(id.owner).0);
+    let is_written =
+        of_owner().any(|theirs| theirs.life == LogDigest::life_of(id.generation) && theirs.complete >= known);
+    if is_covered && !is_written && of_owner().count() < SURELY_LISTED {
+        store.log_mut(log).end_refetch();
     }
 }
 

@@ -18,12 +18,13 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::members::zones::repair_lottery::RepairKind;
+use crate::state::store::LogId;
 use crate::state::{States, answer, named_log, push_answer, sends_per_entry};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
     Header, Kind, RawStateListing, RawStateSums, STATE_BUCKETS, StateBuckets, StateListing, Writer, salted,
 };
-use digests::{ListingResponse, OwnLogs, write_listing};
+use digests::{ListingResponse, OwnLogs, end_futile_refetch, write_listing};
 use directions::Directions;
 use sync::{Position, SyncStatus};
 use sync_session::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout};
@@ -227,6 +228,8 @@ impl States {
     ) {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
         let (now, head) = (cx.now(), listing.head);
+        let generation = members.table.get(slot).incarnation.generation();
+        end_futile_refetch(&mut self.store, LogId { owner: sender.id, generation }, listing);
         self.on_comparison_with(now, members, sender.id, slot);
         let mut response =
             ListingResponse::new(Directions::between(cx.params.state_mode, head.mode()), &mut self.log_marks);
