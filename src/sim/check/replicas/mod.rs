@@ -116,6 +116,7 @@ impl Replicas {
             return;
         }
         self.own.removals.stepped(at, node);
+        self.own.note_renewed(log, node);
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {
             return;

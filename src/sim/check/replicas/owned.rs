@@ -56,6 +56,8 @@ impl OwnWrite {
 pub(super) struct OwnKeys {
     logs: BTreeMap<LogId, Vec<OwnWrite>>,
     pub removals: Removals,
+    /// The log and the index of each write that its owner has yet to repeat there. Its version is still the former one.
+    renewing: Vec<(LogId, usize)>,
 }
 
 /// A key of one owner.
@@ -99,7 +101,22 @@ impl OwnKeys {
         let version = |write: &OwnWrite| node.own_state(Instant::ZERO, &write.key).map_or(1, |view| view.version);
         let mut renewed: Vec<OwnWrite> = current.map(|write| OwnWrite { version: version(&write), ..write }).collect();
         renewed.sort_by_key(|write| write.version);
-        self.logs.entry(to).or_default().extend(renewed);
+        let all = self.logs.entry(to).or_default();
+        self.renewing.retain(|(log, _)| *log != from);
+        self.renewing.extend((all.len()..all.len() + renewed.len()).map(|nth| (to, nth)));
+        all.extend(renewed);
+        self.note_renewed(to, node);
+    }
+
+    /// Reads the versions of the writes that a node has repeated in its log `present` by now. It does that in steps.
+    pub fn note_renewed(&mut self, present: LogId, node: &Node) {
+        self.renewing.retain(|(log, nth)| {
+            let write = self.logs.get_mut(log).map(|all| &mut all[*nth]);
+            let Some(write) = write.filter(|write| *log == present && write.by == node.me().boot) else { return true };
+            let Some(view) = node.own_state(Instant::ZERO, &write.key) else { return false };
+            write.version = view.version;
+            view.life != present.generation
+        });
     }
 
     /// Returns an error message for the first key that has a wrong value at a node.
