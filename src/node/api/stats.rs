@@ -14,6 +14,12 @@ use crate::state::States;
 use crate::types::{ClusterKey, Phase};
 
 impl Node {
+    /// Returns the time in which an update reaches all members.
+    #[cfg(any(feature = "net", feature = "sim"))]
+    pub(crate) fn settle_time(&self) -> crate::types::Span {
+        self.members.settle_time()
+    }
+
     /// Returns the parameters of the node.
     #[must_use]
     pub fn params(&self) -> &Params {

@@ -13,7 +13,7 @@ use crate::state::store::{FEW, KeyChanges, KeyWalk, Mention, Rules, Shape};
 use crate::state::{
     AttributeChange, Coverage, Inability, SharedContribution, SharedWrite, SlotContent, StateView, TappedKeys, WriteAll,
 };
-use crate::types::{Instant, MergeRule, NodeId, Refusal, Span};
+use crate::types::{Instant, MergeRule, NodeId, Refusal};
 use crate::wire::Progress;
 
 impl Node {
@@ -210,10 +210,5 @@ impl Node {
     /// Returns the next time at which a key settles or expires.
     pub(crate) fn next_key_deadline(&self) -> Option<Instant> {
         self.states.deadlines.first()
-    }
-
-    /// Returns the time in which an update reaches all members.
-    pub(crate) fn settle_time(&self) -> Span {
-        self.members.settle_time()
     }
 }

@@ -299,12 +299,15 @@ impl ExactlyOnce {
             node.member(publisher.0).is_some_and(|held| held.boot.tag() == publisher.1 && held.state.is_up());
         let seems_dead = !is_held_up && self.disturbance.lasts_at(at);
         let is_predecessor = publisher.0 == node.me().id && !self.shared_names.contains(&publisher.0);
+        let has_asked_in_vain = at.since(subscriber.started_at) >= node.settle_time() * u32::from(u8::MAX)
+            && node.counters().late_answers > 0;
         let has_earlier = subscriber.received.get(&publisher).is_some_and(|it| it.delivered.iter().any(|n| *n < from));
         let excuse = first_of([
             (Excuse::EARLY_LOSS_WITH_DRIFT, !is_early_by(2 * self.drift_permille + 1)),
             (Excuse::EARLY_LOSS_OF_GONE_ORIGIN, !is_predecessor && !self.members.contains(&publisher)),
             (Excuse::EARLY_LOSS_OF_CUT_OFF_ORIGIN, !is_predecessor && seems_dead),
             (Excuse::EARLY_LOSS_WITH_OLDER_MEMBER, self.has_older),
+            (Excuse::EARLY_LOSS_WITHOUT_ANSWER, has_asked_in_vain && self.disturbance.lasts_at(at)),
             (Excuse::EARLY_LOSS_AFTER_STALE_RUMOR, has_earlier && self.disturbance.lasts_at(at)),
         ]);
         let is_early = is_early_by(1) && node.params().rumor_start == RumorStart::Now;
