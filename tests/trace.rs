@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "83b213b1d773083c";
+const RECORDED: &str = "2da58478f2984bf6";
 
 #[test]
 fn recorded_trace_is_reproduced() {

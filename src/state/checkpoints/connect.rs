@@ -89,7 +89,7 @@ impl States {
                     self.store.gossip_from(first);
                     self.spread_own_entries(cx, members, seal, 0);
                 }
-                self.install_if_complete(cx, members, log);
+                self.install_if_complete(cx, log);
             }
             Some(false) => {
                 self.store.discard(log);

@@ -29,6 +29,8 @@ pub(crate) struct Dropped {
     unnamed: u64,
     rival: Option<Rival>,
     past: Past,
+    /// Whether this process has ever been a member. If it has to join again, it may hold writes that no member has.
+    pub has_joined: bool,
 }
 
 /// The data that this process has from an earlier one.
@@ -82,6 +84,7 @@ impl Dropped {
             unnamed: 0,
             rival: None,
             past: Past::Nothing,
+            has_joined: false,
         }
     }
 

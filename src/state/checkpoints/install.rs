@@ -9,7 +9,7 @@ use super::need::Change;
 use super::spent_sets::SpentSets;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
-use crate::members::{LOCAL_SLOT, Members};
+use crate::members::Members;
 use crate::state::States;
 use crate::state::installed::{Ancestry, replaces};
 use crate::state::manifest::Checkpoint;
@@ -55,7 +55,7 @@ struct LogPlan {
 
 impl States {
     /// Begins to install the log in a slot if it is a checkpoint that has just become complete.
-    pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, members: &Members, log: LogSlot) {
+    pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, log: LogSlot) {
         let id = self.store.log(log).id();
         if !self.installed.is_pending(id) {
             return;
@@ -70,7 +70,7 @@ impl States {
         if let Job::Make(_, draft) = core::mem::take(&mut folds.job) {
             self.store.discard(draft);
         }
-        let is_joining = members.table.get(LOCAL_SLOT).incarnation.generation() == 0;
+        let is_joining = !folds.dropped.has_joined;
         let me = folds.dropped.installer(cx.me.boot, is_joining, new.seal.parent == self.installed.id());
         let stage = Stage::Compare(Ancestry::default());
         folds.install = Some(Install { new, me, is_rival: false, is_expected: false, stage });
@@ -91,7 +91,7 @@ impl States {
                 if let Some(log) =
                     waiting.and_then(|LogId { owner, generation }| self.store.find_log(owner, generation))
                 {
-                    self.install_if_complete(cx, members, log);
+                    self.install_if_complete(cx, log);
                 }
             }
         }

@@ -21,7 +21,7 @@ impl States {
                     let entries =
                         self.advance_over_gaps(cx, members, log, (budget.left() / Budget::CHANGE) as usize + 1);
                     budget.spend(entries as u32 * Budget::CHANGE);
-                    self.install_if_complete(cx, members, log);
+                    self.install_if_complete(cx, log);
                 }
                 Step::Begin => {}
                 Step::Entry(slot) => self.do_chores(cx, members, slot, todo, budget),
@@ -36,7 +36,9 @@ impl States {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let (log, is_up) = (entry.log(), self.store.log(entry.log()).owner_is_up);
         // Contributions to shared keys stay valid in the new generation, and durable attributes do if this node leaves.
-        if todo.has(Chore::Renew) && !entry.is_shared() && cx.phase() == Phase::Joined {
+        // The tombstone of a durable attribute stays too, as after a restart: a member that is away may still have the value.
+        let stays = entry.is_shared() || entry.is_tombstone() && !entry.is_ephemeral();
+        if todo.has(Chore::Renew) && !stays && cx.phase() == Phase::Joined {
             budget.spend(2 * Budget::CHANGE);
             if !self.write_again(cx, members, slot) {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise

@@ -133,7 +133,7 @@ impl States {
                     self.compare_ages(cx, members, (sender, source_of(members, sender, page).transit), page);
                 }
                 let result = self.apply_to_log(cx, members, sender, log, page);
-                self.install_if_complete(cx, members, log);
+                self.install_if_complete(cx, log);
                 result
             }
             Err(result) => result,
