@@ -4,25 +4,8 @@
 //! where they are, so a reader must still check each entry that it finds.
 
 use super::Store;
-use super::siblings::{FEW, OVERWRITTEN, Shape};
+use super::siblings::{Aside, FEW, OVERWRITTEN};
 use crate::bounded::EntrySlot;
-
-/// A reason for which an entry is set aside. Several may apply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aside {
-    /// The entry or its log is [doomed](super::hidden). It counts until all doomed entries are hidden.
-    Doomed = 1,
-    /// It is [held back](Store::is_held_back). It overwrites and removes nothing yet, so its [names](super::names) wait too.
-    HeldBack = 2,
-    /// It has [lapsed](crate::state::disk::estimates).
-    Lapsed = 4,
-}
-
-impl Shape {
-    pub const fn is_aside(self, reason: Aside) -> bool {
-        self.aside & reason as u8 != 0
-    }
-}
 
 impl Store {
     /// Notes whether a reason applies to an entry. Does nothing unless that belongs to a shared key. Returns whether it has moved.

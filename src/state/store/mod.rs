@@ -42,7 +42,6 @@ mod writers;
 
 pub use super::encoding::Stamp;
 pub(crate) use super::encoding::{LogId, LogKind};
-pub(crate) use aside::Aside;
 pub(crate) use born::Born;
 pub(crate) use changed::KeyChanges;
 pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
@@ -54,7 +53,7 @@ pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
 pub(crate) use pages::{ENTRIES_MAX, MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, Used};
-pub(crate) use siblings::{FEW, Rules, Shape};
+pub(crate) use siblings::{Aside, FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
 pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;

@@ -3,7 +3,7 @@
 //! The entries of a key that have the same [`Shape`] form a list, and an index has the first entry of each list. So a
 //! write finds the few entries that concern it, without a look at the others.
 
-use super::{Aside, LogKind, Store};
+use super::{LogKind, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
@@ -14,6 +14,17 @@ pub(super) const OVERWRITTEN: u8 = u8::MAX;
 
 /// The number of entries of a key that a call may look at one by one, although it needs only one or two of them.
 pub const FEW: usize = 8;
+
+/// A reason for which an entry is set [aside](super::aside). Several may apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Aside {
+    /// The entry or its log is [doomed](super::hidden). It counts until all doomed entries are hidden.
+    Doomed = 1,
+    /// It is [held back](Store::is_held_back). It overwrites and removes nothing yet, so its [names](super::names) wait too.
+    HeldBack = 2,
+    /// It has [lapsed](crate::state::disk::estimates).
+    Lapsed = 4,
+}
 
 /// The properties by which the entries of a shared key are selected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,6 +97,10 @@ impl Shape {
     /// writes, and its value depends on each of them.
     pub fn competes(self) -> bool {
         self.rule.map_or(self.may_count() && self.has_clock(), MergeRule::replaces)
+    }
+
+    pub const fn is_aside(self, reason: Aside) -> bool {
+        self.aside & reason as u8 != 0
     }
 
     pub const fn has_stamps(self) -> bool {
