@@ -3,7 +3,7 @@
 //! ```text
 //! cargo bench -p bruit-benches --bench longest_call -- folds 4096 40960
 //! ```
-//! The first argument is `members`, `crowd`, `elements`, a history about keys, or `keys` for all of these. The others are sizes. Each history is
+//! The first argument is `members`, `zones`, `crowd`, `elements`, a history about keys, or `keys` for all of these. The others are sizes. Each history is
 //! played three times, and a call counts with its shortest time. That removes what other programs do to the machine.
 
 mod long_work;
@@ -51,12 +51,16 @@ fn main() {
     let sizes: Vec<u32> =
         sizes.iter().map(|size| size.parse().expect("each argument after the first is a size")).collect();
     let of_keys = HISTORIES.into_iter().filter(|(name, _)| wanted == "keys" || wanted == *name);
-    let of_members =
-        [("members", long_work::members as History), ("crowd", long_work::crowd), ("elements", long_work::elements)];
+    let of_members = [
+        ("members", long_work::members as History),
+        ("zones", long_work::zones),
+        ("crowd", long_work::crowd),
+        ("elements", long_work::elements),
+    ];
     let histories: Vec<_> = of_members.into_iter().filter(|(name, _)| wanted == *name).chain(of_keys).collect();
     assert!(
         !histories.is_empty(),
-        "there is no history {wanted:?}; take members, crowd, elements, keys, or one of {:?}",
+        "there is no history {wanted:?}; take members, zones, crowd, elements, keys, or one of {:?}",
         HISTORIES.map(|(name, _)| name)
     );
     println!("history\tsize\tphase\tlongest_us\tmethod\tall_ms\trefused");

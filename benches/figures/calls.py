@@ -6,11 +6,15 @@ from .cells import duration, markdown
 from .programs import Setup, say
 
 MEMBERS = [100, 1_000]
+ZONES = [1_000, 10_000]
 CROWD = [10, 100]
 KEYS = [4_096, 40_960, 100_000]
+# These calls ask for everything. The page says so, and the event loop takes steps instead.
+AT_ONCE = ["remove_zone", "remove_missing"]
 # Each row has its title and its history.
 ROWS: list[tuple[str, str]] = [
     ("members join, half are cut off, the cut heals (100; 1,000 members)", "members"),
+    ("members in four zones, with three voters: questions, lost zones, a lost name (1,000; 10,000 members)", "zones"),
     ("writers of counters come and go, with folds; a newcomer copies all", "folds"),
     ("an owner of many attributes writes under loss, changes a tag and restarts; the state is reset", "attributes"),
     ("an owner of attributes changes a tag 256 times (2,560; 6,250), and restarts", "generations"),
@@ -30,13 +34,13 @@ def phases(setup: Setup, history: str, sizes: list[int]) -> list[dict[str, str]]
 
 def longest(setup: Setup) -> str:
     """Measures the longest call of each history."""
-    sizes = {"members": MEMBERS, "crowd": CROWD, "elements": CROWD, "keys": KEYS}
+    sizes = {"members": MEMBERS, "zones": ZONES, "crowd": CROWD, "elements": CROWD, "keys": KEYS}
     if setup.smoke:
-        sizes = {"members": [8, 16], "crowd": [8, 16], "elements": [8, 16], "keys": [512, 768, 1_024]}
+        sizes = {history: [8, 16] for history in sizes} | {"zones": [100, 200], "keys": [512, 768, 1_024]}
     measured = [phase for history, its_sizes in sizes.items() for phase in phases(setup, history, its_sizes)]
     rows = []
     for title, history in ROWS:
-        wanted = [m for m in measured if m["history"] == history]
+        wanted = [m for m in measured if m["history"] == history and m["method"] not in AT_ONCE]
         of_size = [[m for m in wanted if int(m["size"]) == size] for size in sizes.get(history, sizes["keys"])]
         cells = [duration(1_000 * max(float(m["longest_us"]) for m in all_phases)) for all_phases in of_size]
         rows.append([title, *cells, *[""] * (len(KEYS) - len(cells))])

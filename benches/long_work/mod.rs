@@ -5,12 +5,15 @@
 #![allow(dead_code, unused_imports, reason = "every program that includes this uses another part of it")]
 
 mod concurrent;
+mod large_cluster;
 mod network;
+mod puppets;
 
 use std::time::Duration;
 
 use bruit::{Class, Config, Limits, Node, SharedOp, SharedValue, Span, Write};
 pub use concurrent::{crowd, elements};
+pub use large_cluster::zones;
 pub use network::{Call, Meter, Network};
 
 /// Plays a history of a size, and returns its network.

@@ -3,10 +3,13 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
+use bruit::wire::Writer;
 use bruit::{
     BootId, Class, Config, Identity, Instant, Limits, MergeRule, Node, Params, Refusal, Rng, SharedOp, SharedWrite,
     Span, Write,
 };
+
+use super::puppets::{LABEL, Puppet, addr_of, number_of};
 
 /// The number of nodes whose calls are measured.
 const MEASURED: usize = 4;
@@ -15,6 +18,9 @@ const TICKS_PER_MS: usize = 10;
 /// The length of the buffer for the parts of a snapshot.
 const PART_LEN: usize = 4_096;
 const WALL_MS: u64 = 1_800_000_000_000;
+
+/// The zone and the tags of all nodes.
+type Place = (&'static str, &'static [(&'static str, &'static str)]);
 
 /// Measures calls.
 pub trait Meter {
@@ -34,7 +40,10 @@ pub struct Call {
 pub struct Network<'a> {
     meter: &'a mut dyn Meter,
     params: Params,
+    place: Place,
     nodes: Vec<Option<Node>>,
+    /// Their numbers follow those of the nodes.
+    pub puppets: Vec<Puppet>,
     /// The parts of the latest snapshot of each measured node.
     snapshots: [Vec<u8>; MEASURED],
     now: Instant,
@@ -50,21 +59,18 @@ pub struct Network<'a> {
     pub refused: u64,
 }
 
-fn addr_of(number: usize) -> SocketAddr {
-    SocketAddr::from(([10, 0, (number >> 8) as u8, number as u8], 4100))
-}
-
-fn number_of(addr: SocketAddr) -> usize {
-    let SocketAddr::V4(addr) = addr else { unreachable!("all nodes have IPv4 addresses") };
-    addr.ip().to_bits() as usize & 0xffff
-}
-
 impl<'a> Network<'a> {
     /// Starts a cluster. Its nodes watch all keys and write snapshots.
     pub fn new(meter: &'a mut dyn Meter, count: usize, config: &Config, limits: &Limits) -> Self {
+        Self::with_params(meter, count, Params::new(config, limits).expect("valid limits"), ("", &[]))
+    }
+
+    pub fn with_params(meter: &'a mut dyn Meter, count: usize, params: Params, place: Place) -> Self {
         let mut network = Self {
             meter,
-            params: Params::new(config, limits).expect("valid limits"),
+            params,
+            place,
+            puppets: Vec::new(),
             nodes: (0..count).map(|_| None).collect(),
             snapshots: Default::default(),
             now: Instant::ZERO,
@@ -90,18 +96,42 @@ impl<'a> Network<'a> {
 
     /// Starts a node without keys, in place of the one with this number.
     pub fn start(&mut self, number: usize) {
-        self.start_with(number, |_, _| {});
+        self.start_with(number, number, |_, _| {});
+    }
+
+    /// Pauses a node until the others hold it as dead, and lets the node `namesake` take its name meanwhile.
+    pub fn replace_by_namesake(&mut self, number: usize, namesake: usize) {
+        let paused = self.nodes[number].take();
+        self.start_with(namesake, number, |_, _| {});
+        self.run(90_000);
+        self.nodes[number] = paused;
+        self.run(60_000);
+    }
+
+    /// Creates the puppets with these numbers. No node knows them yet.
+    pub fn add_puppets(&mut self, numbers: std::ops::Range<usize>) {
+        self.nodes.resize_with(numbers.start, || None);
+        self.puppets = numbers.map(Puppet::new).collect();
+    }
+
+    /// Sends a datagram from a puppet to a node.
+    pub fn send_as_puppet(&mut self, from: usize, to: usize, fill: impl FnOnce(&mut Writer<'_>)) {
+        let node = self.nodes[to].as_ref().expect("it runs");
+        self.datagrams.push_back((from, to, self.puppets[from - self.nodes.len()].datagram(node, fill)));
     }
 
     /// Starts a node again from its last snapshot, with a wall clock that is ahead.
     pub fn restore(&mut self, number: usize, ahead_ms: u64) {
         let (wall_ms, snapshot) = (self.wall_ms() + ahead_ms, std::mem::take(&mut self.snapshots[number]));
-        self.start_with(number, |node, now| node.restore(now, wall_ms, &snapshot).expect("the snapshot has ended"));
+        self.start_with(number, number, |node, now| {
+            node.restore(now, wall_ms, &snapshot).expect("the snapshot has ended")
+        });
     }
 
-    fn start_with(&mut self, number: usize, prepare: impl FnOnce(&mut Node, Instant)) {
-        let (name, boot) = (format!("n{number}").parse().expect("a name"), BootId::from_u64(self.rng.next_u64()));
-        let identity = Identity { name, cluster: "long", addr: addr_of(number), boot, zone: "", tags: &[] };
+    fn start_with(&mut self, number: usize, name: usize, prepare: impl FnOnce(&mut Node, Instant)) {
+        let (name, boot) = (format!("n{name}").parse().expect("a name"), BootId::from_u64(self.rng.next_u64()));
+        let (zone, tags) = self.place;
+        let identity = Identity { name, cluster: LABEL, addr: addr_of(number), boot, zone, tags };
         let mut node = Node::new(self.params.clone(), &identity, self.rng.next_u64(), self.now).expect("valid");
         prepare(&mut node, self.now);
         node.watch_prefix(self.now, b"").expect("the first watch");
@@ -144,7 +174,10 @@ impl<'a> Network<'a> {
         for _ in 0..millis {
             self.now += Span::millis(1);
             for (from, to, bytes) in std::mem::take(&mut self.datagrams) {
-                if self.nodes[to].is_some() {
+                if let Some(nth) = to.checked_sub(self.nodes.len()) {
+                    let ack = self.nodes[from].as_ref().and_then(|node| self.puppets[nth].answer(node, &bytes));
+                    self.datagrams.extend(ack.map(|ack| (to, from, ack)));
+                } else if self.nodes[to].is_some() {
                     self.command(to, "receive", |node, now| node.receive(now, addr_of(from), &bytes));
                 }
             }

@@ -130,6 +130,12 @@ impl<S: Slot> SlotSet<S> {
         self.first_from(from).or_else(|| self.first_from(S::from_number(0)))
     }
 
+    /// Returns the slots in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = S> + '_ {
+        let from = |number: u32| self.first_from(S::from_number(number));
+        core::iter::successors(from(0), move |slot| from(slot.to_number() + 1))
+    }
+
     /// Returns the first slot in the set at or above `from`. Goes up the levels until it finds a bit that is set, then
     /// down to the lowest slot for which this bit stands.
     pub fn first_from(&self, from: S) -> Option<S> {

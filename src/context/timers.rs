@@ -131,6 +131,8 @@ pub(crate) enum Timer {
     AgeCheck,
     /// Deliver more of the rumors that were held back behind a gap.
     HeldRumors,
+    /// Free more slots of the member table, in order to join again.
+    Emptying,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -160,7 +162,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover AgeCheck HeldRumors
+    RumorHandover AgeCheck HeldRumors Emptying
 }
 
 impl Context {

@@ -26,7 +26,7 @@ impl Candidates<'_> {
     /// Returns the list of voters that this node would choose, or `None` if it would change nothing.
     pub fn wanted(self, may_shrink: bool) -> Option<Seats> {
         let Self { members, electorate, seating, .. } = self;
-        let declared = electorate.declared.count;
+        let declared = electorate.declared().count;
         let id = |slot: MemberSlot| members.table.get(slot).id;
         let fitness = |id| self.fitness(id);
         let up = electorate.up().iter().copied().map(id);

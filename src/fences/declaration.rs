@@ -26,21 +26,21 @@ impl Fences {
     /// Returns the key of the voters' tag if changing the tags from `former` to `new` would change whether this node is
     /// a voter, and that is unsafe now.
     pub(crate) fn forbidding_tag(&self, phase: Phase, former: &[u8], new: &[u8]) -> Option<&str> {
-        let declared = &self.electorate.declared;
+        let declared = self.electorate.declared();
         let (key, _) = declared.tag.as_ref()?;
         (declared.includes(former) != declared.includes(new) && !self.may_change_voters(phase)).then_some(key)
     }
 
     /// Changes the declared number or tag of the voters.
-    pub(crate) fn declare(&mut self, cx: &mut Context, voters: &Voters) -> Result<(), VotersError> {
+    pub(crate) fn declare(&mut self, cx: &mut Context, members: &Members, voters: &Voters) -> Result<(), VotersError> {
         let (declared, max) = (Declared::from(voters), cx.params.limits.members);
         if voters.count() > max {
             return Err(VotersError::TooMany { got: voters.count(), max });
         }
-        if declared.tag != self.electorate.declared.tag && !self.may_change_voters(cx.phase()) {
+        if declared.tag != self.electorate.declared().tag && !self.may_change_voters(cx.phase()) {
             return Err(VotersError::NoSeats);
         }
-        self.electorate.declared = declared;
+        self.electorate.declare(members, &declared);
         if cx.phase() == Phase::Joined {
             self.hurry(cx);
         }

@@ -5,10 +5,10 @@ use arrayvec::ArrayString;
 use super::poll::Poll;
 use super::seats::majority::{Needed, quorum_until};
 use super::seats::seating::{SEATS_MAX, Seating, Seats, majority_of};
-use crate::bounded::MemberSlot;
+use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::{SeenVoters, Voters};
-use crate::members::table::Member;
-use crate::members::{Members, Tags};
+use crate::members::table::{Member, raw_tags};
+use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId};
 use crate::wire::State;
 
@@ -41,7 +41,8 @@ impl From<&Voters> for Declared {
 impl Declared {
     /// Whether a member with these encoded tags is a voter.
     pub fn includes(&self, tags: &[u8]) -> bool {
-        let is_among = |(key, value): &(TagText, TagText)| Tags::new(tags).any(|tag| tag == (&**key, &**value));
+        let is_among =
+            |(key, value): &(TagText, TagText)| raw_tags(tags).any(|tag| tag == (key.as_bytes(), value.as_bytes()));
         self.tag.as_ref().is_none_or(is_among)
     }
 }
@@ -57,7 +58,10 @@ struct Remembered {
 /// The members that vote, as this node knows them.
 #[derive(Debug)]
 pub(super) struct Electorate {
-    pub declared: Declared,
+    declared: Declared,
+    /// The slots of the members that may have the tag of the voters, so that a count need not pass over all members. Each
+    /// count removes those that have none, except this node's, whose tags can change at any time.
+    tagged: SlotSet<MemberSlot>,
     /// The slots of the members that are up and whose votes count: the voters, and former voters that are still in the
     /// agreed list.
     up: Vec<MemberSlot>,
@@ -78,8 +82,11 @@ pub(super) struct Electorate {
 
 impl Electorate {
     pub fn new(voters: &Voters, members: usize) -> Self {
+        let mut tagged = SlotSet::new(members);
+        tagged.insert(LOCAL_SLOT);
         Self {
             declared: voters.into(),
+            tagged,
             up: Vec::with_capacity(members),
             remembered: Vec::with_capacity(members + SEATS_MAX),
             left_proposal: Seats::new(),
@@ -91,17 +98,37 @@ impl Electorate {
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
-        members * size_of::<u32>() + (members + SEATS_MAX) * size_of::<Remembered>()
+        members * size_of::<u32>() + (members + SEATS_MAX) * size_of::<Remembered>() + SlotSet::memory_bytes(members)
     }
 
-    /// Whether the member has the tag of the voters.
+    pub const fn declared(&self) -> &Declared {
+        &self.declared
+    }
+
+    /// Replaces the number and the tag of the voters.
+    pub fn declare(&mut self, members: &Members, declared: &Declared) {
+        if declared.tag != self.declared.tag {
+            self.tagged.insert_below(members.table.end() as usize);
+        }
+        self.declared = *declared;
+    }
+
+    /// Notes that a member is new, or may have other tags.
+    pub fn note_profile(&mut self, members: &Members, slot: MemberSlot) {
+        if self.is_voter(members, slot) {
+            self.tagged.insert(slot);
+        }
+    }
+
+    /// Whether the slot holds a member with the tag of the voters.
     pub fn is_voter(&self, members: &Members, slot: MemberSlot) -> bool {
-        self.declared.includes(members.table.texts(slot).2)
+        let has_tag = || self.declared.tag.is_none() || self.declared.includes(members.table.text_parts(slot).2);
+        members.table.at(slot).is_some() && has_tag()
     }
 
     /// Returns the slots of all members with the tag of the voters, in whatever state.
     pub fn voters<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = MemberSlot> + 'a {
-        members.table.slots().filter(|slot| self.is_voter(members, *slot))
+        self.tagged.iter().filter(|slot| self.is_voter(members, *slot))
     }
 
     /// Whether the member counts while no seats are in force.
@@ -207,20 +234,28 @@ impl Electorate {
             Some(State::Dead) | None => self.left_proposal.contains(id) || self.is_gone(*id),
         };
         self.left_proposal = seating.proposal.iter().copied().filter(has_left).collect();
-        let (mut known, mut up) = (0, 0);
-        for slot in self.voters(members) {
-            known += usize::from(table.get(slot).state != State::Left);
-            up += usize::from(is_up(slot));
+        let mut known = 0;
+        self.up.clear();
+        let mut next = MemberSlot::FIRST;
+        while let Some(slot) = self.tagged.first_from(next) {
+            next = slot.next();
+            if self.is_voter(members, slot) {
+                known += usize::from(table.get(slot).state != State::Left);
+                self.up.extend(is_up(slot).then_some(slot));
+            } else if slot != LOCAL_SLOT {
+                self.tagged.remove(slot);
+            }
         }
+        let up = self.up.len();
 
         // A member without the tag of the voters counts only during a transition, in which enough tagged voters are up
         // to take over.
         let (declared, seats) = (self.declared.count, seating.seats.len());
         self.counts_retiring = up >= majority_of(declared.min(seats));
-        self.up.clear();
-        for slot in table.slots() {
-            if is_up(slot) && self.counts(members, seating, slot) {
-                self.up.push(slot);
+        for slot in seating.seats.iter().chain(&seating.proposal).filter_map(|id| table.find(*id)) {
+            if let (Err(at), true) = (self.up.binary_search(&slot), is_up(slot) && self.counts(members, seating, slot))
+            {
+                self.up.insert(at, slot);
             }
         }
 
@@ -247,7 +282,7 @@ impl Electorate {
         self.seen = SeenVoters { declared: declared as u32, up: up as u32, known: known as u32 };
     }
 
-    /// Returns the slots of the members that are asked for votes.
+    /// Returns the slots of the members that are asked for votes, in ascending order.
     pub fn up(&self) -> &[MemberSlot] {
         &self.up
     }

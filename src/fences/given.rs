@@ -88,9 +88,10 @@ impl GivenVotes {
         self.votes.iter().filter(|given| given.vote == Vote::Release && now < given.until).count()
     }
 
-    /// Whether a vote of this node for the member's fence may still be valid.
-    pub fn backs_fence(&self, now: Instant, member: NodeId) -> bool {
-        self.position(member).is_some_and(|at| self.votes[at].vote == Vote::Fence && now < self.votes[at].until)
+    /// Returns until when a vote of this node for the member's fence may be valid, if that is after `now`.
+    pub fn backed_until(&self, now: Instant, member: NodeId) -> Option<Instant> {
+        let given = self.votes[self.position(member)?];
+        (given.vote == Vote::Fence && now < given.until).then_some(given.until)
     }
 
     /// Whether this instance of the member has got a vote for its fence before.

@@ -22,6 +22,7 @@ mod declaration;
 mod electorate;
 mod given;
 mod inquiry;
+mod lost_holders;
 pub(crate) mod messages;
 mod poll;
 mod releases;
@@ -40,6 +41,7 @@ use crate::types::{Instant, NodeId, Phase, Span};
 use electorate::{Electorate, SEATS_VERSION};
 use given::{GivenVotes, Margin};
 use inquiry::Inquiry;
+use lost_holders::LostHolders;
 use poll::Poll;
 use seats::agreement::Agreement;
 use seats::pacing::Pacing;
@@ -80,6 +82,7 @@ pub(crate) struct Fences {
     releases_from: Instant,
     electorate: Electorate,
     given_votes: GivenVotes,
+    lost_holders: LostHolders,
     /// The votes for the fence of this node.
     own_poll: Poll,
     /// The time until which the fence of this node is valid.
@@ -121,6 +124,7 @@ impl Fences {
             releases_from: Instant::ZERO,
             electorate: Electorate::new(voters, params.limits.members as usize),
             given_votes: GivenVotes::new(Self::room_for_given_votes(params), now, ttl.unwrap_or_default(), margin),
+            lost_holders: LostHolders::new(members),
             own_poll: Poll::new(members),
             valid_until: Instant::ZERO,
             was_valid: false,
@@ -148,6 +152,7 @@ impl Fences {
         size_of::<Self>()
             + Electorate::memory_bytes(params.limits.members as usize)
             + GivenVotes::memory_bytes(Self::room_for_given_votes(params))
+            + LostHolders::memory_bytes(members)
             + 3 * Poll::memory_bytes(members)
             + SetQueue::memory_bytes(members)
     }
@@ -168,13 +173,30 @@ impl Fences {
         let now = cx.now();
         self.is_outdated = true;
         cx.arm_earlier(Timer::Fence, now + COUNT_DELAY * members.table.len());
+        if let MembershipChange::Up { slot, .. } = change {
+            self.electorate.note_profile(members, slot);
+        }
         if let MembershipChange::Down(id) = change {
+            // The first news of a generation can be its end.
+            if let Some(slot) = members.table.find(id) {
+                self.electorate.note_profile(members, slot);
+                if let Some(until) = self.given_votes.backed_until(now, id) {
+                    self.lost_holders.add(now, slot, until);
+                }
+            }
             self.former_count = None;
             if self.ttl.is_some() {
                 self.await_release(members, id);
                 cx.arm_earlier(Timer::Release, now);
             }
         }
+    }
+
+    /// Checks that the electorate finds all voters.
+    #[cfg(feature = "sim")]
+    pub(crate) fn check_invariants(&self, members: &Members) {
+        let voters = members.table.slots().filter(|slot| self.electorate.is_voter(members, *slot));
+        assert!(voters.eq(self.electorate.voters(members)), "a voter was not reported");
     }
 
     /// Recounts the voters, reports a change of this node's fence, requests the next votes, and drives the agreement on

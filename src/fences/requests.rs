@@ -84,7 +84,7 @@ impl Fences {
     ) {
         let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
         self.refresh(cx, members);
-        if !self.electorate.up().contains(&slot) || vote.sent() > cx.now() {
+        if self.electorate.up().binary_search(&slot).is_err() || vote.sent() > cx.now() {
             return;
         }
         if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {

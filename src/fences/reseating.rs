@@ -35,7 +35,7 @@ impl Fences {
         // With fences, each vote shows whether the list of voters has changed.
         let is_minority = self.electorate.seen().standing() == Standing::Minority;
         let is_new_here = self.pacing.has_questions_left() && self.seating().is_void;
-        let may_have_seats = !self.seating().is_void || self.electorate.declared.count <= SEATS_MAX;
+        let may_have_seats = !self.seating().is_void || self.electorate.declared().count <= SEATS_MAX;
         let asks = may_have_seats && (is_new_here || self.ttl.is_none() && (is_unsettled || is_minority));
         let leads = self.agreement.is_leading();
         if leads {

@@ -83,7 +83,7 @@ impl Fences {
 
     /// Counts a member that was up in a snapshot without voters, if all members vote.
     pub(crate) fn restore_member(&mut self, id: NodeId) {
-        if self.electorate.declared.tag.is_none() {
+        if self.electorate.declared().tag.is_none() {
             self.electorate.remember(id, false);
         }
     }

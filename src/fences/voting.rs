@@ -9,7 +9,6 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::types::{Instant, NodeId, Phase};
-use crate::wire::State;
 
 impl Fences {
     /// Gives the sender the vote that it requests, unless the member table or an earlier vote of this node contradicts
@@ -79,10 +78,11 @@ impl Fences {
     /// A newcomer never hears of such a member, so its first fence waits until that vote has expired.
     fn has_missed_a_holder(&self, now: Instant, members: &Members, newcomer: MemberSlot) -> bool {
         let joined_at = members.table.get(newcomer).settles_or_down_at;
-        members.roster.down().iter().map(|slot| members.table.get(*slot)).any(|member| {
-            member.state == State::Dead
+        self.lost_holders.any(now, |slot| {
+            let member = members.table.get(slot);
+            members.roster.dead().contains(slot)
                 && member.settles_or_down_at < joined_at
-                && self.given_votes.backs_fence(now, member.id)
+                && self.given_votes.backed_until(now, member.id).is_some()
         })
     }
 }

@@ -210,6 +210,8 @@ impl Members {
             assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
+            assert_eq!(self.zones.ring().group(slot), self.zones.group_for(&self.table, slot), "{slot:?}");
+            assert_eq!(self.roster.dead().contains(slot), member.state == State::Dead, "{slot:?}");
             let probed = member.probe.map(|index| self.probes.get(index.into()).map(|probe| probe.target));
             assert!(probed.is_none_or(|target| target == Some(slot)), "{slot:?} has the probe of {probed:?}");
             let suspected = member.suspicion.map(|record| self.suspicions.get(Some(record)).slot());

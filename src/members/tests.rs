@@ -90,6 +90,7 @@ impl Fixture {
         let member = self.table.get_mut(MemberSlot::new(n));
         (member.state, member.settles_or_down_at) = (State::Dead, self.cx.now());
         self.roster.set_down(MemberSlot::new(n), |slot| self.table.get(slot).settles_or_down_at);
+        self.roster.describe(MemberSlot::new(n), self.table.get(MemberSlot::new(n)));
     }
 
     /// Returns the node with the number `n` as the sender of a datagram.

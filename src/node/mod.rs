@@ -16,6 +16,8 @@ mod timers;
 mod transmit;
 
 pub use crate::life::handover::Handover;
+#[cfg(feature = "net")]
+pub(crate) use api::removals::Removal;
 pub use snapshots::SnapshotStatus;
 pub use snapshots::write::SnapshotPart;
 
@@ -23,6 +25,7 @@ use core::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::averaging::rounds::Averaging;
+use crate::bounded::MemberSlot;
 use crate::config::{Identity, Params};
 use crate::context::{Context, Me, NodeAccess};
 use crate::events::{Event, Notice};
@@ -140,6 +143,12 @@ pub struct Node {
     recent_receivers: RecentReceivers,
     /// Whether the last datagram written must be sent without IP fragmentation.
     stays_whole: bool,
+    /// The next slot to free while this node empties its member table to join again.
+    emptying: Option<MemberSlot>,
+    /// The last time at which a tick has left timers to the next one. They are not late by the fault of the driver.
+    yielded_at: Instant,
+    /// Whether a removal of many members waits for further steps.
+    is_removing: bool,
     seal_drops: SealDrops,
     cx: Context,
     access: NodeAccess,
@@ -192,6 +201,9 @@ impl Node {
         let mut node = Self {
             recent_receivers: RecentReceivers::new(),
             stays_whole: false,
+            emptying: None,
+            is_removing: false,
+            yielded_at: Instant::ZERO,
             seal_drops: SealDrops::default(),
             members: Members::new(&cx, phase_access, first_sequence, secret),
             rumors: Rumors::new(params, now),
@@ -243,6 +255,7 @@ impl Node {
                 self.on_received(from, bytes);
                 Ok(())
             }
+            Input::Unreachable { .. } if self.emptying.is_some() => Ok(()),
             Input::Unreachable { to } => {
                 self.on_unreachable(to);
                 Ok(())

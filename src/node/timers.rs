@@ -1,31 +1,46 @@
 //! Runs the timers that are due: the table from each timer to its handler.
 
 use super::Node;
-use crate::bounded::MemberSlot;
 use crate::context::Timer;
 use crate::fences::Fences;
 use crate::types::{Instant, Span};
+
+/// The part of the budget of a step that the timer of a suspicion takes. Hundreds of them can be due at once.
+const SUSPICION_COST: u32 = 32;
 
 impl Node {
     /// Runs the timers that are due, and then a step of the [jobs](crate::state::jobs).
     pub(super) fn on_tick(&mut self) {
         let now = self.cx.now();
         let Some(due) = self.cx.next_due().filter(|due| *due <= now) else { return };
-        let lag = now.since(due);
+        if let Some(next) = self.emptying {
+            self.yielded_at = now;
+            return self.empty_table_from(next);
+        }
+        let lag = now.since(due.max(self.yielded_at));
         self.cx.histograms.lateness.record(lag);
         if self.cx.params.lag_grace && lag > self.cx.params.lag_tolerance && !self.cx.division.only_rumors {
             self.on_late_timers();
         }
         self.states.jobs.refill();
         let (mut has_work, mut has_held_rumors) = (false, false);
+        let mut budget = self.states.jobs.step();
         // The bound guarantees termination. Few timers are due again at once.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
             has_work |= timer == Timer::StateWork;
             has_held_rumors |= timer == Timer::HeldRumors;
             self.on_timer(due, timer);
+            budget.spend(if matches!(timer, Timer::Suspicion(_)) { SUSPICION_COST } else { 0 });
+            if self.emptying.is_some() || !budget.take(0) {
+                self.yielded_at = now;
+                break;
+            }
         }
-        debug_assert!(self.poll_timeout().is_none_or(|next| next > now), "no timer is due at once for ever");
+        debug_assert!(
+            self.yielded_at == now || self.poll_timeout().is_none_or(|next| next > now),
+            "no timer is due at once for ever"
+        );
         if has_held_rumors {
             self.rumors.continue_releases(&mut self.cx);
         }
@@ -39,7 +54,8 @@ impl Node {
     /// it would notice every short delay, and the node would slow its probes far more than without it.
     fn on_late_timers(&mut self) {
         let now = self.cx.now();
-        let lag = self.cx.next_due_except(Timer::FastWatch).map_or(Span::ZERO, |due| now.since(due));
+        let lag =
+            self.cx.next_due_except(Timer::FastWatch).map_or(Span::ZERO, |due| now.since(due.max(self.yielded_at)));
         if lag > self.cx.params.lag_tolerance {
             self.members.on_lag(&mut self.cx, lag);
             self.report_changes();
@@ -73,7 +89,7 @@ impl Node {
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             // The jobs take one step in each tick, after all other timers.
-            Timer::StateWork | Timer::HeldRumors => {}
+            Timer::StateWork | Timer::HeldRumors | Timer::Emptying => {}
             Timer::AgeCheck => {
                 let is_stranded = self.minority().is_some();
                 self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);
@@ -119,6 +135,9 @@ impl Node {
     pub fn check_invariants(&self) {
         let (cx, members) = (&self.cx, &self.members);
         members.check_invariants();
+        if let Some(fences) = &self.fences {
+            fences.check_invariants(members);
+        }
         self.questions.check_invariants();
         self.states.store.check_aside(|slot| self.states.estimates.has_lapsed(slot));
         cx.check_timers();
@@ -153,6 +172,10 @@ impl Node {
         if !self.cx.is_member() {
             return;
         }
+        if self.is_removing {
+            // A zone that is half removed may become small, and its last members would seem to be back.
+            return self.cx.arm(Timer::Zones, self.cx.now() + EVENTS_APART);
+        }
         self.report_reach_of_members();
         self.members.contact_due_zones(&mut self.cx);
         self.members.give_up_lost_zones(&mut self.cx);
@@ -163,18 +186,19 @@ impl Node {
         if members.zones.unreachable_len() == 0 && !members.zones.is_any_unreachable() {
             return;
         }
-        let mut room = (cx.params.limits.events / EVENTS_PART).min(EVENTS_AT_ONCE_MAX);
-        for slot in members.table.used_slots(MemberSlot::FIRST) {
-            if members.zones.is_unreachable(slot) == members.zones.is_in_unreachable_zone(slot) {
-                continue;
-            }
+        let batch = (cx.params.limits.events / EVENTS_PART).min(EVENTS_AT_ONCE_MAX);
+        let mut room = batch.min(EVENTS_IN_CALL);
+        let pause = EVENTS_APART * room / batch.max(1);
+        let mut next = 0;
+        while let Some(slot) = members.zones.first_with_outdated_mark(next..members.table.end()) {
+            next = slot.number() + 1;
             let awaited = members.zones.get(slot).and_then(|zone| zone.awaited_newcomer(cx.now()));
             if let (Some((_, until)), false) = (awaited, members.zones.is_unreachable(slot)) {
                 cx.arm_earlier(Timer::Zones, until);
                 continue;
             }
             if room == 0 {
-                return cx.arm_earlier(Timer::Zones, cx.now() + EVENTS_APART);
+                return cx.arm_earlier(Timer::Zones, cx.now() + pause);
             }
             room -= 1;
             let change = members.report_reach(cx, slot);
@@ -191,6 +215,8 @@ impl Node {
 const EVENTS_PART: u32 = 4;
 /// The longest such batch. The queue of the driver behind a long event queue may be shorter.
 const EVENTS_AT_ONCE_MAX: u32 = 256;
+/// A longer batch is spread over several calls.
+const EVENTS_IN_CALL: u32 = 64;
 
 /// The delay between two batches of events about a zone's members, so that the program can drain the queue.
 const EVENTS_APART: Span = Span::millis(10);

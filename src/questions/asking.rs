@@ -28,7 +28,13 @@ fn measured_wait(params: &Params, members: &Members, slot: MemberSlot) -> Option
 impl Lane {
     /// Begins a question.
     pub(super) fn ask(&mut self, env: &Env<'_>, question: &Question<'_>) -> Result<QuestionId, QuestionError> {
-        let selection = Selection::new(env.members, question)?;
+        // In a large cluster, a node has pinged few members. It expects the others of its zone to be like these.
+        let mut near_wait = None;
+        let selection = Selection::new(env.members, question, |slot| {
+            if env.members.table.contact(slot).rtt.smoothed().is_some() && !env.members.zones.is_far(slot) {
+                near_wait = near_wait.max(measured_wait(&env.cx.params, env.members, slot));
+            }
+        })?;
         let nth = self.questions.iter().position(Option::is_none).unwrap_or(self.questions.len());
         // A question keeps the number of records with which it begins, so it must not begin with very few.
         if self.spare < selection.count().min(self.awaited_max() / 4) || nth == self.limits.asked as usize {
@@ -36,8 +42,6 @@ impl Lane {
         }
         let payload = self.sent_questions.store(question.payload).ok_or(QuestionError::NoRoom)?;
         let (number, deadline) = (self.new_number(nth as u32), env.cx.now() + question.timeout);
-        // In a large cluster, a node has pinged few members. It expects the others of its zone to be like these.
-        let near = selection.rest(env.members).filter(|slot| !env.members.zones.is_far(*slot));
         self.questions.resize(self.questions.len().max(nth + 1), None);
         self.questions[nth] = Some(OwnQuestion {
             number,
@@ -48,7 +52,7 @@ impl Lane {
             undelivered: 1,
             open: 0,
             unlisted: Some(selection),
-            near_wait: near.filter_map(|slot| measured_wait(&env.cx.params, env.members, slot)).max(),
+            near_wait,
             is_over: false,
         });
         self.timers.set(self.deadline_key(nth as u32), deadline);

@@ -75,8 +75,8 @@ pub use sections::state::wants::{RawStateWant, StateWant};
 pub use sections::writer::Writer;
 pub use sections::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
 pub(crate) use versions::{
-    FAST_PINGS_VERSION, LONG_DATAGRAMS_VERSION, NEWEST_PROTOCOL, QUESTIONS_VERSION, RING_VERSION, SHOWS_STATE_VERSION,
-    ZONE_RINGS_VERSION, ZONES_VERSION, protocols,
+    FAST_PINGS_VERSION, FOLDS_SINCE, LONG_DATAGRAMS_VERSION, NEWEST_PROTOCOL, QUESTIONS_VERSION, RING_VERSION,
+    SHOWS_STATE_VERSION, ZONE_RINGS_VERSION, ZONES_VERSION, protocols,
 };
 
 /// The smallest permitted value of `max_datagram`, the setting that limits the length of datagrams. A datagram of this

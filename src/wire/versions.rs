@@ -41,3 +41,6 @@ pub(crate) const QUESTIONS_VERSION: u8 = 4;
 
 /// The first version whose members add nothing to the ack of a fast ping.
 pub(crate) const FAST_PINGS_VERSION: u8 = 4;
+
+/// The protocol version from which on members write shared keys to logs of their own, and fold them.
+pub(crate) const FOLDS_SINCE: u8 = 4;

@@ -300,3 +300,50 @@ fn a_refused_element_costs_the_same_in_a_large_set() {
     });
     assert!(large <= 2 * small, "{large} entries, and {small} in a small store");
 }
+
+#[cfg(debug_assertions)]
+#[test]
+fn few_calls_pass_over_the_members() {
+    struct Reads;
+    impl Meter for Reads {
+        fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
+            let before = node.members_read();
+            call(node);
+            node.members_read() - before
+        }
+    }
+    /// What a full datagram or a step may read, in a cluster of any size.
+    const BOUND: u64 = 4_000;
+    const MEMBERS: u64 = 10_000;
+    for call in histories::zones(&mut Reads, MEMBERS as u32).calls {
+        // `docs/latency.md` lists these.
+        let passes = match (call.method, call.phase) {
+            ("remove_zone" | "remove_missing", _) => 20 * MEMBERS,
+            ("ask", _) => 3 * MEMBERS,
+            ("poll_transmit", "a newcomer copies the dead") => MEMBERS / 2,
+            _ => 0,
+        };
+        assert!(call.cost <= BOUND + passes, "{call:?}");
+    }
+}
+
+#[test]
+fn a_late_tick_handles_few_suspicions() {
+    let mut meter = Entries;
+    let mut network = Network::new(&mut meter, 1, &Config::default(), &Limits::default());
+    network.add_puppets(1..52);
+    for mut puppet in network.puppets.clone().into_iter().skip(1) {
+        puppet.state = bruit::wire::State::Suspect;
+        network.send_as_puppet(1, 0, |writer| assert!(puppet.write_profile(writer)));
+    }
+    network.run(1);
+    network.command(0, "tick", |node, now| {
+        let (late, lags) = (now + Span::secs(60), node.counters().lag_extensions);
+        let ticks = (1..10).find(|_| {
+            node.tick(late);
+            node.poll_timeout() > Some(late)
+        });
+        assert!(matches!(ticks, Some(2..=4)), "{ticks:?}");
+        assert_eq!(node.counters().lag_extensions, lags + 1, "the pause counts once");
+    });
+}

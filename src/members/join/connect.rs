@@ -178,11 +178,9 @@ impl Members {
         }
     }
 
-    /// Resets this node's incarnation and stops the timers of a member, after all others were removed.
+    /// Resets this node's incarnation and stops the timers of a member.
     pub(crate) fn reset_own_entry(&mut self, cx: &mut Context) {
         let now = cx.now();
-        debug_assert_eq!(self.table.len(), 1, "only this node is left");
-        debug_assert_eq!(self.roster.up_count(), 1);
         self.gossip.forget(LOCAL_SLOT);
         self.remove_from_fingerprint(now, LOCAL_SLOT);
         // Others may forget this generation and still hold its log, whose versions must not be used again.

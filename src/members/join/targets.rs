@@ -85,8 +85,28 @@ pub struct JoinTarget {
     pub unopened_at: Option<Instant>,
     /// Whether the operator was told that a datagram with the label of another cluster has come from the address.
     pub other_cluster: bool,
-    /// A cache of the slot of the member with this address.
-    member: Option<MemberSlot>,
+    member: Occupant,
+}
+
+/// What is known of the member at the address of a join target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Occupant {
+    Unknown,
+    Nobody,
+    Was(MemberSlot),
+}
+
+impl JoinTarget {
+    /// Returns the member that is up at this address. Searches the table only at first, and when that member has gone.
+    fn member(&mut self, table: &Table, roster: &Roster) -> Option<MemberSlot> {
+        let found = match self.member {
+            Occupant::Nobody => None,
+            Occupant::Was(slot) if roster.is_up(slot) && table.addr(slot) == self.addr => Some(slot),
+            Occupant::Unknown | Occupant::Was(_) => table.others_at(self.addr).find(|slot| roster.is_up(*slot)),
+        };
+        self.member = found.map_or(Occupant::Nobody, Occupant::Was);
+        found
+    }
 }
 
 impl JoinTarget {
@@ -240,7 +260,7 @@ impl JoinTargets {
             wanted: false,
             unopened_at: None,
             other_cluster: false,
-            member: None,
+            member: Occupant::Unknown,
         });
         self.end = self.end.max(index + 1);
     }
@@ -341,11 +361,23 @@ impl JoinTargets {
         roster: &Roster,
     ) -> Option<SocketAddr> {
         let target = self.next_seed(now)?;
-        let addr = target.addr;
-        let has_addr = |slot: &MemberSlot| roster.is_up(*slot) && table.addr(*slot) == addr;
-        // Try the cached slot first. All members are searched only if the seed is new or has moved.
-        target.member = target.member.filter(has_addr).or_else(|| roster.up().iter().copied().find(has_addr));
-        target.member.is_none().then_some(addr)
+        target.member(table, roster).is_none().then_some(target.addr)
+    }
+
+    /// Returns the members that are up at the addresses of seeds.
+    pub(in crate::members) fn seed_members(
+        &mut self,
+        table: &Table,
+        roster: &Roster,
+    ) -> impl Iterator<Item = MemberSlot> {
+        self.iter_mut().filter(|target| target.kind == TargetKind::Seed).filter_map(|seed| seed.member(table, roster))
+    }
+
+    /// Notes that a member has come up at an address.
+    pub(in crate::members) fn note_member(&mut self, addr: SocketAddr, slot: MemberSlot) {
+        if let Some(target) = self.by_addr(addr) {
+            target.member = Occupant::Was(slot);
+        }
     }
 
     /// Returns the entry for an address.

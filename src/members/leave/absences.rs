@@ -159,9 +159,8 @@ impl Absences {
         table: &'a Table,
         roster: &'a Roster,
     ) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
-        let down = roster.down().iter().map(|slot| table.get(*slot));
         let dead =
-            down.filter(|member| member.state == State::Dead).map(|member| (member.id, member.settles_or_down_at));
+            roster.dead().iter().map(|slot| table.get(slot)).map(|member| (member.id, member.settles_or_down_at));
         let listed =
             self.list.iter().filter(|absence| !absence.is_successor()).map(|absence| (absence.id, absence.since));
         let is_removed =

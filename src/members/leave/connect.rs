@@ -135,8 +135,10 @@ impl Members {
         let up = self.topology().reachable_count();
         let Self { missing, table, roster, zones, .. } = self;
         let heard_after = |at: Instant| {
-            let is_heard = |slot: &&MemberSlot| table.get(**slot).heard_at > at && !zones.is_unreachable(**slot);
-            1 + roster.up().iter().filter(is_heard).count() as u32
+            let is_heard = |slot: &MemberSlot| {
+                roster.is_up(*slot) && table.get(*slot).heard_at > at && !zones.is_unreachable(*slot)
+            };
+            1 + table.used_slots(MemberSlot::FIRST).filter(is_heard).count() as u32
         };
         missing.call_roll((cx.now(), cx.params.down_retention), up, heard_after, |id| table.find(id).is_some());
     }

@@ -240,8 +240,9 @@ impl Members {
             let answers = member.protocol.1 >= FAST_PINGS_VERSION && member.introduction != Introduction::InVain;
             slot != LOCAL_SLOT && member.state.is_up() && answers
         };
-        let [successor, predecessor] =
-            DIRECTIONS.map(|direction| self.topology().nearest_in_ring(cx, direction, can_watch));
+        let groups = self.topology().watched_groups(cx);
+        let [successor, predecessor] = DIRECTIONS
+            .map(|direction| self.zones.ring().neighbour(&self.table, cx.me.id, direction, groups, can_watch));
         let before = self.fast_watch.neighbours;
         let neighbour = |slot: MemberSlot| {
             let boot = self.table.get(slot).boot;

@@ -11,7 +11,7 @@ use arrayvec::ArrayVec;
 
 use crate::bounded::MemberSlot;
 use crate::context::Context;
-use crate::members::table::{Direction, Table, neighbour};
+use crate::members::table::{Direction, Groups, Table};
 use crate::members::zones::topology::Topology;
 use crate::wire::{RING_VERSION, ZONE_RINGS_VERSION};
 
@@ -55,21 +55,22 @@ impl Topology<'_> {
         if cx.params.newest_protocol < ZONE_RINGS_VERSION {
             return;
         }
-        let next_in = |ring: &dyn Fn(MemberSlot) -> bool, slot: MemberSlot| {
-            neighbour(self.table, self.table.get(slot).id, direction, |slot| self.table.can_watch(slot) && ring(slot))
+        let next_in = |groups: Groups, slot: MemberSlot| {
+            let can_watch = |slot: MemberSlot| self.table.can_watch(slot);
+            self.zones.ring().neighbour(self.table, self.table.get(slot).id, direction, groups.alive(), can_watch)
         };
         let watches_nobody = |slot: MemberSlot| self.table.get(slot).protocol.1 < RING_VERSION;
-        let is_near = |slot: MemberSlot| !self.zones.is_far(slot);
+        let near = self.zones.near_groups();
         if !self.has_own_ring(cx) {
-            let pairs = self.behind_older(first, |slot| next_in(&is_near, slot));
+            let pairs = self.behind_older(first, |slot| next_in(near, slot));
             return watched.extend(pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next));
         }
-        let pairs = self.behind_older(first, |slot| next_in(&|slot| self.zones.is_own(slot), slot));
-        watched.extend(pairs.filter(|(older, next)| next_in(&is_near, *older) != Some(*next)).map(|(_, next)| next));
+        let pairs = self.behind_older(first, |slot| next_in(self.zones.own_groups(), slot));
+        watched.extend(pairs.filter(|(older, next)| next_in(near, *older) != Some(*next)).map(|(_, next)| next));
 
-        let is_there = |slot: MemberSlot| is_near(slot) || !self.zones.is_unreachable(slot);
-        let first = next_in(&is_there, crate::members::table::LOCAL_SLOT);
-        let pairs = self.behind_older(first, |slot| next_in(&is_there, slot));
+        let reachable = self.zones.reachable_groups();
+        let first = next_in(reachable, crate::members::table::LOCAL_SLOT);
+        let pairs = self.behind_older(first, |slot| next_in(reachable, slot));
         let unwatched = pairs.filter(|(older, _)| watches_nobody(*older)).map(|(_, next)| next);
         watched.extend(first.into_iter().chain(unwatched).filter(|slot| self.zones.is_near_outsider(*slot)));
     }

@@ -28,7 +28,7 @@
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::members::table::{Direction, Introduction, LOCAL_SLOT, Table, neighbour};
+use crate::members::table::{Direction, Groups, Introduction, LOCAL_SLOT, Table};
 use crate::members::zones::topology::Topology;
 use crate::types::{Instant, Span};
 use crate::wire::{RING_VERSION, State};
@@ -66,20 +66,14 @@ impl Table {
 impl Topology<'_> {
     /// Returns the neighbour that this node probes regularly.
     fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
-        self.nearest_in_ring(cx, direction, |slot| self.table.can_watch(slot))
+        self.zones.ring().neighbour(self.table, cx.me.id, direction, self.watched_groups(cx).alive(), |slot| {
+            self.table.can_watch(slot)
+        })
     }
 
-    /// Returns the nearest member for which `wanted` holds in this node's ring: that of its zone, or of all near members.
-    pub(super) fn nearest_in_ring(
-        &self,
-        cx: &Context,
-        direction: Direction,
-        wanted: impl Fn(MemberSlot) -> bool,
-    ) -> Option<MemberSlot> {
-        let has_own_ring = self.has_own_ring(cx);
-        let is_in_ring =
-            |slot: MemberSlot| if has_own_ring { self.zones.is_own(slot) } else { !self.zones.is_far(slot) };
-        neighbour(self.table, cx.me.id, direction, |slot| is_in_ring(slot) && wanted(slot))
+    /// Returns the members of this node's ring: those of its zone, or all near ones.
+    pub(super) fn watched_groups(&self, cx: &Context) -> Groups {
+        if self.has_own_ring(cx) { self.zones.own_groups() } else { self.zones.near_groups() }
     }
 }
 
@@ -139,8 +133,7 @@ impl Members {
         if recorded == 0 || !self.suspicions.is_any_waiting() && !self.zones.uses_bridges() {
             return recorded;
         }
-        let is_suspect = |slot: &&MemberSlot| self.table.get(**slot).state == State::Suspect;
-        self.roster.near().iter().filter(is_suspect).count() as u32
+        self.zones.ring().count(self.zones.near_groups().suspected())
     }
 
     /// Notes the time of a ping if the member in this slot is the predecessor.

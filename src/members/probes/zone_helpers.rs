@@ -10,12 +10,13 @@ use super::in_flight::Probe;
 use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
-use crate::members::table::{LOCAL_SLOT, Table, first_from};
+use crate::members::table::{Groups, LOCAL_SLOT, Table};
 use crate::members::zones::contacts::Helpers;
+use crate::members::zones::groups::NO_SITE;
 use crate::members::zones::reach::Route;
 use crate::members::zones::table::ZONES_MAX;
 use crate::members::zones::topology::Topology;
-use crate::types::{NodeId, Span};
+use crate::types::Span;
 use crate::wire::State;
 
 impl Table {
@@ -53,7 +54,9 @@ impl Topology<'_> {
             slot != LOCAL_SLOT && self.zones.position(slot) == site && self.table.can_help(slot, target)
         };
         if !helpers.iter().copied().any(is_there) {
-            push_new(helpers, first_from(self.table, NodeId::from_u64(cx.rng.next_u64()), is_there));
+            // A member that does not support zones may still have one.
+            let groups = site.into_iter().fold(Groups::at(NO_SITE), |others, at| others | self.zones.groups_at(at));
+            push_new(helpers, self.random_in(&mut cx.rng, groups.alive(), is_there));
         }
     }
 
@@ -74,7 +77,7 @@ impl Topology<'_> {
         }
         if !thirds.is_empty() {
             let at = thirds[cx.rng.below(thirds.len() as u32) as usize];
-            push_new(helpers, self.random_in(&mut cx.rng, at, |slot| self.table.can_help(slot, target)));
+            push_new(helpers, self.random_in(&mut cx.rng, self.zones.groups_at(at).alive(), |slot| slot != target));
         }
     }
 }

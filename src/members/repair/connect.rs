@@ -25,7 +25,14 @@ impl Members {
     /// Requests the profiles that a listing has shown to be missing here, and sends those that its sender lacks.
     pub(crate) fn answer_listing(&mut self, cx: &mut Context, slot: MemberSlot, listing: &Listing<'_>) {
         if let Some(slot) = self.exchange.find_profiles_to_send(&self.table, &self.zones, listing) {
-            self.probe_to_accuse(cx, slot);
+            let member = self.table.get(slot);
+            let since = self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
+            if self.zones.is_unreachable(slot) && since.is_some_and(|at| at + cx.params.down_retention <= cx.now()) {
+                // No probe can tell, and the sender has had the time to declare the member dead and to forget it.
+                self.give_up(cx, slot, &Claim { state: State::Dead, ..member.claim() });
+            } else {
+                self.probe_to_accuse(cx, slot);
+            }
         }
         self.exchange.answer_listing(cx, &self.table, slot);
     }
@@ -103,9 +110,7 @@ impl Members {
     fn try_to_reach(&mut self, cx: &mut Context, lost: Lost) -> bool {
         match lost {
             Lost::Dead => {
-                let is_dead = |slot: &MemberSlot| self.table.get(*slot).state == State::Dead;
-                let down = self.roster.down_len();
-                let Some(slot) = (0..down).find_map(|_| self.roster.next_down().filter(is_dead)) else { return false };
+                let Some(slot) = self.roster.next_dead() else { return false };
                 self.probe(cx, slot);
                 self.send_hello_once(cx, self.table.addr(slot));
                 true

@@ -219,7 +219,7 @@ fn ranges_that_differ(
     let mut ranges = ArrayVec::<_, BUCKETS>::new();
     for (first, last) in (0..BUCKETS).filter(differs).map(bucket_range) {
         match ranges.last_mut() {
-            Some((begin, end)) if fits_listing(table, (*begin, last), room) => *end = last,
+            Some((begin, end)) if table.len_of_buckets(*begin, last) as usize <= room => *end = last,
             _ => ranges.push((first, last)),
         }
     }

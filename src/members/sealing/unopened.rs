@@ -141,9 +141,7 @@ fn is_lost(topology: Topology<'_>, slot: MemberSlot) -> bool {
 
 /// Whether at least `count` of the members in the table are dead or in an unreachable zone.
 fn has_lost(topology: Topology<'_>, count: u32) -> bool {
-    let Some(dead) = count.checked_sub(topology.zones.unreachable_len()).filter(|dead| *dead > 0) else { return true };
-    let mut lost = topology.roster.down().iter().filter(|slot| is_lost(topology, **slot));
-    topology.roster.down_len() >= dead && lost.nth(dead as usize - 1).is_some()
+    topology.roster.dead_len() + topology.zones.unreachable_len() >= count
 }
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use crate::members::probes::in_flight::Probe;
 use crate::members::table::LOCAL_SLOT;
 use crate::members::zones::reach::Route;
 use crate::members::zones::zone::Zone;
-use crate::wire::State;
 
 impl Members {
     /// Returns the suspect's zone if it is not this node's, and has sent nothing since the suspicion began. Returns
@@ -31,14 +30,13 @@ impl Members {
     /// Whether the suspect's own zone should declare it dead instead: only helpers reach that zone, and it has another
     /// member that is up and that this node does not accuse.
     pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: MemberSlot) -> bool {
-        let is_witness = |slot: MemberSlot| {
-            let (state, is_there) =
-                (self.table.get(slot).state, self.zones.position(slot) == self.zones.position(suspect));
-            let is_trusted = state == State::Alive || state == State::Suspect && !self.accuses(cx, slot);
-            slot != suspect && is_there && self.zones.takes_part(slot) && is_trusted
+        let has_witness = |at: usize| {
+            let (ring, groups) = (self.zones.ring(), self.zones.groups_at(at));
+            let is_trusted = |slot: MemberSlot| slot != suspect && !self.accuses(cx, slot);
+            ring.count(groups.alive()) > 0 || ring.members(&self.table, groups).any(is_trusted)
         };
         self.silent_zone_of(suspect).is_some_and(|zone| zone.heard_by_helper_at > zone.received_at)
-            && self.table.slots().any(is_witness)
+            && self.zones.position(suspect).is_some_and(has_witness)
     }
 
     /// Returns a helper that did not respond and is in neither this node's zone nor the target's. Returns one only if

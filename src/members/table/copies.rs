@@ -26,7 +26,7 @@ impl Members {
         let Some(slot) = self.slot_for_copy(cx, member) else { return };
         // Suspects count as alive here: they get rumors, and the first event loop finds out whether they have died.
         let state = if member.state.is_up() { State::Alive } else { member.state };
-        let was_up = self.roster.is_up(slot);
+        let was = self.table.get(slot).state;
         let copy = self.table.get_mut(slot);
         (copy.state, copy.incarnation, copy.has_acked) = (state, member.incarnation, member.verified);
         if copy.counter == 0 || copy.counter >> 32 < u64::from(counter_high) {
@@ -34,10 +34,10 @@ impl Members {
             // `whole_counter` can expand any value in a header.
             copy.counter = u64::from(counter_high) << 32 | 1 << 31;
         }
-        match (was_up, state.is_up()) {
-            (false, true) => self.list_up(cx, slot),
-            (true, false) => self.list_down(cx, slot),
-            (true, true) | (false, false) => {}
+        match state {
+            _ if state == was => {}
+            State::Alive | State::Suspect => self.list_up(cx, slot),
+            State::Dead | State::Left => self.list_down(cx, slot),
         }
         let contact = self.table.contact_mut(slot);
         if contact.rtt.smoothed() != member.rtt {

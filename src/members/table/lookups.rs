@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 
+use super::address::Address;
 use super::{LOCAL_SLOT, Table};
 use crate::bounded::MemberSlot;
 use crate::context::{Message, Outgoing, Receiver, Sender};
@@ -26,7 +27,14 @@ impl Table {
 
     /// Whether any member has this address.
     pub(crate) fn has_addr(&self, addr: SocketAddr) -> bool {
-        self.slots().any(|slot| self.addr(slot) == addr)
+        self.addr(LOCAL_SLOT) == addr || self.others_at(addr).next().is_some()
+    }
+
+    /// Returns the other members that have this address. Passes over the addresses of all.
+    pub(in crate::members) fn others_at(&self, addr: SocketAddr) -> impl Iterator<Item = MemberSlot> + '_ {
+        let short = Address::from(addr);
+        let alike = self.used_slots(LOCAL_SLOT.next()).filter(move |slot| self.contact(*slot).addr == short);
+        alike.filter(move |slot| self.at(*slot).is_some() && self.addr(*slot) == addr)
     }
 
     /// Addresses a message to the member at a slot.

@@ -119,7 +119,7 @@ impl MissingMembers {
     pub fn note_up(&mut self, id: NodeId) {
         self.has_met_anybody = true;
         match self.find(id) {
-            Ok(at) => _ = self.entries.remove(at),
+            Ok(at) => self.named -= u32::from(!self.entries.remove(at).departure.is_gone),
             Err(_) if self.unnamed > 0 => self.unnamed -= 1,
             Err(_) if self.named > 0 => self.newcomers += 1,
             Err(_) => return,
@@ -169,7 +169,7 @@ impl MissingMembers {
         for Entry { departure, .. } in self.entries.iter_mut().filter(|entry| !entry.departure.is_gone) {
             *departure = Departure::left(departure.id, departure.incarnation);
         }
-        self.unnamed = 0;
+        (self.named, self.unnamed) = (0, 0);
         self.note_change();
     }
 
@@ -208,6 +208,7 @@ impl MissingMembers {
         for entry in self.entries.iter_mut().filter(|entry| is_due(entry)) {
             entry.departure.is_gone = true;
         }
+        self.named = self.named().count() as u32;
         if are_unnamed_due {
             self.unnamed = 0;
         }
@@ -226,18 +227,23 @@ impl MissingMembers {
         }
         let entry = Entry { departure, since: now };
         match self.find(departure.id) {
-            Ok(at) if departure.supersedes(&self.entries[at].departure) => self.entries[at] = entry,
+            Ok(at) if departure.supersedes(&self.entries[at].departure) => {
+                self.named -= u32::from(!core::mem::replace(&mut self.entries[at], entry).departure.is_gone);
+            }
             Ok(_) => return true,
             Err(at) => self.entries.insert(at, entry),
         }
         if !departure.is_gone {
-            self.latest_at = now;
+            (self.named, self.latest_at) = (self.named + 1, now);
         }
         self.note_change();
         true
     }
 
     fn evict_oldest_gone(&mut self) -> bool {
+        if self.named as usize == self.entries.len() {
+            return false;
+        }
         let gone = self.entries.iter().enumerate().filter(|(_, entry)| entry.departure.is_gone);
         let Some((at, _)) = gone.min_by_key(|(_, entry)| entry.since) else { return false };
         self.entries.remove(at);
@@ -245,7 +251,7 @@ impl MissingMembers {
     }
 
     fn note_change(&mut self) {
-        self.named = self.named().count() as u32;
+        debug_assert_eq!(self.named as usize, self.named().count());
         self.newcomers = self.newcomers.min(self.named);
         self.changes += 1;
     }

@@ -25,21 +25,23 @@ pub(crate) use forgotten::{ForgottenMember, ForgottenMembers};
 pub(crate) use lookups::to_stranger;
 pub(crate) use member::{Introduction, Member, Rtt};
 pub(crate) use past_instances::PastInstances;
-pub(crate) use ring::{Direction, first_from, neighbour};
+pub(crate) use ring::{Direction, Group, Groups, MemberRing, SITES};
 pub(crate) use roster::Roster;
-pub(crate) use tags::encode_tags;
 pub use tags::{TagKey, Tags, TagsError};
+pub(crate) use tags::{encode_tags, raw_tags};
 #[cfg(any(feature = "net", feature = "sim"))]
 pub(crate) use view::MemberEntry;
 pub use view::MemberView;
 
 use core::net::SocketAddr;
+#[cfg(all(feature = "sim", debug_assertions))]
+use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use crate::bounded::{Arena, Index, MemberSlot, NONE, boxed_slice};
 use crate::config::Limits;
 use crate::events::Capacity;
 use crate::types::{BootId, Incarnation, Instant, NodeId};
-use crate::wire::{Claim, Profile, State};
+use crate::wire::{BUCKETS, Claim, Profile, State, bucket_of};
 use address::Address;
 use fingerprint::Inclusion;
 use member::Contact;
@@ -74,6 +76,8 @@ pub struct Table {
     /// The first free slot. Each free slot holds the index of the next free one.
     free: u32,
     len: u32,
+    /// The number of members in each bucket of ids.
+    bucket_lens: Box<[u32]>,
     /// Slots at and above this one have never been used.
     end: u32,
     /// The maximum number of bytes for the names, zones and tags of all members together.
@@ -82,6 +86,9 @@ pub struct Table {
     own_text_max: usize,
     /// Names, zones and tags share one arena, since most are far shorter than their limit.
     texts: Arena<TEXT_PACE>,
+    /// Counts the reads of members, for the tests of long calls.
+    #[cfg(all(feature = "sim", debug_assertions))]
+    pub reads: AtomicU64,
 }
 
 const BLANK: Member = Member {
@@ -135,9 +142,12 @@ impl Table {
             own_text_max,
             free: 0,
             len: 0,
+            bucket_lens: boxed_slice(BUCKETS, 0),
             index: Index::new(slots),
             end: 0,
             own_addr: None,
+            #[cfg(all(feature = "sim", debug_assertions))]
+            reads: AtomicU64::new(0),
         }
     }
 
@@ -152,6 +162,7 @@ impl Table {
                 TEXT_MAX + TEXT_HEADER,
             )
             + Index::memory_bytes(members)
+            + BUCKETS * size_of::<u32>()
     }
 
     /// Returns the number of bytes that the names, zones and tags of all members take, and the maximum.
@@ -168,6 +179,12 @@ impl Table {
     #[must_use]
     pub const fn len(&self) -> u32 {
         self.len
+    }
+
+    /// Returns the number of members in the buckets from that of `first` to that of `last`.
+    #[must_use]
+    pub fn len_of_buckets(&self, first: NodeId, last: NodeId) -> u32 {
+        self.bucket_lens[bucket_of(first)..=bucket_of(last)].iter().sum()
     }
 
     /// Returns the number of slots.
@@ -191,6 +208,8 @@ impl Table {
     /// Returns the member at a slot that is taken.
     #[must_use]
     pub fn get(&self, slot: MemberSlot) -> &Member {
+        #[cfg(all(feature = "sim", debug_assertions))]
+        self.reads.store(self.reads.load(Relaxed) + 1, Relaxed);
         &self.members[slot.index()]
     }
 
@@ -224,12 +243,12 @@ impl Table {
     /// Returns the member at a slot, if the slot is taken.
     #[must_use]
     pub fn at(&self, slot: MemberSlot) -> Option<&Member> {
-        self.members.get(slot.index()).filter(|member| member.taken)
+        (slot.index() < self.members.len()).then(|| self.get(slot)).filter(|member| member.taken)
     }
 
     /// Returns the slots that are taken.
     pub fn slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
-        self.used_slots(MemberSlot::FIRST).filter(|slot| self.members[slot.index()].taken)
+        self.used_slots(MemberSlot::FIRST).filter(|slot| self.get(*slot).taken)
     }
 
     /// Returns the numbers of the slots that have ever held a member.
@@ -249,7 +268,7 @@ impl Table {
         let is_sparse = (share * self.members.len() as u64) >> 32 > u64::from(self.end).max(SPARSE_FROM);
         let (mut slots, mut cells) = (self.slots(), self.index.near(first, last));
         let candidates = core::iter::from_fn(move || if is_sparse { slots.next() } else { cells.next() });
-        candidates.filter(move |slot| (first..=last).contains(&self.members[slot.index()].id))
+        candidates.filter(move |slot| (first..=last).contains(&self.get(*slot).id))
     }
 
     /// Returns the slot of a member whose id has the upper half `tag`. Claims name an accuser by this half of its id.
@@ -303,6 +322,7 @@ impl Table {
         debug_assert!(!self.members[slot.index()].taken, "a free slot holds no member");
         self.free = self.members[slot.index()].texts_or_next_free;
         self.len += 1;
+        self.bucket_lens[bucket_of(profile.claim.subject)] += 1;
         self.end = self.end.max(slot.number() + 1);
         self.members[slot.index()] = BLANK;
         self.index.insert(profile.claim.subject, slot);
@@ -386,6 +406,7 @@ impl Table {
         member.texts_or_next_free = self.free;
         self.free = slot.number();
         self.len -= 1;
+        self.bucket_lens[bucket_of(id)] -= 1;
         debug_assert_eq!(self.find(id), None, "a member has one slot");
     }
 
@@ -410,7 +431,8 @@ impl Table {
         (text(name), text(zone), tags)
     }
 
-    fn text_parts(&self, slot: MemberSlot) -> (&[u8], &[u8], &[u8]) {
+    /// Like [`Table::texts`], but does not check the encoding again.
+    pub fn text_parts(&self, slot: MemberSlot) -> (&[u8], &[u8], &[u8]) {
         debug_assert!(self.at(slot).is_some(), "a free slot has no texts");
         let bytes = self.texts.get(self.get(slot).texts_or_next_free);
         let ([name_len, zone_len], rest) = bytes.split_first_chunk().expect("lengths stand before the texts");

@@ -1,16 +1,62 @@
 //! Finds neighbours in the ring of members. The ring is the order of the ids, and after the highest id follows the
 //! lowest. Nodes that know the same members find the same ring, without exchanging messages about it.
+//!
+//! Most searches want a live member of some zone, and there may be few of these among thousands. So each member that is
+//! up belongs to a [`Group`], and a binary tree over the id space says which groups have members in each part of it.
+
+use core::ops::BitOr;
 
 use super::Table;
-use crate::bounded::MemberSlot;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::types::NodeId;
 
-/// A search scans the id space in steps. Each step covers the ids of this many members on average.
-const MEMBERS_IN_STEP: u64 = 4;
+/// A leaf of the tree covers the ids of at most this many members of a full table, on average.
+const MEMBERS_IN_LEAF: usize = 16;
+/// The number of zones that groups tell apart.
+pub const SITES: u8 = 32;
 
-/// Returns the first member for which `wanted` holds, in ascending order of the ids, beginning with the id `from`.
-pub fn first_from(table: &Table, from: NodeId, wanted: impl Fn(MemberSlot) -> bool) -> Option<MemberSlot> {
-    search(table, from, wanted, true)
+/// The members of one zone that are alive, or those that are suspected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Group(u8);
+
+impl Group {
+    /// The group of the members that are down, which no search finds.
+    pub const NONE: Self = Self(2 * SITES);
+
+    pub const fn new(site: u8, is_suspected: bool) -> Self {
+        Self(if is_suspected { site + SITES } else { site })
+    }
+
+    fn bit(self) -> u64 {
+        1_u64.checked_shl(self.0.into()).unwrap_or(0)
+    }
+}
+
+/// A set of groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Groups(u64);
+
+impl Groups {
+    /// Returns both groups of a zone.
+    pub const fn at(site: u8) -> Self {
+        Self((1 | 1 << SITES) << site)
+    }
+
+    pub const fn alive(self) -> Self {
+        Self(self.0 & u64::MAX >> SITES)
+    }
+
+    pub const fn suspected(self) -> Self {
+        Self(self.0 & u64::MAX << SITES)
+    }
+}
+
+impl BitOr for Groups {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
 }
 
 /// A direction in the ring.
@@ -22,36 +68,179 @@ pub enum Direction {
     Backward,
 }
 
-/// Returns the nearest member in a direction from the id `of` for which `wanted` holds.
-pub fn neighbour(
-    table: &Table,
-    of: NodeId,
-    direction: Direction,
-    wanted: impl Fn(MemberSlot) -> bool,
-) -> Option<MemberSlot> {
-    let ascending = direction == Direction::Forward;
-    let begin = if ascending { of.as_u64().wrapping_add(1) } else { of.as_u64().wrapping_sub(1) };
-    search(table, NodeId::from_u64(begin), wanted, ascending)
+/// The members that are up, by group and id.
+#[derive(Debug)]
+pub struct MemberRing {
+    by_slot: Box<[Group]>,
+    /// The groups below each node of the tree. The root is node 1, and node `n` has the children `2n` and `2n + 1`.
+    tree: Box<[u64]>,
+    lens: [u32; Group::NONE.0 as usize + 1],
 }
 
-/// Searches the whole ring from the id `begin` on, in ascending or descending order.
-fn search(table: &Table, begin: NodeId, wanted: impl Fn(MemberSlot) -> bool, ascending: bool) -> Option<MemberSlot> {
-    let step = (u64::MAX / u64::from(table.len().max(1))).saturating_mul(MEMBERS_IN_STEP);
-    let mut begin = begin.as_u64();
-    for _ in 0..u64::MAX / step + 2 {
-        let end = if ascending { begin.saturating_add(step) } else { begin.saturating_sub(step) };
-        let (first, last) = (NodeId::from_u64(begin.min(end)), NodeId::from_u64(begin.max(end)));
-        let mut nearest = None;
-        for slot in table.range(first, last) {
-            let distance = table.get(slot).id.as_u64().abs_diff(begin);
-            if nearest.is_none_or(|(least, _)| distance < least) && wanted(slot) {
-                nearest = Some((distance, slot));
+const fn leaves_for(members: usize) -> usize {
+    2 * members.div_ceil(2 * MEMBERS_IN_LEAF).next_power_of_two()
+}
+
+impl MemberRing {
+    pub fn new(members: usize) -> Self {
+        let mut lens = [0; Group::NONE.0 as usize + 1];
+        lens[usize::from(Group::NONE.0)] = members as u32;
+        Self { by_slot: boxed_slice(members, Group::NONE), tree: boxed_slice(2 * leaves_for(members), 0), lens }
+    }
+
+    /// Returns the number of bytes that [`MemberRing::new`] allocates.
+    pub const fn memory_bytes(members: usize) -> usize {
+        members * size_of::<Group>() + 2 * leaves_for(members) * size_of::<u64>()
+    }
+
+    pub fn group(&self, slot: MemberSlot) -> Group {
+        self.by_slot[slot.index()]
+    }
+
+    /// Returns the number of members in these groups.
+    pub fn count(&self, groups: Groups) -> u32 {
+        (0..).zip(self.lens).filter(|(group, _)| Group(*group).bit() & groups.0 != 0).map(|(_, len)| len).sum()
+    }
+
+    pub fn is_in(&self, slot: MemberSlot, groups: Groups) -> bool {
+        self.group(slot).bit() & groups.0 != 0
+    }
+
+    /// Returns the members of these groups, roughly in the order of their ids.
+    pub fn members(&self, table: &Table, groups: Groups) -> impl Iterator<Item = MemberSlot> {
+        let first = (self.tree[1] & groups.0 != 0).then(|| self.first_leaf(1, Direction::Forward, groups));
+        let leaves = core::iter::successors(first, move |leaf| self.next_leaf(*leaf, Direction::Forward, groups));
+        leaves.flat_map(move |leaf| self.members_in(table, leaf, groups))
+    }
+
+    /// Moves a member to a group.
+    pub fn set(&mut self, table: &Table, slot: MemberSlot, group: Group) {
+        let former = core::mem::replace(&mut self.by_slot[slot.index()], group);
+        if former == group {
+            return;
+        }
+        self.lens[usize::from(former.0)] -= 1;
+        self.lens[usize::from(group.0)] += 1;
+        let mut node = self.leaf_of(table.get(slot).id);
+        let was_last = former != Group::NONE && self.members_in(table, node, Groups(former.bit())).next().is_none();
+        let mut groups = self.tree[node] & !if was_last { former.bit() } else { 0 } | group.bit();
+        while node > 0 && self.tree[node] != groups {
+            self.tree[node] = groups;
+            (groups, node) = (groups | self.tree[node ^ 1], node / 2);
+        }
+    }
+
+    /// Returns the first member of `groups` for which `wanted` holds, in ascending order of the ids from `from` on.
+    pub fn first_from(
+        &self,
+        table: &Table,
+        from: NodeId,
+        groups: Groups,
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> Option<MemberSlot> {
+        self.neighbour(table, NodeId::from_u64(from.as_u64().wrapping_sub(1)), Direction::Forward, groups, wanted)
+    }
+
+    /// Returns the nearest member of `groups` in a direction from the id `of` for which `wanted` holds. The search visits
+    /// the members that `wanted` refuses one by one, so they should be few.
+    pub fn neighbour(
+        &self,
+        table: &Table,
+        of: NodeId,
+        direction: Direction,
+        groups: Groups,
+        wanted: impl Fn(MemberSlot) -> bool,
+    ) -> Option<MemberSlot> {
+        if self.tree[1] & groups.0 == 0 {
+            return None;
+        }
+        // With this key, both directions are ascending.
+        let key = |id: NodeId| if direction == Direction::Forward { id.as_u64() } else { !id.as_u64() };
+        let (mut leaf, mut has_wrapped) = (self.leaf_of(of), false);
+        loop {
+            let members = self.members_in(table, leaf, groups).map(|slot| (key(table.get(slot).id), slot));
+            let nearest = members.filter(|(at, slot)| (*at > key(of)) != has_wrapped && wanted(*slot)).min();
+            if let Some((_, slot)) = nearest {
+                return Some(slot);
+            }
+            leaf = match self.next_leaf(leaf, direction, groups) {
+                Some(next) => next,
+                None if core::mem::replace(&mut has_wrapped, true) => return None,
+                None => self.first_leaf(1, direction, groups),
+            };
+        }
+    }
+
+    /// Returns the number of low bits in which the ids of one leaf differ.
+    fn leaf_bits(&self) -> u32 {
+        u64::BITS + 1 - self.tree.len().trailing_zeros()
+    }
+
+    fn leaf_of(&self, id: NodeId) -> usize {
+        self.tree.len() / 2 + (id.as_u64() >> self.leaf_bits()) as usize
+    }
+
+    fn members_in(&self, table: &Table, leaf: usize, groups: Groups) -> impl Iterator<Item = MemberSlot> {
+        let first = (leaf as u64) << self.leaf_bits();
+        let (first, last) = (NodeId::from_u64(first), NodeId::from_u64(first | !(u64::MAX << self.leaf_bits())));
+        let is_there =
+            move |slot: &MemberSlot| self.is_in(*slot, groups) && (first..=last).contains(&table.get(*slot).id);
+        table.index.near(first, last).filter(is_there)
+    }
+
+    /// Returns the next leaf that has members of `groups`, or `None` at the end of the id space.
+    fn next_leaf(&self, leaf: usize, direction: Direction, groups: Groups) -> Option<usize> {
+        let mut way_up = core::iter::successors(Some(leaf), |node| (*node > 3).then_some(node / 2));
+        let turn = way_up.find(|node| node & 1 == first_child(direction) && self.tree[node ^ 1] & groups.0 != 0)?;
+        Some(self.first_leaf(turn ^ 1, direction, groups))
+    }
+
+    /// Returns the first leaf with members of `groups` below a node that has some.
+    fn first_leaf(&self, mut node: usize, direction: Direction, groups: Groups) -> usize {
+        while node < self.tree.len() / 2 {
+            let first = 2 * node + first_child(direction);
+            node = if self.tree[first] & groups.0 != 0 { first } else { first ^ 1 };
+        }
+        node
+    }
+}
+
+/// Returns which child of a node a walk in this direction visits first: 0 for the left one, 1 for the right one.
+fn first_child(direction: Direction) -> usize {
+    usize::from(direction == Direction::Backward)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::members::tests::table_of;
+    use crate::types::Rng;
+
+    #[test]
+    fn a_search_finds_what_a_scan_finds() {
+        let mut rng = Rng::from_seed(1);
+        for (len, limit) in [(1, 2), (5, 5), (3, 5_000), (300, 300)] {
+            let (table, mut ring) = (table_of(&Limits::for_members(limit), len), MemberRing::new(limit as usize));
+            let id = |slot: MemberSlot| table.get(slot).id.as_u64();
+            for _ in 0..3_000 {
+                let site = [0, 0, 0, 0, 1, SITES - 1][rng.below(6) as usize];
+                let group = if rng.below(3) == 0 { Group::NONE } else { Group::new(site, rng.below(9) == 0) };
+                ring.set(&table, MemberSlot::new(rng.below(len)), group);
+                let present = table.slots().fold(0, |groups, slot| groups | ring.group(slot).bit());
+                assert_eq!(ring.tree[1], present, "a group goes with its last member");
+
+                let (groups, one_in) = (Groups(rng.next_u64() & rng.next_u64()), 1 + rng.below(4));
+                let members = || table.slots().filter(|slot| ring.is_in(*slot, groups));
+                assert_eq!(ring.count(groups) as usize, members().count());
+                assert_eq!(ring.members(&table, groups).count(), members().count());
+                let of = [0, u64::MAX, rng.next_u64(), id(MemberSlot::new(rng.below(len)))][rng.below(4) as usize];
+                let wanted = |slot: MemberSlot| slot.number() % one_in == 0;
+                let find = |direction| ring.neighbour(&table, NodeId::from_u64(of), direction, groups, wanted);
+                let matching = || members().filter(|slot| wanted(*slot));
+                assert_eq!(find(Direction::Forward), matching().max_by_key(|slot| of.wrapping_sub(id(*slot))));
+                assert_eq!(find(Direction::Backward), matching().max_by_key(|slot| id(*slot).wrapping_sub(of)));
             }
         }
-        if let Some((_, slot)) = nearest {
-            return Some(slot);
-        }
-        begin = if ascending { end.wrapping_add(1) } else { end.wrapping_sub(1) };
     }
-    None
 }

@@ -8,8 +8,10 @@
 //! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near
 //! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
 
-use crate::bounded::{MemberSlot, NONE, boxed_slice};
+use super::Member;
+use crate::bounded::{MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::types::{Instant, Rng};
+use crate::wire::{FOLDS_SINCE, State};
 
 /// A partition is considered possible if at least one member is down for this many that are up.
 const HALF_FROM_ONE_IN: u32 = 8;
@@ -28,6 +30,11 @@ pub struct Roster {
     down_cursor: u32,
     /// The index in `listed` of each slot, or `NONE` if the slot is not listed.
     index_of: Box<[u32]>,
+    /// The members that are down and have not left.
+    dead: SlotSet<MemberSlot>,
+    dead_len: u32,
+    /// The members that are up and speak a protocol version without folds.
+    older: SlotSet<MemberSlot>,
 }
 
 impl Roster {
@@ -42,13 +49,16 @@ impl Roster {
             down_len: 0,
             down_cursor: 0,
             index_of: boxed_slice(members, NONE),
+            dead: SlotSet::new(members),
+            dead_len: 0,
+            older: SlotSet::new(members),
         }
     }
 
     /// Returns the number of bytes that [`Roster::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(members: usize) -> usize {
-        2 * members * size_of::<u32>()
+        2 * (members * size_of::<u32>() + SlotSet::memory_bytes(members))
     }
 
     /// Returns the number of members that are up.
@@ -131,6 +141,33 @@ impl Roster {
         debug_assert!(!self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
     }
 
+    /// Notes the state and the protocol version of a member that was just listed.
+    pub fn describe(&mut self, slot: MemberSlot, member: &Member) {
+        if member.state == State::Dead {
+            self.dead.insert(slot);
+            self.dead_len += 1;
+        } else if member.state.is_up() && member.protocol.1 < FOLDS_SINCE {
+            self.older.insert(slot);
+        }
+    }
+
+    /// Returns the members that are down and have not left.
+    #[must_use]
+    pub const fn dead(&self) -> &SlotSet<MemberSlot> {
+        &self.dead
+    }
+
+    #[must_use]
+    pub const fn dead_len(&self) -> u32 {
+        self.dead_len
+    }
+
+    /// Returns a member that is up and speaks a protocol version without folds.
+    #[must_use]
+    pub fn any_older(&self) -> Option<MemberSlot> {
+        self.older.first_from(MemberSlot::FIRST)
+    }
+
     /// Removes a slot from the list of members that are up or from that of members that are down.
     pub fn remove(&mut self, slot: MemberSlot, down_since: impl Fn(MemberSlot) -> Instant) {
         let index = self.index_of[slot.index()];
@@ -139,10 +176,13 @@ impl Roster {
         }
         if index < self.up_len {
             self.remove_up(index);
+            self.older.remove(slot);
         } else {
             let node = self.listed.len() as u32 - 1 - index;
             debug_assert!(node < self.down_len, "each listed slot is up or down");
             self.remove_down(node, down_since);
+            self.dead_len -= u32::from(self.dead.contains(slot));
+            self.dead.remove(slot);
         }
         self.index_of[slot.index()] = NONE;
         debug_assert!(
@@ -261,6 +301,12 @@ impl Roster {
         Some(self.heap_slot(self.down_cursor))
     }
 
+    /// Like [`Roster::next_down`], but skips the members that have left.
+    pub fn next_dead(&mut self) -> Option<MemberSlot> {
+        let tries = if self.dead_len == 0 { 0 } else { self.down_len };
+        (0..tries).find_map(|_| self.next_down().filter(|slot| self.dead.contains(*slot)))
+    }
+
     /// Fills `chosen` with distinct random near members for which `wanted` holds, and returns their number. With more
     /// than 32 near members the number of draws is bounded, so some matching members may be missed.
     pub fn sample(&self, rng: &mut Rng, chosen: &mut [MemberSlot], wanted: impl Fn(MemberSlot) -> bool) -> usize {
@@ -319,6 +365,7 @@ impl Roster {
         for slot in self.up().iter().chain(self.down()) {
             assert_eq!(self.listed[self.index_of[slot.index()] as usize], *slot);
         }
+        assert_eq!(self.dead.iter().count(), self.dead_len as usize);
         let listed = self.index_of.iter().filter(|index| **index != NONE).count();
         assert_eq!(listed, self.up().len() + self.down().len());
         for node in 1..self.down_len {

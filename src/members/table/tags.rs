@@ -32,9 +32,23 @@ impl<'a> Iterator for Tags<'a> {
     }
 }
 
-fn text(bytes: &[u8]) -> Option<(&str, &[u8])> {
+/// Returns the keys and values of encoded tags as bytes, which is enough to compare them.
+pub fn raw_tags(mut encoded: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    core::iter::from_fn(move || {
+        let (key, rest) = raw_text(encoded)?;
+        let (value, rest) = raw_text(rest)?;
+        encoded = rest;
+        Some((key, value))
+    })
+}
+
+fn raw_text(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (&len, rest) = bytes.split_first()?;
-    let (part, rest) = rest.split_at_checked(usize::from(len))?;
+    rest.split_at_checked(usize::from(len))
+}
+
+fn text(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let (part, rest) = raw_text(bytes)?;
     Some((core::str::from_utf8(part).ok()?, rest))
 }
 

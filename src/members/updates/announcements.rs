@@ -92,7 +92,9 @@ impl Members {
     pub(in crate::members) fn repeat_refutation(&mut self, cx: &mut Context) {
         self.announce_with_priority(cx, LOCAL_SLOT, Form::Claim, UpdatePriority::Refutation, None);
         for at in (0..self.zones.all().len()).filter(|at| self.zones.is_far_zone(*at)) {
-            let Some(slot) = self.topology().random_in(&mut cx.rng, at, |_| true) else { continue };
+            let Some(slot) = self.topology().random_in(&mut cx.rng, self.zones.groups_at(at), |_| true) else {
+                continue;
+            };
             if cx.budgets.eager.spend(cx.now(), 1) {
                 cx.push(self.table.outgoing(slot, Message::Gossip { continues: false }));
             }
@@ -104,10 +106,9 @@ impl Members {
     pub(crate) fn repeat_latest_deaths(&mut self, cx: &Context) {
         let since = cx.now() - self.settle_time() * LATEST_DEATHS;
         let Self { roster, table, gossip, zones, .. } = self;
-        for slot in roster.down() {
-            let member = table.get(*slot);
-            let is_missing = member.state == State::Dead && gossip.get(*slot).is_none() && !zones.is_given_up(*slot);
-            if is_missing && member.settles_or_down_at > since {
+        for slot in roster.down().iter().filter(|slot| roster.dead().contains(**slot)) {
+            let is_missing = gossip.get(*slot).is_none() && !zones.is_given_up(*slot);
+            if is_missing && table.get(*slot).settles_or_down_at > since {
                 gossip.announce(*slot, Form::Claim, UpdatePriority::Urgent);
             }
         }

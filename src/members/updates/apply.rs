@@ -454,6 +454,8 @@ impl Members {
         } else if !was.is_up() {
             self.changes.note(MembershipChange::Returned(was_since));
             self.list_up(cx, slot);
+        } else if was != claim.state {
+            self.zones.update_ring(&self.table, slot);
         }
         self.update_fingerprint(cx, slot);
         self.note_changed(slot);
@@ -490,6 +492,7 @@ impl Members {
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
+        self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);
         self.graph.note_change(self.table.get(slot).id, was_up, true);
         self.update_zone(cx, slot, true);
@@ -498,6 +501,7 @@ impl Members {
         if let Some(since) = self.absences.note_return(&self.table, slot) {
             self.changes.note(MembershipChange::Returned(since));
         }
+        self.join.targets.note_member(self.table.addr(slot), slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
         self.arm_forget(cx);
     }
@@ -509,6 +513,7 @@ impl Members {
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
         self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
+        self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);
         let id = self.table.get(slot).id;
         self.graph.note_change(id, was_up, false);

@@ -22,25 +22,28 @@ pub(crate) struct PushGraph {
     /// Grows whenever a member comes up, goes down or restarts.
     version: u32,
     ranks: Ranks,
+    /// The ranks among the members of this node's zone.
+    ranks_in_zone: Ranks,
 }
 
 impl PushGraph {
     pub(crate) fn new() -> Self {
-        Self { version: 1, ranks: Ranks::new() }
+        Self { version: 1, ranks: Ranks::new(), ranks_in_zone: Ranks::new() }
     }
 
     pub(crate) const fn memory_bytes() -> usize {
-        Ranks::memory_bytes()
+        2 * Ranks::memory_bytes()
     }
 
     /// Notes that a member has come up, has gone down, or has restarted while it counted as up.
     pub(in crate::members) fn note_change(&mut self, id: NodeId, was_up: bool, is_up: bool) {
-        match (was_up, is_up) {
-            (false, true) => self.ranks.add(id),
-            (true, false) => self.ranks.remove(id),
-            (true, true) | (false, false) => {}
-        }
+        self.ranks.note_change(id, was_up, is_up);
         self.version = self.version.wrapping_add(1);
+    }
+
+    /// Notes whether a member was and is up in this node's zone.
+    pub(in crate::members) fn note_change_in_zone(&mut self, id: NodeId, was_there: bool, is_there: bool) {
+        self.ranks_in_zone.note_change(id, was_there, is_there);
     }
 
     /// Returns a number that changes whenever the peers for eager push may change.
@@ -126,7 +129,7 @@ impl Members {
             if zones.uses_bridges() {
                 // The members of this node's zone form a graph of their own, along which urgent data is forwarded.
                 let in_own_zone = |first, last| up(first, last).filter(|(_, slot)| zones.is_own(*slot));
-                let found = Ranks::forward_targets_among(me, fanout, &mut targets, in_own_zone);
+                let found = self.graph.ranks_in_zone.forward_targets(me, fanout, &mut targets, in_own_zone);
                 peers.extend(targets[..found].iter().copied());
             }
             if !zones.uses_bridges() || roster.near().len() >= zones.own_len() as usize {

@@ -60,54 +60,26 @@ impl Ranks {
     }
 
     /// Counts a member that has come up.
-    pub fn add(&mut self, id: NodeId) {
+    fn add(&mut self, id: NodeId) {
         self.counts[bucket_of(id)] += 1;
         self.len += 1;
     }
 
     /// Stops counting a member that has gone down.
-    pub fn remove(&mut self, id: NodeId) {
+    fn remove(&mut self, id: NodeId) {
         self.counts[bucket_of(id)] -= 1;
         self.len -= 1;
     }
 
-    /// Does the same as [`Ranks::forward_targets`] for a graph of only some members, for example those of one zone.
-    /// `up` returns only these members. The function must count them first, so it takes longer.
-    pub fn forward_targets_among<I: Iterator<Item = (NodeId, MemberSlot)>>(
-        me: (NodeId, MemberSlot),
-        degree: usize,
-        targets: &mut [MemberSlot; DEGREE_MAX],
-        up: impl Fn(NodeId, NodeId) -> I,
-    ) -> usize {
-        let (mut counts, mut len) = ([0; BUCKETS], 0);
-        for (id, _) in up(NodeId::from_u64(0), NodeId::from_u64(u64::MAX)) {
-            counts[bucket_of(id)] += 1;
-            len += 1;
+    /// Notes whether a member was and is counted.
+    pub fn note_change(&mut self, id: NodeId, was_counted: bool, is_counted: bool) {
+        match (was_counted, is_counted) {
+            (false, true) => self.add(id),
+            (true, false) => self.remove(id),
+            (true, true) | (false, false) => {}
         }
-        BucketCounts { counts: &counts, len }.forward_targets(me, degree, targets, up)
     }
 
-    /// Finds the peers to which the member `me` forwards a rumor. Writes their slots to `targets`, at most `degree`,
-    /// and returns their number. `me` is the id and slot of the member. `up` returns the ids and slots of the members
-    /// that are up in a range of ids, in any order.
-    pub fn forward_targets<I: Iterator<Item = (NodeId, MemberSlot)>>(
-        &self,
-        me: (NodeId, MemberSlot),
-        degree: usize,
-        targets: &mut [MemberSlot; DEGREE_MAX],
-        up: impl Fn(NodeId, NodeId) -> I,
-    ) -> usize {
-        BucketCounts { counts: &self.counts, len: self.len }.forward_targets(me, degree, targets, up)
-    }
-}
-
-/// The number of members in each bucket, and their total.
-struct BucketCounts<'a> {
-    counts: &'a [u32],
-    len: usize,
-}
-
-impl BucketCounts<'_> {
     /// Returns the number of members in all buckets before this one.
     fn members_before(&self, bucket: usize) -> usize {
         self.counts[..bucket].iter().map(|n| *n as usize).sum()
@@ -139,7 +111,10 @@ impl BucketCounts<'_> {
         Some(lowest.1)
     }
 
-    fn forward_targets<I: Iterator<Item = (NodeId, MemberSlot)>>(
+    /// Finds the peers to which the member `me` forwards a rumor. Writes their slots to `targets`, at most `degree`,
+    /// and returns their number. `me` is the id and slot of the member. `up` returns the ids and slots of the members
+    /// that are up in a range of ids, in any order.
+    pub fn forward_targets<I: Iterator<Item = (NodeId, MemberSlot)>>(
         &self,
         me: (NodeId, MemberSlot),
         degree: usize,

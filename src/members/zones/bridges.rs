@@ -12,9 +12,8 @@ use super::zone::{BRIDGES, Zone, ZoneLink};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::members::table::{LOCAL_SLOT, first_from};
+use crate::members::table::{Direction, Groups, LOCAL_SLOT};
 use crate::types::{NodeId, Rng, Span};
-use crate::wire::State;
 
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
 pub(crate) type Bridges = ArrayVec<MemberSlot, { BRIDGES * ZONES_MAX }>;
@@ -29,23 +28,17 @@ fn bridge_point(id: NodeId, zone: NodeId, nth: u64) -> NodeId {
 /// unresponsive members are only chosen if there are no others.
 fn choose_bridges(
     cx: &Context,
-    Topology { table, roster, zones }: Topology<'_>,
+    Topology { table, zones, .. }: Topology<'_>,
     at: usize,
 ) -> ArrayVec<MemberSlot, BRIDGES> {
-    let name = zones.all()[at].name;
-    let is_candidate = |slot: MemberSlot| {
-        roster.is_up(slot) && zones.is_far(slot) && zones.get(slot).is_some_and(|zone| zone.name == name)
-    };
-    let answers = |slot: MemberSlot| {
-        let member = table.get(slot);
-        member.state == State::Alive && zones.is_responsive(cx.now(), slot, member.heard_at)
-    };
+    let (name, groups) = (zones.all()[at].name, zones.groups_at(at));
+    let answers = |slot: MemberSlot| zones.is_responsive(cx.now(), slot, table.get(slot).heard_at);
     let mut chosen = ArrayVec::<MemberSlot, BRIDGES>::new();
     for nth in 0..BRIDGES as u64 {
         let from = bridge_point(cx.me.id, name.id(), nth);
-        let is_free = |slot: MemberSlot| is_candidate(slot) && !chosen.contains(&slot);
-        let best = first_from(table, from, |slot| is_free(slot) && answers(slot));
-        let any = best.or_else(|| first_from(table, from, is_free));
+        let is_free = |slot: MemberSlot| !chosen.contains(&slot);
+        let best = zones.ring().first_from(table, from, groups.alive(), |slot| is_free(slot) && answers(slot));
+        let any = best.or_else(|| zones.ring().first_from(table, from, groups, is_free));
         chosen.extend(any);
     }
     chosen
@@ -70,22 +63,25 @@ impl Topology<'_> {
     /// chosen by a hash of that member's id, so the whole zone agrees on them.
     pub(super) fn is_in_charge_of(&self, cx: &Context, slot: MemberSlot) -> bool {
         let subject = self.table.get(slot).id;
-        let is_candidate = |slot: MemberSlot| {
-            self.zones.is_own(slot) && (slot == LOCAL_SLOT && cx.is_member() || self.roster.is_up(slot))
-        };
-        (0..BRIDGES as u64)
-            .any(|nth| first_from(self.table, bridge_point(subject, subject, nth), is_candidate) == Some(LOCAL_SLOT))
+        if !cx.is_member() || !self.zones.is_own(LOCAL_SLOT) {
+            return false;
+        }
+        // A point of the ring belongs to the next member.
+        let before =
+            self.zones.ring().neighbour(self.table, cx.me.id, Direction::Backward, self.zones.own_groups(), |_| true);
+        let first = self.table.get(before.unwrap_or(LOCAL_SLOT)).id.as_u64().wrapping_add(1);
+        let distance = |id: NodeId| id.as_u64().wrapping_sub(first);
+        (0..BRIDGES as u64).any(|nth| distance(bridge_point(subject, subject, nth)) <= distance(cx.me.id))
     }
 
-    /// Returns a random up member of the zone at index `at` of [`Zones::all`] that supports zones and matches `wanted`.
+    /// Returns a random member of `groups` that matches `wanted`.
     pub(in crate::members) fn random_in(
         &self,
         rng: &mut Rng,
-        at: usize,
+        groups: Groups,
         wanted: impl Fn(MemberSlot) -> bool,
     ) -> Option<MemberSlot> {
-        let is_candidate = |slot: MemberSlot| self.zones.takes_part(slot) && self.zones.position(slot) == Some(at);
-        first_from(self.table, NodeId::from_u64(rng.next_u64()), |slot| is_candidate(slot) && wanted(slot))
+        self.zones.ring().first_from(self.table, NodeId::from_u64(rng.next_u64()), groups, wanted)
     }
 
     /// Returns a member to ask for data from the zone of the member at `slot`: a random member of that zone, or the
@@ -94,7 +90,7 @@ impl Topology<'_> {
         if self.zones.route(slot) == Route::Detour {
             return self.proven_helper(slot);
         }
-        self.random_in(rng, self.zones.position(slot)?, |_| true)
+        self.random_in(rng, self.zones.groups_at(self.zones.position(slot)?), |_| true)
     }
 }
 
@@ -114,6 +110,7 @@ impl Members {
 
     fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         let supports_zones = self.table.get(slot).supports_zones();
+        let was_own = self.zones.is_entered(slot) && self.zones.is_own(slot);
         let mut regrouped = self.zones.leave(slot);
         let zone = self.table.texts(slot).1;
         if is_up {
@@ -126,6 +123,8 @@ impl Members {
             });
             regrouped = if entered == Regrouped::AllMembers { entered } else { regrouped };
         }
+        self.zones.update_ring(&self.table, slot);
+        self.graph.note_change_in_zone(self.table.get(slot).id, was_own, is_up && self.zones.is_own(slot));
         if regrouped == Regrouped::AllMembers {
             self.regroup_members(cx);
         } else if is_up && slot != LOCAL_SLOT {
@@ -139,7 +138,7 @@ impl Members {
     /// Reclassifies all members as near or far, because a zone has become large or small. Then schedules the first ping
     /// to each far zone.
     pub(super) fn regroup_members(&mut self, cx: &mut Context) {
-        for slot in self.table.slots() {
+        for slot in self.table.used_slots(MemberSlot::FIRST) {
             if self.roster.is_up(slot) {
                 self.roster.set_near(slot, !self.zones.is_far(slot));
             }

@@ -27,6 +27,9 @@ const NEAR_HELPERS: usize = 3;
 
 const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
 
+/// The search for the member that was last known to be alive compares the one that its zone has noted with so many others.
+const COMPARED_MAX: usize = 64;
+
 impl Zones {
     /// Returns the time between two pings to a zone that does not answer this node.
     fn retry_interval(&self, at: usize) -> Span {
@@ -53,13 +56,16 @@ impl Topology<'_> {
     /// Pings the member that was last known to be alive in the zone of `silent`. If most members of a zone are dead,
     /// random pings may miss the others. This ping does not count if it fails, but its ack shows that the zone answers.
     fn ping_last_alive(&self, cx: &mut Context, silent: MemberSlot) {
-        let is_candidate = |slot: &MemberSlot| {
-            let is_there = self.zones.takes_part(*slot) && self.zones.position(*slot) == self.zones.position(silent);
-            is_there && self.table.get(*slot).state == State::Alive
-        };
+        let Some(at) = self.zones.position(silent) else { return };
+        let (ring, groups) = (self.zones.ring(), self.zones.groups_at(at).alive());
+        let last = Some(self.zones.all()[at].last_alive).filter(|slot| ring.is_in(*slot, groups));
+        let alive = ring.members(self.table, groups).take(COMPARED_MAX).chain(last);
         // A member that has just joined or refuted is alive, even if it has sent nothing to this node.
-        let alive_at = |slot: &MemberSlot| self.table.get(*slot).heard_at.max(self.table.get(*slot).settles_at());
-        if let Some(slot) = self.roster.up().iter().copied().filter(is_candidate).max_by_key(alive_at) {
+        let alive_at = |slot: &MemberSlot| {
+            let member = self.table.get(*slot);
+            member.heard_at.max(member.settles_at())
+        };
+        if let Some(slot) = alive.max_by_key(alive_at) {
             self.table.ping_without_probe(cx, slot);
         }
     }
@@ -94,14 +100,15 @@ impl Members {
         let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
         if preferred.is_none() && zone.reach.unreachable_since().is_some() {
             // A restarted seed may found a cluster, and must be found before it reports ready. Two members ping it.
-            let is_seed = |slot: &MemberSlot| self.join.targets.is_seed(self.table.addr(*slot));
-            let mut seeds = self.roster.up().iter().copied().filter(is_there).filter(is_seed);
-            preferred = seeds.next().filter(|slot| self.topology().is_in_charge_of(cx, *slot));
+            let seed = self.join.targets.seed_members(&self.table, &self.roster).find(is_there);
+            preferred = seed.filter(|slot| self.topology().is_in_charge_of(cx, *slot));
         }
         if preferred.is_none() && !zone.reach.is_settled() {
-            preferred = self.topology().random_in(&mut cx.rng, at, is_responsive);
+            preferred = self.topology().random_in(&mut cx.rng, self.zones.groups_at(at), is_responsive);
         }
-        if let Some(slot) = preferred.or_else(|| self.topology().random_in(&mut cx.rng, at, |_| true)) {
+        if let Some(slot) =
+            preferred.or_else(|| self.topology().random_in(&mut cx.rng, self.zones.groups_at(at), |_| true))
+        {
             self.contact(cx, at, slot);
             if self.zones.all()[at].reach.unreachable_since().is_some() {
                 if let Some(sealer) = &mut self.sealer {
@@ -171,10 +178,10 @@ impl Members {
     /// Probes two other members of the zone of a member.
     pub(in crate::members) fn probe_two_beside(&mut self, cx: &mut Context, accused: MemberSlot) {
         let Some(at) = self.zones.position(accused) else { return };
+        let alive = self.zones.groups_at(at).alive();
         for _ in 0..2 {
-            let is_untried =
-                |slot: MemberSlot| self.table.get(slot).state == State::Alive && self.table.get(slot).probe.is_none();
-            if let Some(slot) = self.topology().random_in(&mut cx.rng, at, |slot| slot != accused && is_untried(slot)) {
+            let is_untried = |slot: MemberSlot| slot != accused && self.table.get(slot).probe.is_none();
+            if let Some(slot) = self.topology().random_in(&mut cx.rng, alive, is_untried) {
                 self.probe(cx, slot);
             }
         }

@@ -93,7 +93,7 @@ impl Zones {
     /// Counts a datagram from a member. Returns whether the member's zone has left several pings unanswered.
     pub fn note_received(&mut self, now: Instant, slot: MemberSlot, len: usize) -> bool {
         let Some(zone) = self.count_received(slot, len) else { return false };
-        (zone.received_at, zone.heard_at) = (now, now);
+        (zone.received_at, zone.heard_at, zone.last_alive) = (now, now, slot);
         zone.reach.note_datagram();
         zone.reach.is_doubtful()
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod bridges;
 pub(crate) mod contacts;
+pub(super) mod groups;
 mod link_budget;
 pub(crate) mod reach;
 pub(crate) mod repair_lottery;

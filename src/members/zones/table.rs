@@ -16,7 +16,7 @@ use arrayvec::ArrayVec;
 use super::reach::{Reach, Route};
 use super::zone::{BRIDGES, LARGE_MIN, Zone, ZoneLink, ZoneTraffic};
 use crate::bounded::{MemberSlot, boxed_slice};
-use crate::members::table::{LOCAL_SLOT, Rtt};
+use crate::members::table::{LOCAL_SLOT, MemberRing, Rtt, SITES};
 use crate::types::{Instant, Name, Span};
 
 /// One more than the maximum number of zones, because 0 stands for no zone. The members of any further zone count as
@@ -70,6 +70,7 @@ pub struct Zones {
     pub(super) forgotten_traffic: ZoneTraffic,
     /// Whether there was no room for the zone of a member.
     has_refused: bool,
+    pub(super) ring: MemberRing,
 }
 
 impl Zones {
@@ -86,13 +87,14 @@ impl Zones {
             unreachable_len: 0,
             forgotten_traffic: ZoneTraffic::default(),
             has_refused: false,
+            ring: MemberRing::new(members),
         }
     }
 
     /// Returns the number of bytes that [`Zones::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(members: usize) -> usize {
-        members + (ZONES_MAX - 1) * size_of::<Zone>()
+        members + (ZONES_MAX - 1) * size_of::<Zone>() + MemberRing::memory_bytes(members)
     }
 
     /// Whether any member has named a zone.
@@ -265,10 +267,17 @@ impl Zones {
         self.known.iter().any(|zone| zone.reach.unreachable_since().is_some())
     }
 
-    /// Whether a member is up, supports zones, and is in an unreachable zone. A timer then marks it as unreachable.
+    /// Returns the first member in these slots that is marked as unreachable although its zone is not, or the reverse.
     #[must_use]
-    pub fn is_in_unreachable_zone(&self, slot: MemberSlot) -> bool {
-        self.takes_part(slot) && matches!(self.route(slot), Route::Unreachable { .. })
+    pub fn first_with_outdated_mark(&self, slots: core::ops::Range<u32>) -> Option<MemberSlot> {
+        let unreachable = (1..).zip(&self.known).filter(|(_, zone)| zone.reach.unreachable_since().is_some());
+        let unreachable = unreachable.fold(0_u32, |all, (index, _)| all | 1 << index);
+        let is_outdated = |entry: &u8| {
+            let needs_mark = (entry & SUPPORTS_ZONES != 0) & (unreachable >> (entry & ZONE_MASK) & 1 == 1);
+            (entry & UP != 0) & (needs_mark != (entry & SILENT_ZONE != 0))
+        };
+        let nth = self.by_slot[slots.start as usize..slots.end as usize].iter().position(is_outdated)?;
+        Some(MemberSlot::new(slots.start + nth as u32))
     }
 
     /// Whether a member is up, and marked as unreachable.
@@ -348,8 +357,11 @@ impl Zones {
         }
         let own = self.own.checked_sub(1).map_or("", |at| self.known[usize::from(at)].name.as_str());
         let link = link(own, zone);
+        let site = (1..SITES).find(|site| self.known.iter().all(|zone| zone.site != *site));
         self.known.push(Zone {
             name,
+            site: site.expect("there are as many sites as zones"),
+            last_alive: LOCAL_SLOT,
             link,
             traffic: ZoneTraffic::default(),
             up_count: 0,

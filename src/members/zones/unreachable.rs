@@ -7,6 +7,7 @@
 use arrayvec::ArrayVec;
 
 use super::topology::Topology;
+use super::zone::Zone;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::Event;
@@ -58,13 +59,12 @@ impl Members {
     /// Marks the next batch of members dead whose zones have been unreachable for `down_after`.
     pub(crate) fn give_up_lost_zones(&mut self, cx: &mut Context) {
         let (now, down_after) = (cx.now(), Span::from(cx.params.zone_links.down_after()));
-        if self.zones.unreachable_len() == 0 {
+        let is_overdue = |zone: &Zone| zone.reach.unreachable_since().is_some_and(|at| now.since(at) >= down_after);
+        if !self.zones.all().iter().any(is_overdue) {
             return;
         }
-        let since = |slot: MemberSlot| self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
-        let is_lost = |slot: &MemberSlot| {
-            self.zones.is_unreachable(*slot) && since(*slot).is_some_and(|at| now.since(at) >= down_after)
-        };
+        let is_lost =
+            |slot: &MemberSlot| self.zones.is_unreachable(*slot) && self.zones.get(*slot).is_some_and(is_overdue);
         let lost: ArrayVec<_, DEATHS_AT_ONCE> =
             self.roster.up().iter().copied().filter(is_lost).take(DEATHS_AT_ONCE).collect();
         for slot in &lost {

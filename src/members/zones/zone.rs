@@ -55,6 +55,10 @@ pub struct ZoneLink {
 pub struct Zone {
     /// The name of the zone.
     pub name: Name,
+    /// The number of the zone in the groups of the ring. Unlike its index, it never changes.
+    pub(super) site: u8,
+    /// The last member that has sent a datagram to this node, has joined or has refuted. It may be gone since.
+    pub(super) last_alive: MemberSlot,
     /// The settings of the link to the zone.
     pub link: ZoneLink,
     /// The datagrams that this node has exchanged with the zone.

@@ -9,6 +9,7 @@ use crate::net::channels::member_snapshot;
 use crate::net::error::CommandError;
 use crate::net::values::stats::Member;
 use crate::node::Input;
+use crate::node::Removal;
 use crate::types::{Name, NodeId, Refusal};
 
 /// The highest number of seeds that one command carries. A longer list takes several commands.
@@ -126,8 +127,7 @@ impl Handle {
     /// As for [`Node::remove_zone`](crate::Node::remove_zone), and when the event loop does not accept or answer the
     /// request.
     pub fn remove_zone(&self, zone: &str) -> Result<(), CommandError> {
-        let zone = zone.to_owned();
-        self.0.commands.request(move |turn| turn.node.remove_zone(turn.now, &zone).map(drop))
+        self.remove_many(Some(zone.to_owned()))
     }
 
     /// Returns `Some` if the node sees half of its cluster or less; see [`Node::stranded`](crate::Node::stranded).
@@ -168,10 +168,17 @@ impl Handle {
     /// As for [`Node::remove_missing`](crate::Node::remove_missing), and when the event loop does not accept or answer the
     /// request.
     pub fn remove_missing(&self) -> Result<(), CommandError> {
-        self.0.commands.request(|turn| {
-            let removed = turn.node.remove_missing(turn.now);
+        self.remove_many(None)
+    }
+
+    /// Removes the dead members of a zone or, with `None`, all missing members.
+    fn remove_many(&self, zone: Option<String>) -> Result<(), CommandError> {
+        let mut removal = Removal::NEW;
+        let removed = self.0.commands.call_in_steps(move |turn| {
+            let removed = turn.node.continue_removal(turn.now, zone.as_deref(), &mut removal);
             turn.shared.vitals.store_stranded(turn.node);
-            removed
-        })
+            removed.transpose()
+        });
+        removed?.map(drop).map_err(CommandError::Refused)
     }
 }

@@ -35,7 +35,7 @@ impl Node {
     pub fn set_voters(&mut self, now: Instant, voters: &Voters) -> Result<(), VotersError> {
         self.set_now(now);
         let fences = self.fences.as_mut().ok_or(VotersError::Undeclared)?;
-        fences.declare(&mut self.cx, voters)?;
+        fences.declare(&mut self.cx, &self.members, voters)?;
         self.count_voters();
         Ok(())
     }

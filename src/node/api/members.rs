@@ -1,43 +1,21 @@
 //! Reads the members and the zones, and removes lost zones.
 
-use crate::bounded::MemberSlot;
-use crate::members::leave::removal::may_remove;
 #[cfg(any(feature = "net", feature = "sim"))]
 use crate::members::table::MemberEntry;
-use crate::members::{LOCAL_SLOT, MemberView, Members, ZoneView};
+use crate::members::{LOCAL_SLOT, MemberView, ZoneView};
 use crate::node::Node;
 use crate::types::{Instant, NodeId, Refusal};
 use crate::wire::State;
 
 impl Node {
     /// Removes all members of a permanently lost zone, as [`Node::remove`] removes one. Returns their number, not
-    /// counting those that have left already.
+    /// counting those that have left already. Takes time in proportion to the members.
     ///
     /// # Errors
     /// [`Refusal::StillAlive`] if a member of the zone is up, and then none is removed. [`Refusal::UnknownMember`] if
     /// no member is in this zone, or the name is empty. Also if this node is no member.
     pub fn remove_zone(&mut self, now: Instant, zone: &str) -> Result<u32, Refusal> {
-        self.set_now(now);
-        may_remove(self.cx.phase())?;
-        let state = |members: &Members, slot: MemberSlot| {
-            let is_there = !zone.is_empty() && members.table.at(slot).is_some() && members.table.texts(slot).1 == zone;
-            is_there.then(|| members.shown_state(slot))
-        };
-        let slots = self.members.table.used_slots(MemberSlot::FIRST);
-        match slots.clone().filter_map(|slot| state(&self.members, slot)).map(State::is_up).max() {
-            None => return Err(Refusal::UnknownMember),
-            Some(true) => return Err(Refusal::StillAlive),
-            Some(false) => {}
-        }
-        let mut removed = 0;
-        for slot in slots {
-            if state(&self.members, slot) == Some(State::Dead) {
-                self.members.remove(&mut self.cx, slot);
-                self.report_changes();
-                removed += 1;
-            }
-        }
-        Ok(removed)
+        self.remove_at_once(now, Some(zone))
     }
 
     /// Returns this node's own entry in the member table. Its incarnation is 0 until it has joined.

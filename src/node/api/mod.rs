@@ -12,6 +12,7 @@ mod memory_errors;
 mod owners;
 mod profile;
 mod questions;
+pub(crate) mod removals;
 mod rumors;
 mod sealing;
 mod state;

@@ -17,6 +17,14 @@ impl Node {
         self.states.store.touched()
     }
 
+    /// Returns how often this node has read a record of its member table. Only a debug build counts that.
+    #[cfg(debug_assertions)]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn members_read(&self) -> u64 {
+        self.members.table.reads.load(core::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Whether an unset waits for further steps.
     pub(crate) fn is_amid_unset(&self) -> bool {
         self.states.store.has_marks()

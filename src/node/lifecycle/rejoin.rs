@@ -3,13 +3,16 @@
 use core::net::SocketAddr;
 
 use crate::bounded::MemberSlot;
-use crate::context::Sender;
+use crate::context::{Sender, Timer};
 use crate::events::{Event, JoinRefusal, Notice};
 use crate::members::names::seniority::SUCCESSOR_RANK;
 use crate::members::table::missing::Departure;
 use crate::node::Node;
 use crate::types::Phase;
 use crate::wire::{Cookie, Hello, SeedStatus};
+
+/// The part of the budget of a step that freeing one slot takes.
+const FREEING_COST: u32 = 16;
 
 impl Node {
     /// Handles a hello from a live node with this node's own name, and decides which of the two keeps it. Returns the
@@ -106,12 +109,24 @@ impl Node {
         self.members.join.send_hellos_rarely(&mut self.cx);
     }
 
-    /// Removes all other members from the table, and resets this node's incarnation, so that it can join again.
+    /// Resets this node's incarnation, and begins to remove all other members from the table, so that it can join again.
     fn forget_all_members(&mut self) {
-        let now = self.cx.now();
         let me = self.cx.me.id;
         self.states.on_owner_forgotten(&mut self.cx, me);
-        for slot in self.members.table.used_slots(MemberSlot::FIRST.next()) {
+        self.empty_table_from(MemberSlot::FIRST.next());
+        self.members.reset_own_entry(&mut self.cx);
+    }
+
+    /// Frees the next slots of the member table. Until all are free, this node takes no datagram and runs no timer, so
+    /// that the remaining members cause no events. The next step is due at once.
+    pub(in crate::node) fn empty_table_from(&mut self, first: MemberSlot) {
+        let (now, mut budget) = (self.cx.now(), self.states.jobs.step());
+        self.emptying = None;
+        for slot in self.members.table.used_slots(first) {
+            if !budget.take(FREEING_COST) {
+                self.emptying = Some(slot);
+                return self.cx.arm(Timer::Emptying, now);
+            }
             if let Some(member) = self.members.table.at(slot) {
                 if self.members.is_reachable(slot) {
                     self.members.missing.note_down(now, Departure::missing(member.id, member.incarnation));
@@ -120,7 +135,6 @@ impl Node {
                 self.report_changes();
             }
         }
-        self.members.reset_own_entry(&mut self.cx);
     }
 
     /// Checks whether the other members have room for this node in their tables. If in doubt, asks a few of them, and

@@ -5,12 +5,9 @@
 
 use crate::bounded::MemberSlot;
 use crate::events::{Notice, Stranded};
-use crate::members::leave::removal::may_remove;
 use crate::node::Node;
 use crate::node::extensions::ExtensionKind;
-use crate::state::EVERY_MISSING_MEMBER;
 use crate::types::{Instant, Phase, Refusal};
-use crate::wire::State;
 
 impl Node {
     /// Returns `Some` if this node is *stranded*: it sees half of the members of its cluster or fewer. The others have
@@ -32,7 +29,7 @@ impl Node {
     }
 
     /// Accepts the smaller cluster: removes all members that are dead, in an unreachable zone, or forgotten but still
-    /// missing. This holds for all members that this node reaches.
+    /// missing. This holds for all members that this node reaches. Takes time in proportion to the members.
     ///
     /// Call this only if they are gone for good: if they still run, a fold may drop writes of either side. With declared
     /// voters, this node stays [stranded](Node::stranded) until their number is [lowered](Node::set_voters) too.
@@ -40,17 +37,7 @@ impl Node {
     /// # Errors
     /// If this node is no member, or has no room at all for the entry that informs the others.
     pub fn remove_missing(&mut self, now: Instant) -> Result<(), Refusal> {
-        self.set_now(now);
-        may_remove(self.cx.phase())?;
-        self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;
-        for slot in self.members.table.used_slots(MemberSlot::FIRST) {
-            if self.members.table.at(slot).is_some() && self.members.shown_state(slot) == State::Dead {
-                self.members.remove(&mut self.cx, slot);
-                self.report_changes();
-            }
-        }
-        self.give_up_missing();
-        Ok(())
+        self.remove_at_once(now, None).map(drop)
     }
 
     /// Stops counting and awaiting all members that are not up, because an operator has removed them.

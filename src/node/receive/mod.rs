@@ -63,6 +63,7 @@ impl Node {
     fn parse<'a>(&self, bytes: &'a [u8]) -> Result<Datagram<'a>, DropReason> {
         match self.cx.phase() {
             Phase::Idle | Phase::Left => Err(DropReason::NotRunning),
+            Phase::Joining if self.emptying.is_some() => Err(DropReason::NotRunning),
             _ if bytes.len() > MAX_MAX_DATAGRAM => Err(DropReason::Long),
             Phase::Joining | Phase::Joined | Phase::Leaving => {
                 Datagram::parse_for(bytes, self.cx.division.part.count())

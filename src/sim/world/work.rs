@@ -6,8 +6,8 @@ use crate::node::{Input, Node};
 use crate::sim::HostId;
 use crate::sim::observe::AnyObserver;
 use crate::state::SharedOp;
-use crate::state::shared::writer_logs::FOLDS_SINCE;
 use crate::types::{Instant, Refusal};
+use crate::wire::FOLDS_SINCE;
 
 /// A call may touch so many entries for each one in the budget of a step, since the budget counts a search as one.
 const PER_LOOK: u64 = 8;

@@ -12,6 +12,7 @@ use crate::state::States;
 use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::messages::fold_request::{Asking, RawFoldRequest};
 use crate::state::messages::fold_vote::RawFoldVote;
+use crate::state::shared::writer_logs::older_member;
 use crate::state::store::{Budget, LogId};
 use crate::types::{Instant, Name};
 
@@ -105,7 +106,6 @@ impl States {
 
     /// Handles a change of the membership. `up` is the slot of a member that has come up, or `None` if one has gone.
     pub(crate) fn on_member_change(&mut self, cx: &mut Context, members: &Members, up: Option<MemberSlot>) {
-        self.writers.note_member_change();
         self.folds.votes.on_member_change(up);
         if self.folds.votes.is_leading() {
             cx.arm_earlier(Timer::Fold, cx.now() + cx.params.gossip_interval);
@@ -181,7 +181,7 @@ impl States {
         if !cx.is_member() {
             return votes.resign();
         }
-        if !has_majority || self.writers.older_member(members).is_some() {
+        if !has_majority || older_member(members).is_some() {
             // Only a check can tell whether the fold that this node gives up is still needed.
             self.folds.is_due |= votes.is_leading();
             votes.resign();
@@ -213,7 +213,7 @@ impl States {
         // With voters, the return of a missing member need not help.
         let missing = || if cx.params.voters.is_none() { members.missing.named().next() } else { None };
         let absent = || members.absent_before(cx, cx.now()).or_else(|| missing().map(|missing| missing.id));
-        let obstacle = if is_needed { self.writers.older_member(members).or_else(absent) } else { None };
+        let obstacle = if is_needed { older_member(members).or_else(absent) } else { None };
         self.step_votes(cx, members, None, |votes, _| Output {
             notice: votes.note_obstacle(obstacle),
             ..Output::default()
@@ -260,8 +260,7 @@ impl States {
             members: raw.members(),
             waits_for,
         };
-        let (from, can_fold) =
-            (Process { id: sender.id, boot: sender.boot.tag() }, self.writers.older_member(members).is_none());
+        let (from, can_fold) = (Process { id: sender.id, boot: sender.boot.tag() }, older_member(members).is_none());
         let output =
             self.step_votes(cx, members, digests, |votes, input| votes.on_request(input, from, &request, can_fold));
         if output.timer.is_some() {

@@ -28,10 +28,8 @@ use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store};
 use crate::state::{States, named_log};
 use crate::types::{MergeRule, NodeId, Refusal, Span};
-use crate::wire::{Nature, shared_hash};
+use crate::wire::{FOLDS_SINCE, Nature, shared_hash};
 
-/// The protocol version from which on members write shared keys to logs of their own, and fold them.
-pub(crate) const FOLDS_SINCE: u8 = 4;
 /// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
 /// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
@@ -89,8 +87,12 @@ pub(crate) struct WriterLogs {
     pub host_era: u32,
     /// The latest opening time of logs that a proposed compaction covers. This process writes only to later logs.
     pub ended_era: u32,
-    /// The cached result of [`Self::older_member`]. The outer `None` means that the membership has changed since.
-    older_member: Option<Option<NodeId>>,
+}
+
+/// Returns any member that is up and has a protocol version below 4. In a simulation, this node may be one.
+pub(in crate::state) fn older_member(members: &Members) -> Option<NodeId> {
+    let member = members.table.get(members.roster.any_older().unwrap_or(LOCAL_SLOT));
+    (member.protocol.1 < FOLDS_SINCE).then_some(member.id)
 }
 
 impl WriterLogs {
@@ -131,10 +133,6 @@ impl WriterLogs {
         self.open[role as usize]
     }
 
-    pub(in crate::state) const fn note_member_change(&mut self) {
-        self.older_member = None;
-    }
-
     /// Records a write to a log of this process.
     pub(in crate::state) fn note_write(&mut self, store: &mut Store, log: LogId) {
         if log.kind() == LogKind::Checkpoint {
@@ -152,17 +150,9 @@ impl WriterLogs {
         }
     }
 
-    /// Returns any member that is up and has a protocol version below 4. In a simulation, this node may be one.
-    pub(in crate::state) fn older_member(&mut self, members: &Members) -> Option<NodeId> {
-        *self.older_member.get_or_insert_with(|| {
-            let up = members.roster.up().iter().chain(&[LOCAL_SLOT]).map(|slot| members.table.get(*slot));
-            up.filter(|member| member.protocol.1 < FOLDS_SINCE).map(|member| member.id).next()
-        })
-    }
-
     /// Returns the log for this node's next write to a shared key. The log need not exist yet.
     pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, store: &Store, role: Role) -> LogId {
-        if self.older_member(members).is_some() {
+        if older_member(members).is_some() {
             self.open.fill(None);
             return named_log(cx, members);
         }
@@ -200,7 +190,7 @@ impl WriterLogs {
                 common.retain(|proposal| listed().any(|other| other == *proposal));
             }
         }
-        if self.older_member(members).is_none() {
+        if older_member(members).is_none() {
             self.open[role as usize] = Some(log);
         }
     }

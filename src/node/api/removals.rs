@@ -1,0 +1,92 @@
+//! Removes many members on an operator's command. The event loop does this in steps.
+
+use crate::bounded::MemberSlot;
+use crate::members::leave::removal::may_remove;
+use crate::node::Node;
+use crate::state::EVERY_MISSING_MEMBER;
+use crate::types::{Instant, Refusal};
+use crate::wire::State;
+
+/// The number of slots of the member table that a step visits.
+const SLOTS_IN_STEP: u32 = 32;
+
+/// How far [`Node::remove_zone`] or [`Node::remove_missing`] has come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Removal {
+    /// No member of the zone is up in the slots before `next`.
+    Checking {
+        next: u32,
+        has_members: bool,
+    },
+    Removing {
+        next: u32,
+        removed: u32,
+    },
+}
+
+impl Removal {
+    pub const NEW: Self = Self::Checking { next: 0, has_members: false };
+}
+
+impl Node {
+    /// Removes the dead members of a zone or, with `None`, all missing members. Returns their number.
+    pub(in crate::node) fn remove_at_once(&mut self, now: Instant, zone: Option<&str>) -> Result<u32, Refusal> {
+        let mut removal = Removal::NEW;
+        loop {
+            if let Some(removed) = self.continue_removal(now, zone, &mut removal)? {
+                return Ok(removed);
+            }
+        }
+    }
+
+    /// Takes a step of [`Node::remove_at_once`]. Returns the result after the last one. The caller must take all.
+    pub(crate) fn continue_removal(
+        &mut self,
+        now: Instant,
+        zone: Option<&str>,
+        removal: &mut Removal,
+    ) -> Result<Option<u32>, Refusal> {
+        self.set_now(now);
+        self.is_removing = false;
+        may_remove(self.cx.phase())?;
+        let (Removal::Checking { next, .. } | Removal::Removing { next, .. }) = *removal;
+        let (slots, next) = ((next..next + SLOTS_IN_STEP).map(MemberSlot::new), next + SLOTS_IN_STEP);
+        let is_last = next >= self.members.table.end();
+        let state = |Self { members, .. }: &Self, slot: MemberSlot| {
+            let is_there = |zone: &str| !zone.is_empty() && members.table.texts(slot).1 == zone;
+            (members.table.at(slot).is_some() && zone.is_none_or(is_there)).then(|| members.shown_state(slot))
+        };
+        *removal = match *removal {
+            Removal::Checking { .. } if zone.is_none() => {
+                self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;
+                Removal::Removing { next: 0, removed: 0 }
+            }
+            Removal::Checking { has_members, .. } => {
+                match slots.filter_map(|slot| state(self, slot)).map(State::is_up).max() {
+                    Some(true) => return Err(Refusal::StillAlive),
+                    None if is_last && !has_members => return Err(Refusal::UnknownMember),
+                    _ if is_last => Removal::Removing { next: 0, removed: 0 },
+                    found => Removal::Checking { next, has_members: has_members || found.is_some() },
+                }
+            }
+            Removal::Removing { mut removed, .. } => {
+                for slot in slots {
+                    if state(self, slot) == Some(State::Dead) {
+                        self.members.remove(&mut self.cx, slot);
+                        self.report_changes();
+                        removed += 1;
+                    }
+                }
+                if is_last {
+                    if zone.is_none() {
+                        self.give_up_missing();
+                    }
+                    return Ok(Some(removed));
+                }
+                Removal::Removing { next, removed }
+            }
+        };
+        self.is_removing = true;
+        Ok(None)
+    }
+}
