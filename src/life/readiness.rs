@@ -145,7 +145,7 @@ impl Readiness {
         } else {
             // A seed that has just started may still be fetching the state itself. The fingerprint omits recent writes,
             // so comparing it proves nothing until they have had time to spread.
-            self.catch_up_from(now + arrival.settle_time)
+            self.catch_up_from((now + arrival.settle_time).max(young_seed_until.unwrap_or(now)))
         }
     }
 
@@ -220,7 +220,7 @@ mod tests {
             (Some(3_000), false, true, false, Next::Ready, "a whole copy from an established seed"),
             (Some(3_000), false, false, false, Next::CompareFrom(at(11)), "a partial copy"),
             (Some(1_000), false, true, false, Next::Wait(at(12)), "the seed may be a founder"),
-            (Some(1_000), false, true, true, Next::CompareFrom(at(11)), "it is none, but may still be fetching"),
+            (Some(1_000), false, true, true, Next::CompareFrom(at(12)), "it is none, but may still be fetching"),
         ];
         for (seed_uptime_ms, has_met_all_recalled, is_copy_complete, holds_older, expected, why) in cases {
             let mut source = Source { is_copy_complete, ..Source::NONE };

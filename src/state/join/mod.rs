@@ -127,10 +127,11 @@ impl States {
         if present.is_some() && !self.peer_check.is_silent(cx.now(), patience) {
             return present;
         }
-        let mut found = [MemberSlot::NONE];
+        let (mut found, has_caught_up) = ([MemberSlot::NONE], cx.life.has_caught_up());
         let is_other = |slot: MemberSlot| is_alive(slot) && Some(slot) != present;
+        let may_lack_the_same = |slot: MemberSlot| !has_caught_up && members.table.get(slot).newcomer;
         let is_found =
-            members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !members.zones.is_far(slot)) == 1
+            members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !may_lack_the_same(slot)) == 1
                 || members.roster.sample(&mut cx.rng, &mut found, is_other) == 1;
         is_found.then_some(found[0]).or(present)
     }
