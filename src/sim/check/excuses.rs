@@ -159,6 +159,8 @@ excuses! {
     RELEASE_WITH_OLDER_MARGIN = "release_with_older_margin" for "released" in "protocol.md": "and an older voter is the margin 3 %",
     /// Voters have left before the end of a cut, and there are no seats.
     LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md": "the voters that the member holds as up or dead",
+    /// Half of the seats are vacant, and some of their holders have left while they were cut off.
+    LEAVE_MISSED_WITH_SEATS = "leave_missed_with_seats" for "fence_held" in "partitions.md": "A voter that leaves behind a partition counts as failed",
     /// Half of the voters that had stayed have crashed, before those that had left could get seats again.
     RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md": "only a majority of these three can give it",
     /// The member is alone in its zone, and was cut off from members of two others.

@@ -5,9 +5,11 @@ use super::conditions::{Conditions, Instance};
 use super::seats::{Seats, declared, is_voter, voters};
 use super::{CheckedWorld, Promise, Verdicts};
 use crate::config::Voters;
+use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::excuses::{Excuse, first_of};
 use crate::types::{Instant, NodeId, Span};
+use crate::wire::State;
 
 /// The longest time for which a vote counts or binds, in thousandths of `fence_ttl`, if a clock is slow.
 const SLOWEST_TTL_PERMILLE: u64 = 1_500;
@@ -20,6 +22,8 @@ const VALID_AFTER_TTLS: u32 = 3;
 pub(crate) struct Fences {
     /// The last time at which the cluster was calm, and all members had valid fences.
     held_at: Option<Instant>,
+    /// The last time at which [`misses_leavers`] held for all members.
+    missed_leavers_at: Option<Instant>,
     pub(super) seats: Seats,
     /// Whether a side of a partition [was like a new cluster](Seats::is_like_new_cluster), and the members have not
     /// recovered from it yet.
@@ -144,8 +148,12 @@ impl Fences {
         let has_no_seats = members().all(|(_, node)| node.seated_voters().is_empty());
         let is_leave_missed =
             has_no_seats && running <= voters(world, conditions, |left_at| conditions.cut.since(left_at)) / 2;
+        if members().all(|(_, node)| misses_leavers(world, conditions, node)) {
+            self.missed_leavers_at = Some(now);
+        }
         let excuse = first_of([
             (Excuse::LEAVE_MISSED_WITHOUT_SEATS, is_leave_missed),
+            (Excuse::LEAVE_MISSED_WITH_SEATS, self.missed_leavers_at >= Some(long_ago)),
             (Excuse::RETURN_WITHOUT_SEAT, !has_no_seats && self.lacks_seats),
         ]);
         for (host, _) in members().filter(|(host, _)| is_old(*host)) {
@@ -153,6 +161,20 @@ impl Fences {
             verdicts.judge_unless(Promise::FenceHeld, host, (!is_valid(world, host)).then(what), excuse);
         }
     }
+}
+
+/// Returns whether the running voters lack a majority of a node's seats only because some have left before the end of a cut,
+/// and the node has not heard of that.
+fn misses_leavers(world: &CheckedWorld, conditions: &Conditions, node: &Node) -> bool {
+    let seats = node.seated_voters();
+    let seated = || world.hosts().filter(|host| seats.contains(&world.id(*host)));
+    let has_left_unseen = |host: &HostId| {
+        let last = conditions.instances.iter().rfind(|one| one.host == *host);
+        last.is_some_and(|last| !last.has_crashed && last.ended_at.is_some_and(|at| conditions.cut.since(at)))
+            && node.member(world.id(*host)).is_none_or(|member| member.state == State::Dead)
+    };
+    let running = seated().filter(|host| conditions.instance(*host).is_some()).count();
+    (running..running + seated().filter(has_left_unseen).count()).contains(&(seats.len() / 2))
 }
 
 /// Returns whether the voter on a host had left, and has not come back in time to get a seat before another one crashed.

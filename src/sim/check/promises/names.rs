@@ -1,7 +1,7 @@
 //! Checks that a process which was declared dead does not take its name back from the one that has replaced it.
 
 use core::net::SocketAddr;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::conditions::{Conditions, SMOOTH_LOSS_PERMILLE};
 use super::{CheckedWorld, Promise, Verdicts};
@@ -9,7 +9,7 @@ use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::excuses::{Excuse, first_of};
-use crate::types::{BootId, Phase};
+use crate::types::{BootId, Instant, Phase};
 
 /// A process, and its host.
 type Process = (HostId, BootId);
@@ -28,8 +28,8 @@ struct Succession {
 /// The deaths that were declared, and the successions whose new process has been healthy ever since.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// The processes that have held another one as dead since it last joined, each with that one.
-    deaths: BTreeSet<(BootId, BootId)>,
+    /// The processes that have held another one as dead since it last joined, each with that one and the first time.
+    deaths: BTreeMap<(BootId, BootId), Instant>,
     /// The processes that were ever held as dead.
     dead: BTreeSet<BootId>,
     /// The members beside which another process has joined under the same name.
@@ -47,7 +47,9 @@ fn holds_up(node: &Node, other: &Node) -> bool {
 
 impl Names {
     pub fn note_death(&mut self, world: &CheckedWorld, host: HostId, member: &MemberRef) {
-        self.deaths.extend(process(world, host).map(|(_, boot)| (boot, member.boot)));
+        if let Some((_, boot)) = process(world, host) {
+            self.deaths.entry((boot, member.boot)).or_insert(world.now());
+        }
         self.dead.insert(member.boot);
     }
 
@@ -58,7 +60,7 @@ impl Names {
         self.successions.retain(|succession| succession.old != new && succession.new != new);
         self.doubled.remove(&new.1);
         // A process that has lost its name and joins again is a successor itself.
-        self.deaths.retain(|(_, dead)| *dead != new.1);
+        self.deaths.retain(|(_, dead), _| *dead != new.1);
         let members = || conditions.members(world).filter(|(other, member)| *other != host && holds_up(node, member));
         for other in world.hosts().filter(|other| *other != host && !conditions.foreign.contains(other)) {
             let Some(rival) = world.node(other) else { continue };
@@ -71,8 +73,12 @@ impl Names {
                 continue;
             }
             let witnesses: Vec<Process> = members().map(|(host, member)| (host, member.me().boot)).collect();
-            let has_seen_death = |(_, witness): &Process| self.deaths.contains(&(*witness, boot));
-            let is_paused_and_dead = world.is_paused(other) && self.deaths.iter().any(|(_, dead)| *dead == boot);
+            // A joiner whose seed holds the rival as up waits for its answer, and hears of no death meanwhile.
+            let asked_at = (world.now() - node.params().conflict_wait * 2)
+                .max(conditions.instance(host).map_or(Instant::ZERO, |it| it.started_at));
+            let has_seen_death =
+                |(_, witness): &Process| self.deaths.get(&(*witness, boot)).is_some_and(|at| *at <= asked_at);
+            let is_paused_and_dead = world.is_paused(other) && self.deaths.keys().any(|(_, dead)| *dead == boot);
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
                 let may_be_forgotten =
                     !world.is_paused(other) && self.dead.len() > node.params().limits().book as usize;
