@@ -30,11 +30,16 @@ pub(crate) struct Budgets {
     stranger_data: StrangerBudget,
     /// The limit on comparisons of members and replicated state, and on requests for missing data.
     pub repair: TokenBucket,
+    /// The limit on probes that reports of closed ports begin. Their pings cause further reports.
+    pub closed_ports: TokenBucket,
     /// The limit on all datagrams together. Only [immediate](super::SendMode::Immediate) messages may exceed it.
     pub datagrams: TokenBucket,
     /// The limit on all bytes together. Only [immediate](super::SendMode::Immediate) messages may exceed it.
     pub bytes: TokenBucket,
 }
+
+/// The rate and the burst size of [`Budgets::closed_ports`].
+const CLOSED_PORTS_PER_SECOND: u32 = 100;
 
 /// Returns a token bucket whose burst size is a tenth of its rate per second, and at least 8.
 pub(crate) fn tenth_at_once(rate: u32) -> TokenBucket {
@@ -50,6 +55,7 @@ impl Budgets {
             strangers: StrangerBudget::new(p.strangers_per_second, secret),
             stranger_acks: StrangerBudget::new(p.strangers_per_second.max(STRANGERS_MIN), secret),
             stranger_data: StrangerBudget::new(p.strangers_per_second.max(STRANGERS_MIN), secret),
+            closed_ports: TokenBucket::new(CLOSED_PORTS_PER_SECOND, CLOSED_PORTS_PER_SECOND),
             repair: tenth_at_once(p.repair_per_second),
             datagrams: TokenBucket::new(p.datagrams_per_second, p.datagrams_per_second / 5),
             bytes: TokenBucket::new(p.bytes_per_second, p.bytes_per_second / 5),

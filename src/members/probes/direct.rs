@@ -393,7 +393,12 @@ impl Members {
             // This node has already counted a report of a closed port against the suspect.
             return;
         }
-        self.probe(cx, slot);
+        // A suspect that waits for a record keeps no evidence, so each of its probes would cause the next.
+        let (member, now) = (self.table.get(slot), cx.now());
+        let keeps_evidence = member.state == State::Alive || member.suspicion.is_some();
+        if keeps_evidence && member.probe.is_none() && cx.budgets.closed_ports.spend(now, 1) {
+            self.probe(cx, slot);
+        }
         let Some(index) = self.table.get(slot).probe.map(u32::from) else { return };
         let Some(probe) = self.probes.get_mut(index) else { return };
         probe.port_closed = true;

@@ -20,6 +20,8 @@ use crate::wire::Kind;
 
 /// The length of the windows in which datagrams and bytes are counted.
 const WINDOW: Span = Span::secs(1);
+/// So many pings in a window show that probes cause each other. Fast suspicion sends at most 2,000.
+const PINGS_MAX: u32 = 3_000;
 /// The kinds of messages that nodes send regardless of the limits per second.
 const EXEMPT: [u8; 9] = [
     Kind::Ping.code(),
@@ -48,6 +50,16 @@ struct NodeBudget {
     window_began: Instant,
     /// The traffic that the node has sent since the window began.
     sent: Traffic,
+    /// The time from which pings are counted, and their number.
+    pings: (Instant, u32),
+}
+
+impl NodeBudget {
+    fn count_ping(&mut self, now: Instant) -> Option<String> {
+        let (since, count) = self.pings;
+        self.pings = if now.since(since) < WINDOW { (since, count + 1) } else { (now, 1) };
+        (self.pings.1 == PINGS_MAX).then(|| format!("sent {PINGS_MAX} pings within a second"))
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,8 +75,14 @@ impl Budget {
         let max =
             Traffic { datagrams: in_window(params.datagrams_per_second), bytes: in_window(params.bytes_per_second) };
         let window = self.0.get(&host).map_or(WINDOW, |before| before.window);
-        let budget =
-            NodeBudget { datagram_max: params.max_datagram, max, window, window_began: at, sent: Traffic::default() };
+        let budget = NodeBudget {
+            datagram_max: params.max_datagram,
+            max,
+            window,
+            window_began: at,
+            sent: Traffic::default(),
+            pings: (at, 0),
+        };
         self.0.insert(host, budget);
     }
 
@@ -93,7 +111,7 @@ impl Budget {
     pub fn sent(&mut self, passing: &Passing<'_>, body: &[u8]) -> Option<String> {
         let budget = self.0.get_mut(&passing.from)?;
         if has_code(body, |code| EXEMPT.contains(&code)) {
-            return None;
+            return has_code(body, |code| code == Kind::Ping.code()).then(|| budget.count_ping(passing.at)).flatten();
         }
         if passing.at.since(budget.window_began) >= budget.window {
             (budget.window_began, budget.sent) = (passing.at, Traffic::default());
