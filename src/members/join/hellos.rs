@@ -42,6 +42,15 @@ impl Joining {
             .for_each(|target| target.wanted = !target.leads_back_directly());
     }
 
+    /// After this node has founded a cluster, goes on greeting the seeds that were joining. They may join another founder,
+    /// of which this node knows nothing.
+    pub(crate) fn follow_joining_seeds(&mut self, cx: &mut Context) {
+        for seed in self.targets.iter_mut().filter(|seed| matches!(seed.answer, Some((_, _, SeedStatus::Joining)))) {
+            (seed.wanted, self.hello_rounds) = (true, 0);
+            cx.arm(Timer::Join, cx.now() + cx.params.hello_interval);
+        }
+    }
+
     /// While this node is a member, sends a round of hellos to the addresses marked `wanted`, such as new seeds. After
     /// [`EAGER_ROUNDS`] rounds, clears all marks, and leaves the seeds to the attempts to reconnect.
     pub(crate) fn send_hellos_to_wanted(&mut self, cx: &mut Context) {

@@ -139,6 +139,7 @@ impl Node {
     fn found_cluster(&mut self) {
         self.life().change_source(|source| source.witness = None);
         self.become_member();
+        self.members.join.follow_joining_seeds(&mut self.cx);
     }
 
     /// Makes this node a member, and announces it to the others. Its new generation is one above the highest generation

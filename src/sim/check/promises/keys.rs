@@ -169,9 +169,7 @@ fn has_lagging_folder(world: &CheckedWorld, conditions: &Conditions, host: HostI
         return false;
     };
     let mut joins = conditions.instances.iter().filter(|other| other.host != host).filter_map(|other| other.joined_at);
-    // Nodes that start together may found several clusters, which meet when they next try their seeds.
-    let meeting = world.hosts[host.index()].spec.params.revive_interval * 2;
-    world.build(host).has_folder() && joins.all(|joined_at| joined_at + meeting + Span::secs(1) > crashed_at)
+    world.build(host).has_folder() && joins.all(|joined_at| joined_at + Span::secs(1) > crashed_at)
 }
 
 /// Returns whether a process has begun in a zone that was lost so recently that the other zones may not have noticed.
