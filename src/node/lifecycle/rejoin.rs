@@ -35,6 +35,11 @@ impl Node {
         }
         let is_newer = hello.uptime_ms >= SUCCESSOR_RANK || self.is_clearly_older(hello.uptime_ms);
         self.end_conflict(sender, keeps_name, is_newer);
+        // No fingerprint would show which of the two a member holds, if both have had the same generation.
+        let generation = self.me().incarnation.generation();
+        if self.cx.phase() == Phase::Joined && hello.joined && hello.incarnation.generation() == generation {
+            self.members.raise_above_generation(&mut self.cx, generation);
+        }
         Some(status)
     }
 
