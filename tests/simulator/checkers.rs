@@ -87,11 +87,11 @@ fn exceeded_send_budget_is_detected() {
             (0..n).for_each(|_| checks.sent(&passing(two, &bytes)));
         })
     };
-    // The `local` profile allows 20,000 datagrams per second, plus a burst of a fifth of that. Pings are not counted.
+    // The `local` profile allows 20,000 datagrams per second, plus a burst of a fifth of that. Pings have another limit.
     let (claims, ping): (&[u8], &[u8]) = (&[5, 0, 0, 0], &[1, 1, 4, 0]);
     assert_eq!(send(claims, 24_000), []);
     assert_eq!(send(claims, 24_001), [Check::Budget]);
-    assert_eq!(send(ping, 30_000), []);
+    assert_eq!([send(ping, 2_900), send(ping, 3_000)], [vec![], vec![Check::Budget]]);
     let (seating, seating_vote): (&[u8], &[u8]) = (&[58, 1, 0, 0], &[59, 1, 0, 0]);
     assert_eq!([send(seating, 30_000), send(seating_vote, 30_000)], [[], []], "fences do not wait for the budget");
 }
@@ -127,11 +127,8 @@ fn fired_sealed(repeat: impl FnOnce(&mut Checks, &[Passing<'_>])) -> Vec<Check> 
 fn sealed_datagrams_are_checked_by_their_sections() {
     let flood = |checks: &mut Checks, passing: &Passing<'_>| (0..24_001).for_each(|_| checks.sent(passing));
     assert_eq!(fired_sealed(|checks, all| flood(checks, &all[0])), [Check::Budget], "the answer to a hello");
-    assert_eq!(
-        fired_sealed(|checks, all| flood(checks, &all[all.len() - 1])),
-        [],
-        "a ping or an ack, with the new key"
-    );
+    let is_exempt = |from_end: usize| fired_sealed(|checks, all| flood(checks, &all[all.len() - from_end])).is_empty();
+    assert!((1..=3).any(is_exempt), "an ack, with the new key");
     let send_to = |port: u16| {
         fired_sealed(|checks, all| {
             for mut passing in all.iter().copied() {

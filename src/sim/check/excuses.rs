@@ -163,6 +163,8 @@ excuses! {
     LEAVE_MISSED_WITH_SEATS = "leave_missed_with_seats" for "fence_held" in "partitions.md": "A voter that leaves behind a partition counts as failed",
     /// Half of the voters that had stayed have crashed, before those that had left could get seats again.
     RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md": "only a majority of these three can give it",
+    /// All other members in the zone of the crashed one have protocol version 3, and there are three zones or more.
+    CRASH_AMONG_OLDER = "crash_among_older" for "crash_noticed" in "mixed-versions.md": "Its crash is then noticed only by a random probe",
     /// The member is alone in its zone, and was cut off from members of two others.
     TWO_BAD_ROUTES = "two_bad_routes" for "bad_route" in "partitions.md": "If it loses links to two zones at once",
 
@@ -171,6 +173,8 @@ excuses! {
 
     /// Like [`Self::RETURN_WITHOUT_SEAT`]. The members are stranded then.
     FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md": "only a majority of these three can give it",
+    /// Like [`Self::LEAVE_MISSED_WITH_SEATS`]. The members are stranded then.
+    FOLD_AFTER_MISSED_LEAVE = "fold_after_missed_leave" for "room" in "partitions.md": "A voter that leaves behind a partition counts as failed",
     /// No more than half of the declared voters run.
     FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md": "and a majority of declared voters",
     /// Half of all members that there have been no longer run.

@@ -15,11 +15,11 @@ use crate::wire::NEWEST_PROTOCOL;
 const RETENTION_MAX: Span = Span::secs(60);
 
 /// Returns a violation of [`Check::Capacity`] for each member at which a fold still waits, or whose store is full of totals
-/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing. `lacks_seats` says that the
-/// running voters make a majority only with those that have returned too late to get a seat.
+/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing. `lack_of_seats` says why the
+/// running voters hold no majority of the seats.
 pub(crate) fn unfolded<O: Observer>(
     world: &World<O>,
-    lacks_seats: bool,
+    lack_of_seats: Option<Excuse>,
     judgements: &mut Judgements,
 ) -> Vec<Violation> {
     if world.network.is_cut() {
@@ -28,9 +28,8 @@ pub(crate) fn unfolded<O: Observer>(
     let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
     let is_stranded = may_be_stranded(world) && members.iter().any(|(_, node)| node.stranded().is_some());
     let excuse = members.iter().find_map(|(_, node)| obstacle(node, &members));
-    let excuse = excuse.or(first_of([
+    let excuse = excuse.or(lack_of_seats).or(first_of([
         (Excuse::FOLD_WHILE_STRANDED, is_stranded),
-        (Excuse::FOLD_WITHOUT_SEATS, lacks_seats),
         (Excuse::FOLD_AWAITS_ZONE, members.iter().any(|(_, node)| awaits_lost_zone(world, node))),
     ]));
     let judge = |(host, node): &(HostId, &Node)| Some((*host, judgements.judge("room", wrong(node), excuse)?));

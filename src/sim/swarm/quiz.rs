@@ -69,7 +69,10 @@ pub(super) struct Quiz {
 /// Returns the running processes, unless the world has a fault.
 fn calm_processes(world: &CheckedWorld) -> Option<Vec<BootId>> {
     let is_faulty = world.is_hindered() || world.network.is_cut() || world.network.worst_loss_permille() > 0;
-    (!is_faulty).then(|| world.running().map(|(_, node)| node.me().boot).collect())
+    // A member that has dropped the key of another one cannot hear it.
+    let keyrings = || world.running().filter_map(|(_, node)| node.sealing()).map(crate::seal::Sealing::keys);
+    let lacks_key = keyrings().any(|sender| keyrings().any(|receiver| receiver.get(sender.first().id()).is_none()));
+    (!is_faulty && !lacks_key).then(|| world.running().map(|(_, node)| node.me().boot).collect())
 }
 
 fn take_events(node: &mut Node, now: Instant) -> Vec<Taken> {

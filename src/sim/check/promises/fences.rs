@@ -32,8 +32,8 @@ pub(crate) struct Fences {
     removals: u32,
     /// Whether an operator has removed members during a partition, and the members have not recovered from it yet.
     has_removed_side: bool,
-    /// Whether the running voters made a majority, at the last look, only with those that have returned too late for a seat.
-    pub(super) lacks_seats: bool,
+    /// The reason why the running voters were a majority at the last look, but held no majority of the seats.
+    pub(super) lack_of_seats: Option<Excuse>,
 }
 
 /// Returns whether the fence of the node on a host is valid now. The process may be paused.
@@ -127,7 +127,8 @@ impl Fences {
         let returned =
             members().filter(|(host, _)| is_old(*host) && has_returned_too_late(world, conditions, *host, ttl));
         let returned = returned.count() as u32;
-        self.lacks_seats = running > all / 2 && running - returned <= (all - returned) / 2;
+        let lacks_seats = running > all / 2 && running - returned <= (all - returned) / 2;
+        self.lack_of_seats = lacks_seats.then_some(Excuse::FOLD_WITHOUT_SEATS);
         if running <= all / 2 {
             self.held_at = None;
             return;
@@ -150,11 +151,12 @@ impl Fences {
             has_no_seats && running <= voters(world, conditions, |left_at| conditions.cut.since(left_at)) / 2;
         if members().all(|(_, node)| misses_leavers(world, conditions, node)) {
             self.missed_leavers_at = Some(now);
+            self.lack_of_seats.get_or_insert(Excuse::FOLD_AFTER_MISSED_LEAVE);
         }
         let excuse = first_of([
             (Excuse::LEAVE_MISSED_WITHOUT_SEATS, is_leave_missed),
             (Excuse::LEAVE_MISSED_WITH_SEATS, self.missed_leavers_at >= Some(long_ago)),
-            (Excuse::RETURN_WITHOUT_SEAT, !has_no_seats && self.lacks_seats),
+            (Excuse::RETURN_WITHOUT_SEAT, !has_no_seats && lacks_seats),
         ]);
         for (host, _) in members().filter(|(host, _)| is_old(*host)) {
             let what = || format!("has no valid fence, although it reaches {running} of {all} voters");

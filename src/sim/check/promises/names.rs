@@ -74,8 +74,7 @@ impl Names {
             }
             let witnesses: Vec<Process> = members().map(|(host, member)| (host, member.me().boot)).collect();
             // A joiner whose seed holds the rival as up waits for its answer, and hears of no death meanwhile.
-            let asked_at = (world.now() - node.params().conflict_wait * 2)
-                .max(conditions.instance(host).map_or(Instant::ZERO, |it| it.started_at));
+            let asked_at = conditions.instance(host).map_or(world.now(), |it| it.started_at);
             let has_seen_death =
                 |(_, witness): &Process| self.deaths.get(&(*witness, boot)).is_some_and(|at| *at <= asked_at);
             let is_paused_and_dead = world.is_paused(other) && self.deaths.keys().any(|(_, dead)| *dead == boot);
