@@ -124,7 +124,7 @@ impl Fences {
             releases_from: Instant::ZERO,
             electorate: Electorate::new(voters, params.limits.members as usize),
             given_votes: GivenVotes::new(Self::room_for_given_votes(params), now, ttl.unwrap_or_default(), margin),
-            lost_holders: LostHolders::new(members),
+            lost_holders: LostHolders::new(params.limits.members as usize),
             own_poll: Poll::new(members),
             valid_until: Instant::ZERO,
             was_valid: false,
@@ -152,7 +152,7 @@ impl Fences {
         size_of::<Self>()
             + Electorate::memory_bytes(params.limits.members as usize)
             + GivenVotes::memory_bytes(Self::room_for_given_votes(params))
-            + LostHolders::memory_bytes(members)
+            + LostHolders::memory_bytes(params.limits.members as usize)
             + 3 * Poll::memory_bytes(members)
             + SetQueue::memory_bytes(members)
     }

@@ -23,13 +23,19 @@ impl Members {
     }
 
     /// Requests the profiles that a listing has shown to be missing here, and sends those that its sender lacks.
-    pub(crate) fn answer_listing(&mut self, cx: &mut Context, slot: MemberSlot, listing: &Listing<'_>) {
+    pub(crate) fn answer_listing(
+        &mut self,
+        cx: &mut Context,
+        slot: MemberSlot,
+        listing: &Listing<'_>,
+        source: UpdateSource,
+    ) {
         if let Some(slot) = self.exchange.find_profiles_to_send(&self.table, &self.zones, listing) {
             let member = self.table.get(slot);
             let since = self.zones.get(slot).and_then(|zone| zone.reach.unreachable_since());
             if self.zones.is_unreachable(slot) && since.is_some_and(|at| at + cx.params.down_retention <= cx.now()) {
                 // No probe can tell, and the sender has had the time to declare the member dead and to forget it.
-                self.give_up(cx, slot, &Claim { state: State::Dead, ..member.claim() });
+                self.apply_listed_claim(cx, Claim { state: State::Dead, ..member.claim() }, source);
             } else {
                 self.probe_to_accuse(cx, slot);
             }

@@ -215,7 +215,7 @@ impl Node {
             self.members.apply_listed_claim(&mut self.cx, claim, source);
             self.report_changes();
         }
-        self.members.answer_listing(&mut self.cx, slot, listing);
+        self.members.answer_listing(&mut self.cx, slot, listing, source);
     }
 
     /// Passes on a fragment of replicated state that was too long for one datagram.
