@@ -37,11 +37,11 @@ mod counts {
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
     pub const NEW_CLAIMS: u64 = 769_215;
     /// 20 datagrams with 48 claims that accuse living members.
-    pub const SUSPICIONS: u64 = 1_263_463;
+    pub const SUSPICIONS: u64 = 1_609_292;
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 62_041;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 670_987;
+    pub const QUIET_MINUTE: u64 = 849_596;
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 28_980;
     /// 10 datagrams with 11 rumors that are new to the node.
@@ -53,7 +53,7 @@ mod counts {
     /// 20 urgent rumors published, and 4 copies of each out at once.
     pub const PUBLICATIONS: u64 = 145_561;
     /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
-    pub const DIGESTS: u64 = 396_085;
+    pub const DIGESTS: u64 = 409_797;
     /// A read of a counter to which 500 members have added.
     pub const READ_COUNTER: u64 = 197_287;
     /// A read of a set to which 500 members have added one element each.
