@@ -38,7 +38,7 @@ pub(crate) struct Budgets {
     pub bytes: TokenBucket,
 }
 
-/// The rate and the burst size of [`Budgets::closed_ports`].
+/// The rate of [`Budgets::closed_ports`]. Its burst has a probe for each member, since all may crash together.
 const CLOSED_PORTS_PER_SECOND: u32 = 100;
 
 /// Returns a token bucket whose burst size is a tenth of its rate per second, and at least 8.
@@ -55,7 +55,7 @@ impl Budgets {
             strangers: StrangerBudget::new(p.strangers_per_second, secret),
             stranger_acks: StrangerBudget::new(p.strangers_per_second.max(STRANGERS_MIN), secret),
             stranger_data: StrangerBudget::new(p.strangers_per_second.max(STRANGERS_MIN), secret),
-            closed_ports: TokenBucket::new(CLOSED_PORTS_PER_SECOND, CLOSED_PORTS_PER_SECOND),
+            closed_ports: TokenBucket::new(CLOSED_PORTS_PER_SECOND, CLOSED_PORTS_PER_SECOND.max(p.limits.members)),
             repair: tenth_at_once(p.repair_per_second),
             datagrams: TokenBucket::new(p.datagrams_per_second, p.datagrams_per_second / 5),
             bytes: TokenBucket::new(p.bytes_per_second, p.bytes_per_second / 5),
