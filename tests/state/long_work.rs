@@ -312,7 +312,7 @@ fn few_calls_pass_over_the_members() {
             node.members_read() - before
         }
     }
-    /// What a full datagram or a step may read, in a cluster of any size.
+    /// The most reads for a full datagram or a step, in a cluster of any size.
     const BOUND: u64 = 4_000;
     const MEMBERS: u64 = 10_000;
     for call in histories::zones(&mut Reads, MEMBERS as u32).calls {

@@ -88,7 +88,7 @@ pub struct JoinTarget {
     member: Occupant,
 }
 
-/// What is known of the member at the address of a join target.
+/// The last known member at the address of a join target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Occupant {
     Unknown,
