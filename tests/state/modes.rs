@@ -87,6 +87,28 @@ fn a_dormant_log_is_told_from_one_sixteen_generations_later() {
     }
 }
 
+#[test]
+fn more_generations_than_a_listing_holds_are_repaired() {
+    const GENERATIONS: usize = 900;
+    for mode in Mode::ALL {
+        let (mut world, hosts) = with_modes(1, 2, &[mode], Profile::Local);
+        let write_apart = |world: &mut Cluster, generations: std::ops::Range<usize>, wait| {
+            world.network.partition(&[&[hosts[1]]]);
+            for nth in generations.clone() {
+                world.set_tags(hosts[0], &[("version", &nth.to_string())]).expect("a short tag");
+                world.write(hosts[0], durable(&format!("key{nth}"), "x")).expect("taken");
+                world.run_for(Span::millis(50));
+            }
+            world.run_for(Span::secs(10));
+            world.network.heal();
+            world.run_for(wait);
+            assert!(converged(world, &hosts, generations.end), "{mode:?} {generations:?}: {}", count(world, hosts[1]));
+        };
+        write_apart(&mut world, 0..GENERATIONS, Span::secs(600));
+        write_apart(&mut world, GENERATIONS..GENERATIONS + 1, Span::secs(20));
+    }
+}
+
 fn count(world: &Cluster, host: HostId) -> usize {
     let now = bruit::Instant::ZERO + world.clock(host);
     let node = world.node(host).expect("it runs");

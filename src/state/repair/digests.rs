@@ -16,7 +16,7 @@ use crate::state::chores::{Chore, Chores};
 use crate::state::store::{EntryStage, LogId, Store};
 use crate::types::{Instant, NodeId, Span};
 use crate::wire::{
-    Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, UNLISTED, Writer, state_bucket_of,
+    Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, Writer, state_bucket_of,
     state_bucket_range,
 };
 
@@ -165,7 +165,9 @@ impl OwnLogs<'_> {
         let differing = theirs.iter().filter(|theirs| !self.match_equal_log(response, listing.head.salt(), theirs));
         let differing: Digests = differing.copied().collect();
         let is_followed = |theirs| self.logs_matching(theirs).any(|log| self.is_following(log, theirs));
-        response.lacks_nothing = differing.iter().all(is_followed);
+        let is_whole = theirs.len() < SURELY_LISTED
+            || !is_one_prefix(ids_covered(listing.head, state_bucket_of(listing.head.last())));
+        response.lacks_nothing = is_whole && differing.iter().all(is_followed);
         for theirs in &differing {
             self.compare_log(response, theirs);
         }
@@ -279,8 +281,6 @@ impl OwnLogs<'_> {
 
     /// Handles a peer's digest that matches several logs, by exchanging all of them in full.
     fn exchange_matching(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
-        let (first, last) = LogDigest::alike(theirs.owner);
-        response.requests.retain(|want| !(first..=last).contains(&want.owner));
         response.request_once(request_matching(theirs));
         for log in self.logs_matching(theirs) {
             let record = self.store.log(log);
@@ -365,17 +365,15 @@ fn add_buckets(
         }
         // This bucket alone is too large, so list as much of it as fits. A listing has only the first bits of each
         // id. Owners whose ids begin with the same bits must be in the same listing.
-        let all = |most| store.logs_in(begin, NodeId::from_u64(most));
         let room = RawStateListing::logs_within(room, buckets).min(LISTED_MAX);
-        let (least, mut most) = (begin.as_u64(), end.as_u64());
-        while all(most).nth(room).is_some() && most - least > UNLISTED {
-            most = (least + (most - least) / 2) | UNLISTED;
-        }
+        let last = match store.logs_in(begin, end).nth(room).map(|log| LogDigest::alike(store.log(log).owner)) {
+            Some((first, _)) if first > begin => NodeId::from_u64(first.as_u64() - 1),
+            Some((_, last)) => last,
+            None => end,
+        };
         head.add(bucket);
-        // If even the owners whose ids begin with the same bits do not fit, leave some out. This only happens if
-        // one owner has hundreds of generations.
-        logs.extend(all(most).take(room));
-        return most.checked_add(1).map(NodeId::from_u64);
+        logs.extend(in_turn(store, (begin, last), head.salt()).take(room));
+        return last.as_u64().checked_add(1).map(NodeId::from_u64);
     }
     None
 }
@@ -392,6 +390,25 @@ fn logs_covered<'a>(
     head: &RawStateListing,
     bucket: usize,
 ) -> impl Iterator<Item = LogSlot> + use<'a> {
+    in_turn(store, ids_covered(head, bucket), head.salt())
+}
+
+fn ids_covered(head: &RawStateListing, bucket: usize) -> (NodeId, NodeId) {
     let (first, last) = state_bucket_range(bucket);
-    store.logs_in(first.max(head.first()), last.min(head.last()))
+    (first.max(head.first()), last.min(head.last()))
+}
+
+/// Whether a listing of these ids may leave logs out. It cannot be divided further, and an owner may have hundreds of
+/// generations with entries.
+fn is_one_prefix((first, last): (NodeId, NodeId)) -> bool {
+    LogDigest::alike(first) == (first, last)
+}
+
+/// Returns the logs of a range of owners. If it [is one prefix](is_one_prefix), the latest come first, and the others
+/// follow from a point that `salt` selects. So each log is compared sooner or later.
+fn in_turn(store: &Store, range @ (first, last): (NodeId, NodeId), salt: u32) -> impl Iterator<Item = LogSlot> {
+    let older = if is_one_prefix(range) { store.logs_in(first, last).count().saturating_sub(SURELY_LISTED) } else { 0 };
+    let from = salt as usize % older.max(1);
+    let parts = [older..usize::MAX, from..older, 0..from].into_iter().filter(|part| !part.is_empty());
+    parts.flat_map(move |part| store.logs_in(first, last).take(part.end).skip(part.start))
 }

@@ -13,7 +13,7 @@ use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::state::messages::state_fetch::StateRange;
 use crate::state::store::Store;
-use crate::types::{BootId, Instant, Span};
+use crate::types::{BootId, Instant, Rng, Span};
 use crate::wire::{LogDigest, RawSequence, RawStateWant, StatePoint, StateWant};
 
 /// The maximum number of members that are served at once. Further members get no answer, and send their requests to
@@ -304,12 +304,14 @@ impl Transfer {
             }
             return;
         }
-        let generation = LogDigest::life_of(range.life);
-        for log in store.logs_listed_as(range.owner).map(|log| store.log(log)) {
-            if LogDigest::life_of(log.generation) == generation && log.complete > 0 {
-                let all = StateRange { owner: log.owner, life: log.generation, after: 0, upto: RawSequence::MAX };
-                let _full = ranges.try_push(all);
-            }
+        let logs = || store.logs_listed_as(range.owner).map(|log| store.log(log)).filter(|log| log.complete > 0);
+        let matching = || logs().filter(|log| LogDigest::life_of(log.generation) == LogDigest::life_of(range.life));
+        // They may not all fit into one answer, so each answer begins with another one.
+        let count = matching().count();
+        let draw = || Rng::from_seed(self.requested_at.since(Instant::ZERO).as_nanos()).below(count as u32) as usize;
+        let from = if count > 1 { draw() } else { 0 };
+        for log in matching().skip(from).chain(matching().take(from)).take(ranges.remaining_capacity()) {
+            ranges.push(StateRange { owner: log.owner, life: log.generation, after: 0, upto: RawSequence::MAX });
         }
     }
 
