@@ -217,7 +217,7 @@ impl fmt::Display for Refusal {
                 write!(
                     f,
                     "there is no room for another key: {what} is {max}; remove some keys, or raise this limit at every \
-                     node"
+                     node; if a removal is refused too, only a higher limit helps"
                 )
             }
             Self::OtherRule { rule } => write!(
