@@ -12,7 +12,7 @@ use super::{Interpreter, Printed, after, class_named, number, span};
 #[derive(Default)]
 pub struct Features {
     down_after: Option<Span>,
-    fence: Option<(Voters, Span)>,
+    fence: Option<(Voters, Option<Span>)>,
     keys: Option<Sealing>,
 }
 
@@ -22,7 +22,10 @@ impl Features {
             params = params.with_zone_links(ZoneLinks::default().with_down_after(after.into()))?;
         }
         if let Some((voters, ttl)) = &self.fence {
-            params = params.with_fence(voters.clone(), (*ttl).into())?;
+            params = match *ttl {
+                Some(ttl) => params.with_fence(voters.clone(), ttl.into())?,
+                None => params.with_voters(voters.clone()),
+            };
         }
         match &self.keys {
             Some(keys) => params.with_sealing(keys.clone()),
@@ -40,7 +43,8 @@ impl Interpreter {
             }
             ("check", ["promises"]) => self.stage().check_promises(),
             ("down-after", [time]) => self.features.down_after = Some(span(time)?),
-            ("fence", [count, ttl]) => self.features.fence = Some((voters(count)?, span(ttl)?)),
+            ("fence", [count, "none"]) => self.features.fence = Some((voters(count)?, None)),
+            ("fence", [count, ttl]) => self.features.fence = Some((voters(count)?, Some(span(ttl)?))),
             ("voters", [count]) => self.stage().declare_voters(&voters(count)?),
             ("keyfile", [keys]) => self.features.keys = Some(sealing(keys)?),
             ("keyfile", [keys, _]) => {

@@ -3,7 +3,7 @@
 //! ```text
 //! seed N   profile NAME   set FIELD=VALUE ..   limits NAME=N ..   cluster LABEL      before the first start
 //! check undisturbed (stricter rules for rumors)   check promises (as time passes in `run`)    likewise, in this order
-//! down-after TIME   fence VOTERS TTL   keyfile N,M (numbers of keys)                 for all nodes that start later
+//! down-after TIME   fence VOTERS TTL|none   keyfile N,M (numbers of keys)            for all nodes that start later
 //! start A,B [join C,D] [name N] [at ADDR] [zone Z] [voter] [foreign] [loops N] [protocol VERSION]
 //!     [folder (a data folder)] [clone B (a copy of B's)]
 //!                                             HOST names a host; its node is called the same unless `name` is given

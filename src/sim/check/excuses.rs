@@ -53,7 +53,10 @@ excuses! {
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.
     OLDER_MEMBER_UP = "older_member_up" for "shared_value" in "keys.md": "suspend this while they are up",
-    /// The same, for a counter after an accident.
+    /// Two processes of an older protocol version have had the same name and generation.
+    OLDER_WRITER_REUSES_GENERATION = "older_writer_reuses_generation" for "orderly_value" in "mixed-versions.md":
+        "can lose its next writes to those of its former process",
+    /// Like [`Self::OLDER_MEMBER_UP`], for a counter after an accident.
     OLDER_MEMBER_COUNTS_TWICE = "older_member_counts_twice" for "shared_reading" in "keys.md": "A partition or an old data folder can then make a counter too high",
 
     /// A fault has kept a process or a data folder apart from the others for `down_retention`.
@@ -205,11 +208,16 @@ excuses! {
     SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md": "is out of reach when the old one comes back",
     /// The cable of the replaced process was throttled.
     SLOW_LINK_OF_PREDECESSOR = "slow_link_of_predecessor" for "successor_stays" in "operations.md": "or the old one's link is so slow that it seems so",
+    /// A member has declared the replaced process dead only after its successor had started.
+    SUCCESSOR_STARTED_EARLY = "successor_started_early" for "successor_stays" in "operations.md": "if it has started before the old one was declared dead",
     /// More members were declared dead than `limits.book` has room for.
     PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md": "It remembers up to `limits.book` forgotten members",
     /// A member of an older protocol version has run, which joins whoever answers at an address.
     OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "operations.md":
         "or the first cluster runs such a release too",
+
+    /// The key file of a process has lacked the key with which another one encrypts.
+    QUESTION_WITHOUT_KEY = "question_without_key" for "questions" in "questions.md": "one of the two lacks the other's encryption key",
 
     /// A member of an older protocol version has run.
     UNINDEXED_WRITERS = "unindexed_writers" for "call_work" in "latency.md": "its writers, whose entries are not indexed",

@@ -23,8 +23,8 @@ pub struct Features {
     pub down_after: Option<Span>,
     /// Whether the nodes encrypt. This needs the feature `seal`.
     pub encrypted: bool,
-    /// The number of voters, and the time for which their votes count. The nodes with the lowest numbers vote, and all
-    /// have fences.
+    /// The number of voters, and the time for which their votes count. The nodes with the lowest numbers vote, and
+    /// usually all have fences.
     pub fence: Option<(u32, Span)>,
     /// The programs that the hosts run, assigned to them in turn. If empty, all run the default.
     pub builds: Vec<Build>,
@@ -35,6 +35,8 @@ pub struct Features {
     pub is_crowded: bool,
     /// Whether other limits may be so low that tables and queues overflow.
     pub(super) has_tiny_limits: bool,
+    /// Whether the nodes declare the voters of `fence`, but have no fences.
+    pub(super) has_only_voters: bool,
 }
 
 impl Features {
@@ -57,7 +59,8 @@ impl Features {
             Build::default().with_protocol(protocol).with_loops(loops)
         };
         let builds = (0..plan.nodes).map(draw_build).collect();
-        Self { zones, has_shortcuts: plan.seed % 4 < 2, down_after, encrypted, fence, builds, ..Self::default() }
+        let (has_shortcuts, has_only_voters) = (plan.seed % 4 < 2, fence.is_some() && plan.seed / 4 % 8 == 7);
+        Self { zones, has_shortcuts, has_only_voters, down_after, encrypted, fence, builds, ..Self::default() }
     }
 
     /// Gives data folders to all hosts, to some, or to none.
@@ -139,7 +142,8 @@ impl Features {
             ("short_rumor_retention", plan.config.rumor_retention < default.rumor_retention),
             ("short_tombstone_retention", plan.config.tombstone_retention < default.tombstone_retention),
             ("encryption", self.encrypted && cfg!(feature = "seal")),
-            ("fences", self.fence.is_some()),
+            ("fences", self.fence.is_some() && !self.has_only_voters),
+            ("only_voters", self.has_only_voters),
             ("several_loops", self.builds.iter().any(|build| build.loops() > 1)),
             ("protocol_1", speaks(1)),
             ("protocol_2", speaks(2)),

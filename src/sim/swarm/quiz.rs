@@ -8,7 +8,7 @@ use crate::node::Node;
 use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
 use crate::sim::HostId;
 use crate::sim::check::questions::{Facts, Inquiry, Target};
-use crate::sim::check::{CheckedWorld, Promise, disquiet};
+use crate::sim::check::{CheckedWorld, Excuse, Promise, disquiet};
 use crate::types::{BootId, Instant, Name, Rng, Span};
 use crate::wire::{QUESTIONS_VERSION, State};
 
@@ -36,6 +36,8 @@ struct Open {
     deadline: Instant,
     /// The processes at the start, as long as the cluster has been calm since.
     calm_with: Option<Vec<BootId>>,
+    /// The reason why members may be silent nevertheless.
+    excuse: Option<Excuse>,
 }
 
 /// A reply that a handler still has to give.
@@ -69,10 +71,13 @@ pub(super) struct Quiz {
 /// Returns the running processes, unless the world has a fault.
 fn calm_processes(world: &CheckedWorld) -> Option<Vec<BootId>> {
     let is_faulty = world.is_hindered() || world.network.is_cut() || world.network.worst_loss_permille() > 0;
-    // A member that has dropped the key of another one cannot hear it.
+    (!is_faulty).then(|| world.running().map(|(_, node)| node.me().boot).collect())
+}
+
+/// Whether a process has dropped the key of another one, and so cannot hear it.
+fn lacks_key(world: &CheckedWorld) -> bool {
     let keyrings = || world.running().filter_map(|(_, node)| node.sealing()).map(crate::seal::Sealing::keys);
-    let lacks_key = keyrings().any(|sender| keyrings().any(|receiver| receiver.get(sender.first().id()).is_none()));
-    (!is_faulty && !lacks_key).then(|| world.running().map(|(_, node)| node.me().boot).collect())
+    keyrings().any(|sender| keyrings().any(|receiver| receiver.get(sender.first().id()).is_none()))
 }
 
 fn take_events(node: &mut Node, now: Instant) -> Vec<Taken> {
@@ -139,7 +144,10 @@ impl Quiz {
         let has_time = timeout == PATIENCE && node.params().datagrams_per_second >= AMPLE_DATAGRAMS_PER_SECOND;
         let Some((Ok(id), local)) = world.call(host, |node, local| (node.ask(local, &question), local)) else { return };
         let calm_with = calm_processes(world).filter(|_| has_time && disquiet(world).is_empty());
-        self.open.insert((boot, id), Open { number, host, asked_at: now, deadline: local + timeout, calm_with });
+        self.open.insert(
+            (boot, id),
+            Open { number, host, asked_at: now, deadline: local + timeout, calm_with, excuse: None },
+        );
         self.inquiries.push(Inquiry::new(payload.clone(), awaited));
         self.next_at = now + PAUSES.0;
     }
@@ -149,6 +157,9 @@ impl Quiz {
         let (now, processes) = (world.now(), calm_processes(world));
         self.open.retain(|(boot, _), open| world.node(open.host).is_some_and(|node| node.me().boot == *boot));
         self.open.values_mut().filter(|open| open.calm_with != processes).for_each(|open| open.calm_with = None);
+        if self.is_busy() && lacks_key(world) {
+            self.open.values_mut().for_each(|open| open.excuse = Some(Excuse::QUESTION_WITHOUT_KEY));
+        }
         for host in world.hosts() {
             let Some((boot, is_answering, events, local)) = world.call(host, |node, local| {
                 let has_handler = host.index() % 5 != WITHOUT_HANDLER;
@@ -208,7 +219,10 @@ impl Quiz {
                 let outcome = answer.as_deref().map_err(|reason| *reason);
                 world.observer.1.count("question", outcome.map_or_else(Unanswered::name, |_| "answered"));
                 world.observer.1.count("question", if facts.is_calm { "calm" } else { "disturbed" });
-                report(world, host, number, inquiry.judge(from, outcome, facts));
+                let excuse =
+                    open.excuse.filter(|_| outcome == Err(Unanswered::Silent) && inquiry.awaited.contains_key(&from));
+                let wrong = world.observer.0.judgements.unless(inquiry.judge(from, outcome, facts).err(), excuse);
+                report(world, host, number, wrong.map_or(Ok(()), Err));
                 if remaining == 0 {
                     report(world, host, number, inquiry.end());
                     self.open.remove(&(boot, id));

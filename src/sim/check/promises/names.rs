@@ -75,8 +75,9 @@ impl Names {
             let witnesses: Vec<Process> = members().map(|(host, member)| (host, member.me().boot)).collect();
             // A joiner whose seed holds the rival as up waits for its answer, and hears of no death meanwhile.
             let asked_at = conditions.instance(host).map_or(world.now(), |it| it.started_at);
-            let has_seen_death =
-                |(_, witness): &Process| self.deaths.get(&(*witness, boot)).is_some_and(|at| *at <= asked_at);
+            let death_at = |(_, witness): &Process| self.deaths.get(&(*witness, boot)).copied();
+            let has_seen_death = |witness: &Process| death_at(witness).is_some();
+            let is_early = witnesses.iter().any(|witness| death_at(witness) > Some(asked_at));
             let is_paused_and_dead = world.is_paused(other) && self.deaths.keys().any(|(_, dead)| *dead == boot);
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
                 let may_be_forgotten =
@@ -84,6 +85,7 @@ impl Names {
                 let excuse = first_of([
                     (Excuse::NAME_CHANGED_HANDS_TWICE, is_indirect),
                     (Excuse::PREDECESSOR_FORGOTTEN, may_be_forgotten),
+                    (Excuse::SUCCESSOR_STARTED_EARLY, is_early && !is_paused_and_dead),
                 ]);
                 self.successions.push(Succession { new, old: (other, boot), witnesses, excuse });
             }

@@ -198,8 +198,16 @@ impl Replicas {
             received.up.insert(log.owner, log.generation);
             received.complete.insert(log, u64::MAX);
         }
-        let several = self.processes.iter().filter(|(_, processes)| processes.len() > 1);
-        received.ambiguous = several.map(|(log, _)| *log).inserted();
+        received.ambiguous = self.reused_logs().inserted();
         received
+    }
+
+    pub fn has_reused_generation(&self, member: NodeId) -> bool {
+        self.reused_logs().any(|log| log.owner == member)
+    }
+
+    /// Returns the logs that have been those of several processes.
+    fn reused_logs(&self) -> impl Iterator<Item = LogId> {
+        self.processes.iter().filter(|(_, processes)| processes.len() > 1).map(|(log, _)| *log)
     }
 }

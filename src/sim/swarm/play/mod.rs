@@ -25,10 +25,11 @@ use crate::config::{Params, ZoneLinks};
 use crate::node::Node;
 use crate::rumors::Order;
 use crate::sim::addresses::address;
-use crate::sim::check::{Check, Checks, Quiet, Violation, disquiet};
+use crate::sim::check::{Check, Checks, Excuse, Quiet, Violation, disquiet};
 use crate::sim::keys::numbered_keys;
 use crate::sim::{Coverage, Death, HostId, Link, Spec};
 use crate::types::{Instant, Span};
+use crate::wire::FOLDS_SINCE;
 use crate::wire::Mode;
 use keyring::KeyFiles;
 
@@ -222,10 +223,17 @@ impl<'a> Player<'a> {
     /// Compares the shared keys of all running nodes with the writes so far, if the plan is orderly.
     fn check_values(&mut self) {
         let Some(values) = self.orderly.as_ref().filter(|_| self.wrong_value.is_none()) else { return };
-        self.wrong_value = self.hosts.values().filter(|host| host.state == ProcessState::Up).find_map(|host| {
+        let wrong = self.hosts.values().filter(|host| host.state == ProcessState::Up).find_map(|host| {
             let what = values.first_wrong(self.stage.world.node(host.id)?)?;
             Some(Violation { check: Check::Replicas, at: self.stage.world.now(), host: Some(host.id), what })
         });
+        let world = &mut self.stage.world;
+        let has_reused = |(number, host): (&u32, &PlannedHost)| {
+            self.features.build_of(*number).protocol() < FOLDS_SINCE
+                && world.observer.0.has_reused_generation(world.id(host.id))
+        };
+        let excuse = self.hosts.iter().any(has_reused).then_some(Excuse::OLDER_WRITER_REUSES_GENERATION);
+        self.wrong_value = world.observer.0.judgements.judge("orderly_value", wrong, excuse);
     }
 
     /// Lets time pass until `at`.
@@ -306,8 +314,12 @@ impl<'a> Player<'a> {
             params = params.with_zone_links(ZoneLinks::default().with_down_after(after.into())).expect("a good time");
         }
         if let (Some((_, ttl)), Some(voters)) = (self.features.fence, tagged_voters(self.declared_voters)) {
-            self.script.set("fence", format!("{} {}", voters.count(), time(ttl)));
-            params = params.with_fence(voters, ttl.into()).expect("a good time");
+            let ttl = (!self.features.has_only_voters).then_some(ttl);
+            self.script.set("fence", format!("{} {}", voters.count(), ttl.map_or_else(|| "none".to_owned(), time)));
+            params = match ttl {
+                Some(ttl) => params.with_fence(voters, ttl.into()).expect("a good time"),
+                None => params.with_voters(voters),
+            };
         }
         if let Some(file) = self.keys.as_mut().map(|keys| keys.of(number)) {
             self.script.set("keyfile", numbers(file));
