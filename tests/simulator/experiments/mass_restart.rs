@@ -26,3 +26,11 @@ fn restarted_nodes_return_without_false_deaths() {
         assert!(shares[0] < 0.3 && shares.last() == Some(&1.0), "{survivors} survivors: {shares:?}");
     }
 }
+
+#[test]
+fn all_are_back_within_a_second() {
+    let mut setup = Setup::new(Profile::Lan);
+    (setup.base.nodes, setup.runs.count) = (if cfg!(debug_assertions) { 150 } else { 1_000 }, 1);
+    let report = run(&setup, &|_, _| ()).expect("a good setup");
+    assert!(report.unfinished == 0 && report.all_back_ms.max < 1_000.0, "{report:?}");
+}
