@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "ca7ac9b55eab147f";
+const RECORDED: &str = "fc548f6240b7736b";
 
 #[test]
 fn recorded_trace_is_reproduced() {

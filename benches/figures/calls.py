@@ -10,7 +10,7 @@ ZONES = [1_000, 10_000]
 CROWD = [10, 100]
 KEYS = [4_096, 40_960, 100_000]
 # These calls ask for everything. The page says so, and the event loop takes steps instead.
-AT_ONCE = ["remove_zone", "remove_missing"]
+AT_ONCE = ["ask", "remove_zone", "remove_missing"]
 # Each row has its title and its history.
 ROWS: list[tuple[str, str]] = [
     ("members join, half are cut off, the cut heals (100; 1,000 members)", "members"),

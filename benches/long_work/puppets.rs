@@ -58,7 +58,8 @@ impl Puppet {
     /// Writes the profile of this puppet. Returns whether there was room.
     pub fn write_profile(&self, writer: &mut Writer<'_>) -> bool {
         let (claim, addr, protocol) = (self.claim(), addr_of(self.number), (1, 4));
-        let (name, zone, tags) = (&self.name, self.zone(), b"\x04role\x06worker");
+        let tags = if self.number.is_power_of_two() { b"\x04role\x06sparse" } else { b"\x04role\x06worker" };
+        let (name, zone) = (&self.name, self.zone());
         Profile { claim, boot: self.boot, addr, protocol, name, zone, tags }.write(writer)
     }
 

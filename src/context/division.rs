@@ -39,9 +39,12 @@ impl Division {
 
     /// Whether this event loop needs a timer.
     pub(crate) const fn needs(&self, timer: Timer) -> bool {
-        use Timer::{Gossip, HeldRumors, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails};
+        use Timer::{Gossip, HeldRumors, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails, Sweeps};
         !self.only_rumors
-            || matches!(timer, Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails | HeldRumors)
+            || matches!(
+                timer,
+                Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails | HeldRumors | Sweeps
+            )
     }
 
     /// Whether this event loop emits `event`. Only the first loop emits events about members.

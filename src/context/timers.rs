@@ -133,6 +133,8 @@ pub(crate) enum Timer {
     HeldRumors,
     /// Free more slots of the member table, in order to join again.
     Emptying,
+    /// Take the next step of the walks over the member table.
+    Sweeps,
 }
 
 /// Assigns the lowest keys, in this order, to the timers whose keys do not depend on the limits of the node.
@@ -162,7 +164,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover AgeCheck HeldRumors Emptying
+    RumorHandover AgeCheck HeldRumors Emptying Sweeps
 }
 
 impl Context {

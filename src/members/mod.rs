@@ -24,6 +24,7 @@ pub(crate) mod probes;
 mod repair;
 mod sealing;
 pub(crate) mod suspicion;
+pub(crate) mod sweeps;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
@@ -62,6 +63,7 @@ use sealing::unopened::Unopened;
 use suspicion::health::Health;
 use suspicion::pauses::Pauses;
 use suspicion::records::Suspicions;
+use sweeps::Sweeps;
 use table::missing::MissingMembers;
 use table::{Changes, Fingerprint, ForgottenMembers, PastInstances, Roster, Table};
 use updates::apply::ClusterTiming;
@@ -130,6 +132,7 @@ pub(crate) struct Members {
     greetings: Greetings,
     pub past_instances: PastInstances,
     pub zones: Zones,
+    pub sweeps: Sweeps,
     /// Encrypts and decrypts datagrams; `None` if the parameters have no keys.
     pub sealer: Option<Box<Sealer>>,
     pub graph: PushGraph,
@@ -171,6 +174,7 @@ impl Members {
             changes: Changes::default(),
             push: PendingPush::new(params, now),
             zones: Zones::new(members),
+            sweeps: Sweeps::NONE,
             pauses: Pauses::new(now),
             probe_grid: Span::ZERO,
             probe_phase: ProbePhase::ALONE,
@@ -195,6 +199,10 @@ impl Members {
     pub(crate) fn check_invariants(&self) {
         let members = || self.table.slots().map(|slot| (slot, self.table.get(slot)));
         self.table.check_invariants();
+        if self.sweeps.is_idle() {
+            let near = self.roster.up().iter().filter(|slot| !self.zones.is_far(**slot));
+            assert!(near.eq(self.roster.near()), "the roster follows the zones");
+        }
         self.roster.check_invariants(|slot| self.table.get(slot).settles_or_down_at);
         self.suspicions.check_invariants();
         self.gossip.check_invariants();
@@ -217,6 +225,8 @@ impl Members {
             let suspected = member.suspicion.map(|record| self.suspicions.get(Some(record)).slot());
             assert!(suspected.is_none_or(|suspect| suspect == slot && member.state == State::Suspect), "{slot:?}");
         }
+        let up = self.roster.up().iter().map(|slot| self.table.get(*slot).instance_hash());
+        assert_eq!(up.fold(0, u64::wrapping_add), self.roster.instances_up());
         assert_eq!(members().filter(|(_, member)| member.probe.is_some()).count(), self.probes.len() as usize);
         assert_eq!(members().filter(|(_, member)| member.suspicion.is_some()).count(), self.suspicions.len() as usize);
     }
@@ -262,6 +272,7 @@ impl Members {
         let relays = (0..cx.params.limits.relays).filter(|index| self.relays.get(*index).is_some());
         let timed = relays.filter(|index| cx.is_armed(Timer::Relay(*index))).count();
         assert_eq!(timed, self.relays.len() as usize, "a relay would wait for ever");
+        assert!(self.sweeps.is_idle() || cx.is_armed(Timer::Sweeps), "a sweep would wait for ever");
         assert_eq!(cx.is_armed(Timer::Forget), self.roster.down_len() > 0);
     }
 

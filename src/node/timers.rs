@@ -3,6 +3,7 @@
 use super::Node;
 use crate::context::Timer;
 use crate::fences::Fences;
+use crate::members::sweeps::continue_sweeps;
 use crate::types::{Instant, Span};
 
 /// The part of the budget of a step that the timer of a suspicion takes. Hundreds of them can be due at once.
@@ -23,13 +24,14 @@ impl Node {
             self.on_late_timers();
         }
         self.states.jobs.refill();
-        let (mut has_work, mut has_held_rumors) = (false, false);
+        let (mut has_work, mut has_held_rumors, mut has_sweeps) = (false, false, false);
         let mut budget = self.states.jobs.step();
         // The bound guarantees termination. Few timers are due again at once.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
             has_work |= timer == Timer::StateWork;
             has_held_rumors |= timer == Timer::HeldRumors;
+            has_sweeps |= timer == Timer::Sweeps;
             self.on_timer(due, timer);
             budget.spend(if matches!(timer, Timer::Suspicion(_)) { SUSPICION_COST } else { 0 });
             if self.emptying.is_some() || !budget.take(0) {
@@ -43,6 +45,11 @@ impl Node {
         );
         if has_held_rumors {
             self.rumors.continue_releases(&mut self.cx);
+        }
+        if has_sweeps && self.cx.phase() != crate::Phase::Left {
+            continue_sweeps(&mut self.cx, &mut self.members);
+            self.report_changes();
+            self.questions.continue_listing(&mut self.cx, &self.members);
         }
         if has_work {
             let has_majority = self.minority().is_none();
@@ -89,7 +96,7 @@ impl Node {
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             // The jobs take one step in each tick, after all other timers.
-            Timer::StateWork | Timer::HeldRumors | Timer::Emptying => {}
+            Timer::StateWork | Timer::HeldRumors | Timer::Emptying | Timer::Sweeps => {}
             Timer::AgeCheck => {
                 let is_stranded = self.minority().is_some();
                 self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);
@@ -189,17 +196,17 @@ impl Node {
         let batch = (cx.params.limits.events / EVENTS_PART).min(EVENTS_AT_ONCE_MAX);
         let mut room = batch.min(EVENTS_IN_CALL);
         let pause = EVENTS_APART * room / batch.max(1);
-        let mut next = 0;
-        while let Some(slot) = members.zones.first_with_outdated_mark(next..members.table.end()) {
-            next = slot.number() + 1;
-            let awaited = members.zones.get(slot).and_then(|zone| zone.awaited_newcomer(cx.now()));
-            if let (Some((_, until)), false) = (awaited, members.zones.is_unreachable(slot)) {
-                cx.arm_earlier(Timer::Zones, until);
-                continue;
-            }
+        if let Some(until) = members.zones.newcomer_awaited_until(cx.now()) {
+            cx.arm_earlier(Timer::Zones, until);
+        }
+        let mut slots = MARKS_FOR_SLOT * members.sweeps.slots_in_step();
+        while members.zones.has_outdated_marks(cx.now()) {
             if room == 0 {
                 return cx.arm_earlier(Timer::Zones, cx.now() + pause);
             }
+            let Some(slot) = members.zones.next_outdated_mark(cx.now(), members.table.end(), &mut slots) else {
+                return cx.arm_earlier(Timer::Zones, cx.now() + MARKS_APART);
+            };
             room -= 1;
             let change = members.report_reach(cx, slot);
             questions.on_member_change(cx);
@@ -217,6 +224,10 @@ const EVENTS_PART: u32 = 4;
 const EVENTS_AT_ONCE_MAX: u32 = 256;
 /// A longer batch is spread over several calls.
 const EVENTS_IN_CALL: u32 = 64;
+/// A mark has one byte, so the search for outdated ones visits this many times the slots of a sweep's step.
+const MARKS_FOR_SLOT: u32 = 8;
+/// The pause between two steps of that search.
+const MARKS_APART: Span = Span::micros(100);
 
 /// The delay between two batches of events about a zone's members, so that the program can drain the queue.
 const EVENTS_APART: Span = Span::millis(10);

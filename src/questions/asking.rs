@@ -5,36 +5,26 @@ use super::lane::{Env, Lane, OwnQuestion, Terms, index_of};
 use super::messages::question_offer::RawOffer;
 use super::messages::question_piece::PIECE;
 use super::messages::question_status::Status;
-use super::selection::Selection;
+use super::selection::{Selection, measured_wait};
 use super::values::{Question, QuestionError, QuestionId, Unanswered};
-use crate::bounded::{MemberSlot, NONE};
-use crate::config::Params;
+use crate::bounded::NONE;
 use crate::members::Members;
-use crate::types::{Span, Topic};
+use crate::types::{Phase, Span, Topic};
 use crate::wire::QUESTIONS_VERSION;
 
 /// The number of members whose first response may be outstanding at once, so that the responses fit into a socket's
 /// buffer. A long question counts as several.
 const WINDOW: u32 = 128;
-/// A repeat can come this many times sooner than a second ping, since a needless one accuses nobody.
-const FLOOR_PART: u32 = 5;
-
-/// Returns the time that a response of a member may take, if a round trip to it or to its zone has been measured.
-fn measured_wait(params: &Params, members: &Members, slot: MemberSlot) -> Option<Span> {
-    let own = members.table.contact(slot).rtt.timeout(params.ack_floor / FLOOR_PART, Span::ZERO, params.ack_ceiling);
-    Some(own.max(members.zones.far_timeout(slot))).filter(|wait| *wait > Span::ZERO)
-}
 
 impl Lane {
     /// Begins a question.
-    pub(super) fn ask(&mut self, env: &Env<'_>, question: &Question<'_>) -> Result<QuestionId, QuestionError> {
-        // In a large cluster, a node has pinged few members. It expects the others of its zone to be like these.
-        let mut near_wait = None;
-        let selection = Selection::new(env.members, question, |slot| {
-            if env.members.table.contact(slot).rtt.smoothed().is_some() && !env.members.zones.is_far(slot) {
-                near_wait = near_wait.max(measured_wait(&env.cx.params, env.members, slot));
-            }
-        })?;
+    pub(super) fn ask(
+        &mut self,
+        env: &Env<'_>,
+        question: &Question<'_>,
+        selection: Selection,
+        near_wait: Option<Span>,
+    ) -> Result<QuestionId, QuestionError> {
         let nth = self.questions.iter().position(Option::is_none).unwrap_or(self.questions.len());
         // A question keeps the number of records with which it begins, so it must not begin with very few.
         if self.spare < selection.count().min(self.awaited_max() / 4) || nth == self.limits.asked as usize {
@@ -51,23 +41,33 @@ impl Lane {
             unsent: NONE,
             undelivered: 1,
             open: 0,
+            reserved: 0,
             unlisted: Some(selection),
             near_wait,
             is_over: false,
         });
         self.timers.set(self.deadline_key(nth as u32), deadline);
-        self.list_members(env, nth as u16, self.spare.min(self.awaited_max()));
+        self.list_members(env, nth as u16, self.spare.min(self.awaited_max()).min(selection.count()));
         Ok(QuestionId(number))
     }
 
-    /// Creates the exchanges with the next members of a question, at most `count`.
-    fn list_members(&mut self, env: &Env<'_>, nth: u16, count: u32) {
-        let Some(mut selection) = self.question_mut(nth).unlisted else { return };
-        for listed in 0..=count {
-            let Some(slot) = selection.rest(env.members).next() else { return self.end_listing(nth) };
-            if listed < count {
-                selection.pass(slot);
-                self.list_member(env, nth, slot);
+    /// Reserves `count` more records for a question, and takes a step of creating exchanges in its reserved records.
+    pub(super) fn list_members(&mut self, env: &Env<'_>, nth: u16, count: u32) {
+        let Some(mut selection) = self.questions[usize::from(nth)].and_then(|question| question.unlisted) else {
+            return;
+        };
+        self.spare -= count;
+        self.question_mut(nth).reserved += count;
+        // A node that has left takes no further ticks.
+        let mut skips = if env.cx.phase() == Phase::Left { u32::MAX } else { env.members.sweeps.slots_in_step() };
+        while self.question_mut(nth).reserved > 0 {
+            let Some((peer, is_last)) = selection.next(env.members, &mut skips) else {
+                self.listing.push(nth.into());
+                break;
+            };
+            self.list_member(env, nth, peer, selection.may_ask(env.members, peer));
+            if is_last {
+                return self.end_listing(nth);
             }
         }
         self.question_mut(nth).unlisted = Some(selection);
@@ -75,20 +75,22 @@ impl Lane {
 
     fn end_listing(&mut self, nth: u16) {
         if self.question_mut(nth).unlisted.take().is_some() {
+            let unused = core::mem::take(&mut self.question_mut(nth).reserved);
+            (self.spare, self.frees) = (self.spare + unused, self.frees + u64::from(unused));
             self.release_payload(nth);
         }
     }
 
-    fn list_member(&mut self, env: &Env<'_>, nth: u16, slot: MemberSlot) {
+    fn list_member(&mut self, env: &Env<'_>, nth: u16, peer @ Peer { slot, .. }: Peer, may_ask: bool) {
         let (params, members, question) = (&env.cx.params, env.members, self.question_mut(nth));
         (question.open, question.undelivered) = (question.open + 1, question.undelivered + 1);
+        question.reserved -= 1;
         let OwnQuestion { payload, unsent, near_wait, is_over, .. } = *question;
         let wait = measured_wait(params, members, slot).or(if members.zones.is_far(slot) { None } else { near_wait });
         let repeat_ms = wait.unwrap_or(params.ack_prior).as_millis().clamp(1, u16::MAX.into()) as u16;
-        let peer = Peer::at(members, slot);
         let index =
             self.add_asker(Exchange { peer, payload, question: nth, next: unsent, repeat_ms, ..Exchange::FREE });
-        if !peer.is_up(members) {
+        if !may_ask {
             self.enter(index, Step::Missing(Unanswered::Dead));
         } else if members.table.get(slot).protocol.1 < QUESTIONS_VERSION {
             self.enter(index, Step::Missing(Unanswered::TooOld));
@@ -100,7 +102,7 @@ impl Lane {
         }
     }
 
-    /// Puts an `Unsent` exchange into a spare record, and returns its index.
+    /// Puts an `Unsent` exchange into a reserved record, and returns its index.
     fn add_asker(&mut self, record: Exchange) -> u32 {
         let mut index = self.first_free;
         if index == NONE {
@@ -113,7 +115,7 @@ impl Lane {
         let last = self.question_mut(record.question).ends.1;
         self.link(record.question, (last, index));
         self.link(record.question, (index, NONE));
-        (self.spare, self.open) = (self.spare - 1, self.open + 1);
+        self.open += 1;
         index
     }
 
@@ -233,6 +235,10 @@ impl Lane {
             if !is_reported {
                 self.take_outcome(env, index);
             }
+        }
+        if !is_reported {
+            // It has no exchange while it looks for its next member.
+            self.questions[nth as usize] = None;
         }
     }
 

@@ -70,6 +70,8 @@ pub(super) struct OwnQuestion {
     pub undelivered: u32,
     /// The number of exchanges whose outcome the program has not got.
     pub open: u32,
+    /// The number of free records that wait for its next members.
+    pub reserved: u32,
     /// The members that have no exchange yet.
     pub unlisted: Option<Selection>,
     /// The time before a repeat to a member of this zone whose round-trip time is not known.
@@ -119,7 +121,7 @@ pub(super) struct Lane {
     pub questions: Vec<Option<OwnQuestion>>,
     /// The first of the asker's free records.
     pub first_free: u32,
-    /// The number of the asker's records that are free, or were never used.
+    /// The number of the asker's records that are free or were never used, and are not reserved.
     pub spare: u32,
     /// The number of records that are not free.
     pub open: u32,
@@ -127,6 +129,8 @@ pub(super) struct Lane {
     pub window_used: u32,
     /// The questions that have `Unsent` exchanges. They take turns.
     pub starting: SetQueue,
+    /// The questions that look for members for their reserved records.
+    pub listing: SetQueue,
     // A record may change or be reused while its index waits in one of these queues, so the reader checks its step.
     pub to_send: SetQueue,
     pub to_report: SetQueue,
@@ -164,6 +168,7 @@ impl Lane {
             open: 0,
             window_used: 0,
             starting: SetQueue::new(asked),
+            listing: SetQueue::new(asked),
             to_send: SetQueue::new(records),
             to_report: SetQueue::new(records),
             to_make_room: SetQueue::new(records),
@@ -182,7 +187,7 @@ impl Lane {
             + records * size_of::<Exchange>()
             + limits.handled as usize * size_of::<Terms>()
             + asked * size_of::<Option<OwnQuestion>>()
-            + SetQueue::memory_bytes(asked)
+            + 2 * SetQueue::memory_bytes(asked)
             + 3 * SetQueue::memory_bytes(records)
             + Deadlines::memory_bytes(records + asked)
             + Buffer::memory_bytes(limits.bytes, limits.asked)
@@ -201,6 +206,11 @@ impl Lane {
     pub(super) fn find(&self, number: u64) -> Option<u32> {
         let record = self.exchanges.get(index_of(number) as usize)?;
         (record.number == number && record.step != Step::Free).then_some(index_of(number))
+    }
+
+    /// Whether any exchange is open, or about to be.
+    pub(super) fn is_active(&self) -> bool {
+        self.open > 0 || !self.listing.is_empty()
     }
 
     /// Returns the greatest number of records that one question takes.
@@ -300,6 +310,8 @@ impl Lane {
         assert_eq!(self.exchanges.iter().map(|record| u32::from(record.weight)).sum::<u32>(), self.window_used);
         let askers = used().filter(|(_, index)| !self.answers(*index)).count() as u32;
         assert_eq!(self.questions.iter().flatten().map(|question| question.open).sum::<u32>(), askers);
+        let reserved = self.questions.iter().flatten().map(|question| question.reserved).sum::<u32>();
+        assert_eq!(askers + reserved + self.spare, self.records - self.limits.handled);
         for question in self.questions.iter().flatten() {
             let linked = |index: u32| Some(index).filter(|index| *index != NONE);
             let next = |index: &u32| linked(self.exchanges[*index as usize].siblings.1);
@@ -307,6 +319,6 @@ impl Lane {
         }
         assert!(used().all(|(_, index)| !self.answers(index) || self.timers.has(index)), "each has its deadline");
         let buffers = [&self.sent_questions, &self.sent_answers, &self.arriving];
-        assert!(self.open > 0 || buffers.iter().all(|buffer| buffer.is_empty()), "no payload is left behind");
+        assert!(self.is_active() || buffers.iter().all(|buffer| buffer.is_empty()), "no payload is left behind");
     }
 }

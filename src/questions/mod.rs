@@ -25,6 +25,7 @@ mod sending;
 mod transfer;
 mod values;
 
+pub(crate) use selection::Search;
 pub(crate) use values::check_payload;
 pub use values::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
 
@@ -128,20 +129,33 @@ impl Questions {
         self.settle_after_call(cx, members);
     }
 
+    /// Takes a step of counting the members of a question, and asks them after the last one.
     pub(crate) fn ask(
         &mut self,
         cx: &mut Context,
         members: &Members,
         question: &Question<'_>,
-    ) -> Result<QuestionId, QuestionError> {
+        search: &mut Search,
+    ) -> Result<Option<QuestionId>, QuestionError> {
         question.check()?;
         let lane = self.lanes.get_mut(usize::from(is_reserved(question.topic))).ok_or(QuestionError::Disabled)?;
         if !cx.is_member() {
             return Err(QuestionError::NotJoined);
         }
-        let asked = lane.ask(&Env { cx, members, statuses: &mut self.statuses }, question);
+        let Some(selection) = search.step(&cx.params, members, question)? else { return Ok(None) };
+        let asked = lane.ask(&Env { cx, members, statuses: &mut self.statuses }, question, selection, search.near_wait);
         self.settle_after_call(cx, members);
-        asked
+        asked.map(Some)
+    }
+
+    /// Lets one question of each lane look for its next members.
+    pub(crate) fn continue_listing(&mut self, cx: &mut Context, members: &Members) {
+        for lane in &mut self.lanes {
+            if let Some(nth) = lane.listing.pop() {
+                lane.list_members(&Env { cx, members, statuses: &mut self.statuses }, nth as u16, 0);
+            }
+        }
+        self.settle(cx, members);
     }
 
     /// Returns the number of members whose outcome the program has not got yet.
@@ -180,7 +194,7 @@ impl Questions {
 
     /// Whether any exchange is open.
     pub(crate) fn is_active(&self) -> bool {
-        self.lanes.iter().any(|lane| lane.open > 0)
+        self.lanes.iter().any(Lane::is_active)
     }
 
     /// Whether an answer or a receipt is on its way, and its asker has not confirmed it.
@@ -329,6 +343,9 @@ impl Questions {
             }
             lane.make_room();
             lane.fill_window(members);
+            if !lane.listing.is_empty() {
+                members.sweeps.wake(env.cx);
+            }
         }
         self.may_send =
             cx.is_member() && (!self.statuses.is_empty() || self.lanes.iter().any(|lane| !lane.to_send.is_empty()));
@@ -394,6 +411,9 @@ impl Lane {
                 handled += self.questions[nth as usize].map_or(0, |question| question.open);
                 self.end_question(env, nth, true);
             }
+        }
+        while let Some(nth) = (env.cx.phase() == Phase::Left).then(|| self.listing.pop()).flatten() {
+            self.list_members(env, nth as u16, 0);
         }
         for index in 0..self.terms.len() as u32 {
             if self.at(index).step != Step::Free {

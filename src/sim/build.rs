@@ -75,7 +75,7 @@ impl Build {
     }
 
     /// Sets the pace of a node's work.
-    pub(super) const fn pace(self, node: &mut Node) {
+    pub(super) fn pace(self, node: &mut Node) {
         if let Some(step) = self.step {
             node.set_pace(step, STEP_PAUSE);
         }

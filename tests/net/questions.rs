@@ -8,7 +8,7 @@ use bruit::net::{Answers, Builder, Handle, Loops};
 use bruit::{Profile, QUESTION_PAYLOAD_MAX, Question, QuestionError, Unanswered};
 
 use crate::common::real::join_all;
-use crate::common::waiting::PATIENCE;
+use crate::common::waiting::{PATIENCE, until};
 
 /// Starts the nodes `n0`, `n1` and so on. The odd ones have the tag `odd`, and `n1` has two event loops.
 fn odd_and_even(count: usize) -> Vec<Handle> {
@@ -62,6 +62,26 @@ fn each_member_answers_or_is_named() {
     for (question, error) in refused {
         assert_eq!(nodes[0].ask(question).err(), Some(error));
     }
+}
+
+#[test]
+fn a_question_passes_over_a_large_table_in_steps() {
+    let builder = |name: &str| Builder::new(name).expect("a name").bind(crate::address_of(78));
+    let first = builder("first").start().expect("a free port");
+    let join = |name: &str| {
+        let node = builder(name).seeds([first.local_addr()]).start().expect("a free port");
+        assert!(node.wait_joined(PATIENCE));
+        until("the seed knows it", || first.members().iter().any(|member| member.name == name));
+        node
+    };
+    // Members that have left keep their slots. A step visits 256.
+    (0..260).for_each(|nth| drop(join(&format!("gone{nth}"))));
+    let last = join("last");
+    [&first, &last].into_iter().for_each(|node| echo(node, "echo"));
+    let question = Question::new("echo", "hello").timeout(PATIENCE);
+    let answered = first.ask(question).expect("room").filter(|answer| answer.result.is_ok());
+    assert_eq!(answered.count(), 2);
+    assert_eq!(first.ask(question.in_zone("moon")).err(), Some(QuestionError::NoMatch));
 }
 
 #[test]

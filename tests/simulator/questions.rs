@@ -259,3 +259,36 @@ fn many_questions_end_in_steps() {
         assert_eq!(remaining.iter().filter(|left| **left == 0).count(), asked.len());
     }
 }
+
+#[test]
+fn a_question_ends_whatever_happens_between_two_steps_of_its_walk() {
+    for incident in ["none", "cancel", "retag", "leave"] {
+        let mut cluster = Cluster::new(40, &room_for(48));
+        let (asker, seed) = (cluster.hosts[0], cluster.world.addr(cluster.hosts[1]));
+        cluster.world.install(asker, Build::default().with_step(Some(1)));
+        cluster.world.crash(asker, Death::Silent);
+        cluster.world.restart(asker, None, &[seed]).expect("it ran before");
+        cluster.world.run_for(Span::secs(10));
+        let ids: Vec<_> = cluster.world.node(asker).expect("it runs").members().map(|member| member.id).collect();
+        let host_of = |id| cluster.world.hosts().find(|host| cluster.world.id(*host) == id).expect("a host");
+        let [first, last] = [ids[1], ids[39]].map(host_of);
+        for host in [first, last] {
+            cluster.world.set_tags(host, &[("role", "web")]).expect("a short tag");
+        }
+        cluster.world.run_for(Span::secs(5));
+
+        let question = cluster.ask(0, Question::new("t", "").with_tag("role", "web"));
+        cluster.run_for(6);
+        assert_eq!((cluster.handled.len(), cluster.outcomes[&question].1), (1, 1), "the walk goes on");
+        match incident {
+            "cancel" => cluster.world.call(asker, |node, now| node.cancel_question(now, question.1)).expect("it runs"),
+            "retag" => cluster.world.set_tags(last, &[("role", "db")]).expect("a short tag"),
+            "leave" => cluster.world.call(last, bruit::Node::leave).expect("it runs").expect("a member"),
+            _ => {}
+        }
+        cluster.run_for(100);
+        assert_eq!(cluster.handled.len(), 1 + usize::from(incident == "none"), "{incident}");
+        assert_eq!(cluster.outcomes[&question].1, u32::from(incident == "cancel"), "{incident}");
+        cluster.world.node(asker).expect("it runs").check_invariants();
+    }
+}

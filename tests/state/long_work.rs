@@ -320,7 +320,6 @@ fn few_calls_pass_over_the_members() {
         let passes = match (call.method, call.phase) {
             ("remove_zone" | "remove_missing", _) => 20 * MEMBERS,
             ("ask", _) => 3 * MEMBERS,
-            ("poll_transmit", "a newcomer copies the dead") => MEMBERS / 2,
             _ => 0,
         };
         assert!(call.cost <= BOUND + passes, "{call:?}");

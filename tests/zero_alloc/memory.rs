@@ -113,9 +113,9 @@ fn questions_take_their_declared_memory() {
 }
 
 #[test]
-fn members_cost_143_bytes_plus_texts() {
+fn members_cost_149_bytes_plus_texts() {
     // Up to 1,024 members, each also adds 40 bytes to the list of absent processes.
-    for (members, most) in [(1_000, 143.0 + 40.0), (10_000, 143.0), (100_000, 143.0)] {
+    for (members, most) in [(1_000, 149.0 + 40.0), (10_000, 149.0), (100_000, 149.0)] {
         // Compare two tables with the same total room for text: one has half as many slots, but twice the text for each
         // slot. The difference is the cost of the slots.
         // The number of suspicions follows the size in steps, so it is fixed here.
@@ -131,11 +131,11 @@ fn members_cost_143_bytes_plus_texts() {
 
 /// With the default limits, the owners of keys share the room that the default number of keys needs in any case.
 #[test]
-fn members_cost_211_bytes_by_default() {
+fn members_cost_217_bytes_by_default() {
     let (some, more) = (Limits::default(), Limits::for_members(3_000));
     let member = (bytes(&more) - bytes(&some)) as f64 / f64::from(more.members - some.members);
     println!("{member:.1} bytes for a member, with the default limits");
-    assert!(member <= 211.0, "{member:.1} bytes for each member");
+    assert!(member <= 217.0, "{member:.1} bytes for each member");
 }
 
 #[test]

@@ -150,6 +150,10 @@ impl View for Facts {
         &self.up
     }
 
+    fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId> {
+        self.up().iter().map(|slot| self.id_at(*slot)).filter(move |other| *other < id)
+    }
+
     fn id_at(&self, slot: MemberSlot) -> NodeId {
         process((self.host + slot.index()) % HOSTS, 0).id
     }

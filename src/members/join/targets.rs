@@ -85,31 +85,14 @@ pub struct JoinTarget {
     pub unopened_at: Option<Instant>,
     /// Whether the operator was told that a datagram with the label of another cluster has come from the address.
     pub other_cluster: bool,
-    member: Occupant,
-}
-
-/// The last known member at the address of a join target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Occupant {
-    Unknown,
-    Nobody,
-    Was(MemberSlot),
 }
 
 impl JoinTarget {
-    /// Returns the member that is up at this address. Searches the table only at first, and when that member has gone.
-    fn member(&mut self, table: &Table, roster: &Roster) -> Option<MemberSlot> {
-        let found = match self.member {
-            Occupant::Nobody => None,
-            Occupant::Was(slot) if roster.is_up(slot) && table.addr(slot) == self.addr => Some(slot),
-            Occupant::Unknown | Occupant::Was(_) => table.others_at(self.addr).find(|slot| roster.is_up(*slot)),
-        };
-        self.member = found.map_or(Occupant::Nobody, Occupant::Was);
-        found
+    /// Returns a member that is up at this address.
+    fn member(&self, table: &Table, roster: &Roster) -> Option<MemberSlot> {
+        table.others_at(self.addr).find(|slot| roster.is_up(*slot))
     }
-}
 
-impl JoinTarget {
     /// Whether the operator has named the address as a seed.
     fn is_named_seed(&self) -> bool {
         self.kind == TargetKind::Seed && !self.is_name_holder
@@ -260,7 +243,6 @@ impl JoinTargets {
             wanted: false,
             unopened_at: None,
             other_cluster: false,
-            member: Occupant::Unknown,
         });
         self.end = self.end.max(index + 1);
     }
@@ -365,19 +347,8 @@ impl JoinTargets {
     }
 
     /// Returns the members that are up at the addresses of seeds.
-    pub(in crate::members) fn seed_members(
-        &mut self,
-        table: &Table,
-        roster: &Roster,
-    ) -> impl Iterator<Item = MemberSlot> {
-        self.iter_mut().filter(|target| target.kind == TargetKind::Seed).filter_map(|seed| seed.member(table, roster))
-    }
-
-    /// Notes that a member has come up at an address.
-    pub(in crate::members) fn note_member(&mut self, addr: SocketAddr, slot: MemberSlot) {
-        if let Some(target) = self.by_addr(addr) {
-            target.member = Occupant::Was(slot);
-        }
+    pub(in crate::members) fn seed_members(&self, table: &Table, roster: &Roster) -> impl Iterator<Item = MemberSlot> {
+        self.iter().filter(|target| target.kind == TargetKind::Seed).filter_map(|seed| seed.member(table, roster))
     }
 
     /// Returns the entry for an address.

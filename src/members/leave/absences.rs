@@ -18,6 +18,8 @@ use crate::wire::{RawAddr, State, shared_hash};
 
 /// The maximum number of processes outside the member table that are tracked because they may hold unseen writes.
 const ABSENCES_MAX: usize = 1_024;
+/// The maximum number of dead members that a call reads. It assumes the worst of the others.
+const DEAD_READ_MAX: usize = 256;
 
 /// A process that is not up, but may still run and hold writes that no member has.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +49,16 @@ impl Absence {
 /// Returns a hash of an address. Addresses are only compared here, and the hash takes a quarter of their memory.
 fn hash_of(addr: SocketAddr) -> u64 {
     shared_hash(RawAddr::new(addr).as_bytes()).as_u64()
+}
+
+/// Whether [`Absences::absent`] lets one dead member stand for several.
+pub(crate) const fn has_unread_dead(roster: &Roster) -> bool {
+    roster.dead_len() as usize > DEAD_READ_MAX
+}
+
+/// Returns the first dead member after [`DEAD_READ_MAX`] others.
+fn first_unread(table: &Table, roster: &Roster) -> Option<NodeId> {
+    roster.dead().iter().nth(DEAD_READ_MAX).map(|slot| table.get(slot).id)
 }
 
 /// The processes outside the member table that are not up, but may still run and hold writes that no member has.
@@ -152,15 +164,32 @@ impl Absences {
     }
 
     /// Returns the processes that have been absent for less than `down_retention`, each with the time at which it went.
-    /// Leaves out [successors](Process::is_successor).
+    /// Leaves out [successors](Process::is_successor). Of very many dead members, one stands for the rest.
     pub(crate) fn absent<'a>(
         &'a self,
         cx: &'a Context,
         table: &'a Table,
         roster: &'a Roster,
     ) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
-        let dead =
-            roster.dead().iter().map(|slot| table.get(slot)).map(|member| (member.id, member.settles_or_down_at));
+        let dead = roster.dead().iter().map(|slot| table.get(slot));
+        let unread = first_unread(table, roster).map(|id| (id, roster.last_death_at()));
+        self.absent_with(cx, dead.take(DEAD_READ_MAX).map(|member| (member.id, member.settles_or_down_at)))
+            .chain(unread)
+    }
+
+    /// Whether a process of this member is among the absent ones.
+    pub(crate) fn is_absent(&self, cx: &Context, table: &Table, id: NodeId) -> bool {
+        let dead = table.find_other(id).map(|slot| table.get(slot)).filter(|member| member.state == State::Dead);
+        self.absent_with(cx, dead.map(|member| (id, member.settles_or_down_at)).into_iter())
+            .any(|(absent, _)| absent == id)
+    }
+
+    /// Like [`Absences::absent`], if the table had only these dead members.
+    fn absent_with<'a>(
+        &'a self,
+        cx: &'a Context,
+        dead: impl Iterator<Item = (NodeId, Instant)> + 'a,
+    ) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
         let listed =
             self.list.iter().filter(|absence| !absence.is_successor()).map(|absence| (absence.id, absence.since));
         let is_removed =
@@ -184,7 +213,10 @@ impl Absences {
         let is_awaited =
             |absence: &&Absence| absence.is_successor() && cx.now() < absence.since + cx.params.down_retention;
         let successors = self.list.iter().filter(is_awaited).map(|absence| (absence.id, absence.since));
-        let mut absent = self.absent(cx, table, roster).chain(successors);
+        // The unread ones have not died before the first member that is down.
+        let unread = first_unread(table, roster).zip(roster.first_down());
+        let unread = unread.map(|(id, first)| (id, table.get(first).settles_or_down_at));
+        let mut absent = self.absent(cx, table, roster).chain(successors).chain(unread);
         absent.find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
     }
 
@@ -255,6 +287,23 @@ mod tests {
             assert_eq!(absences.note_return(&fx.table, MemberSlot::new(1)), ends.then_some(at(0)), "{why}");
             assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).count(), usize::from(!ends), "{why}");
         }
+    }
+
+    #[test]
+    fn the_dead_that_are_not_read_are_awaited() {
+        let last = DEAD_READ_MAX as u32 + 3;
+        let mut fx = Fixture::new(Phase::Joined, last);
+        for (members, ms) in [(last - 1..last, 1), (1..last - 1, 5), (last..last + 1, 9)] {
+            fx.set_now(at(ms));
+            members.for_each(|n| fx.kill(n));
+        }
+        let absences = Absences::new(&fx.cx.params.limits);
+        assert_eq!(
+            [0, 1].map(|ms| absences.absent_before(&fx.cx, &fx.table, &fx.roster, at(ms)).is_some()),
+            [false, true]
+        );
+        assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).map(|(_, since)| since).max(), Some(at(9)));
+        assert!(absences.is_absent(&fx.cx, &fx.table, id(last)));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::events::Event;
 use crate::members::Members;
+use crate::members::sweeps::Sweep;
 use crate::members::table::LOCAL_SLOT;
 use crate::members::table::missing::Departure;
 use crate::members::updates::queue::Form;
@@ -131,16 +132,11 @@ impl Members {
     }
 
     /// Writes off the missing members that a majority has outlived.
-    pub(crate) fn call_roll(&mut self, cx: &Context) {
-        let up = self.topology().reachable_count();
-        let Self { missing, table, roster, zones, .. } = self;
-        let heard_after = |at: Instant| {
-            let is_heard = |slot: &MemberSlot| {
-                roster.is_up(*slot) && table.get(*slot).heard_at > at && !zones.is_unreachable(*slot)
-            };
-            1 + table.used_slots(MemberSlot::FIRST).filter(is_heard).count() as u32
-        };
-        missing.call_roll((cx.now(), cx.params.down_retention), up, heard_after, |id| table.find(id).is_some());
+    pub(crate) fn call_roll(&mut self, cx: &mut Context) {
+        let (up, times) = (self.topology().reachable_count(), (cx.now(), cx.params.down_retention));
+        if let Some((since, _)) = self.missing.open_roll_call(times, up, |id| self.table.find(id).is_some()) {
+            Sweep::RollCall { since, heard: 1, up_before: up }.begin(cx, self);
+        }
     }
 
     /// See `Absences::note`.

@@ -16,8 +16,8 @@ impl Members {
         debug_assert_ne!(slot, LOCAL_SLOT, "this node's own datagrams are dropped");
         let now = cx.now();
         let silent_for = now.since(self.table.get(slot).heard_at);
+        self.table.note_heard(slot, now);
         let member = self.table.get_mut(slot);
-        member.heard_at = now;
         self.heard_anybody_at = now;
         self.join.names.seniority.note_heard(now);
         member.counter = member.counter.max(counter);

@@ -274,7 +274,7 @@ impl Members {
         }
         if step == ProbeStep::Helpers {
             // The target has answered the helper, so it is alive.
-            self.table.get_mut(target).heard_at = now;
+            self.table.note_heard(target, now);
             self.note_answer_through(cx, target, slot);
             if asks_about_zone {
                 return self.end_contact(cx, index, Silence::HeardByHelper);

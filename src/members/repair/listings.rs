@@ -105,12 +105,11 @@ impl ProfileExchange {
         listing: &Listing<'_>,
     ) -> Option<MemberSlot> {
         let mut unknown_far = None;
-        for slot in table.range(listing.first(), listing.last()) {
+        let up = table.range(listing.first(), listing.last()).filter(|slot| table.get(*slot).state.is_up());
+        // A peer with a small table lists a wide range. So many members of it are sure to fill the answer.
+        for slot in up.take(listing.claims.len() + PROFILES_MAX) {
             let member = table.get(slot);
             let listed = listing.claims.iter().filter_map(crate::wire::RawClaim::get).find(|c| c.subject == member.id);
-            if !member.state.is_up() {
-                continue;
-            }
             if listed.is_none_or(|c| !c.state.is_up() && c.incarnation.generation() > member.incarnation.generation()) {
                 unknown_far = unknown_far.or_else(|| Some(slot).filter(|slot| zones.is_far(*slot)));
             }

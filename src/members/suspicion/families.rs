@@ -8,6 +8,7 @@
 use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::table::{LOCAL_SLOT, Table};
+use crate::types::Instant;
 use crate::wire::State;
 
 /// The members of an address family count as silent after so many probe intervals without a datagram from any of them.
@@ -23,7 +24,12 @@ impl Table {
             return false;
         }
         let patience = cx.params.probe_interval * SILENT_INTERVALS;
-        let is_heard = |slot: MemberSlot| cx.now().since(self.get(slot).heard_at) < patience;
-        self.slots().any(|slot| is_heard(slot) && is_v4(slot) == is_v4(target))
+        cx.now().since(self.family_heard_at[usize::from(is_v4(target))]) < patience
+    }
+
+    /// Notes a sign of life of a member.
+    pub(in crate::members) fn note_heard(&mut self, slot: MemberSlot, now: Instant) {
+        self.get_mut(slot).heard_at = now;
+        self.family_heard_at[usize::from(self.contact(slot).addr.is_ipv4())] = now;
     }
 }

@@ -10,6 +10,7 @@ use crate::events::Event;
 use crate::members::Members;
 use crate::members::names::Next;
 use crate::members::probes::in_flight::Probe;
+use crate::members::sweeps::Sweep;
 use crate::members::table::{LOCAL_SLOT, MembershipChange};
 use crate::members::updates::precedence::supersedes;
 use crate::members::updates::queue::{Form, UpdatePriority};
@@ -412,7 +413,7 @@ impl Members {
                 let Some(above) = refutation_of(claim.incarnation, own) else { return };
                 self.health.worsen(1);
                 if claim.state == State::Dead {
-                    self.withdraw_death_claims();
+                    self.withdraw_death_claims(cx);
                 }
                 self.raise_incarnation(cx, above, claim.state);
                 cx.emit(Event::SelfRefuted { incarnation: above });
@@ -491,10 +492,8 @@ impl Members {
     ///
     /// This node may have been cut off, so the members that it has declared dead may be alive. It keeps pinging them
     /// ([`Self::on_reconnect_timer`]), and the live ones then refute the claims.
-    fn withdraw_death_claims(&mut self) {
-        for slot in self.roster.down() {
-            self.gossip.forget(*slot);
-        }
+    fn withdraw_death_claims(&mut self, cx: &mut Context) {
+        Sweep::WithdrawDeaths(cx.now()).begin(cx, self);
     }
 
     /// Takes a higher incarnation to refute a claim, and announces it. `claimed` is the state that the claim gave to

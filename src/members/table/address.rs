@@ -2,6 +2,10 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::types::NodeId;
+
 /// An IPv6 address and a port. An IPv4 address is stored as an IPv4-mapped one (RFC 4291 §2.5.5.2).
 ///
 /// A [`SocketAddr`] is larger because it also has a flow label and the scope of a link-local address. Addresses in
@@ -18,6 +22,15 @@ const _: () = assert!(size_of::<Address>() == 18 && align_of::<Address>() == 1);
 impl Address {
     /// The placeholder address of a free slot.
     pub const NONE: Self = Self { ip: [0; 16], port: [0; 2] };
+
+    /// Returns the key of the address in an index.
+    pub fn hash(&self) -> NodeId {
+        NodeId::from_u64(xxh3_64_with_seed(&self.ip, u16::from_ne_bytes(self.port).into()))
+    }
+
+    pub const fn is_ipv4(&self) -> bool {
+        u128::from_be_bytes(self.ip) >> 32 == 0xffff
+    }
 }
 
 impl From<SocketAddr> for Address {
@@ -34,7 +47,7 @@ impl From<Address> for SocketAddr {
     fn from(addr: Address) -> Self {
         // `Ipv6Addr::to_canonical` does the same, but compares the bytes one by one.
         let (bits, port) = (u128::from_be_bytes(addr.ip), u16::from_ne_bytes(addr.port));
-        let ip = if bits >> 32 == 0xffff { Ipv4Addr::from(bits as u32).into() } else { Ipv6Addr::from(addr.ip).into() };
+        let ip = if addr.is_ipv4() { Ipv4Addr::from(bits as u32).into() } else { Ipv6Addr::from(addr.ip).into() };
         Self::new(ip, port)
     }
 }

@@ -30,11 +30,9 @@ impl Table {
         self.addr(LOCAL_SLOT) == addr || self.others_at(addr).next().is_some()
     }
 
-    /// Returns the other members that have this address. Passes over the addresses of all.
+    /// Returns the other members that have this address.
     pub(in crate::members) fn others_at(&self, addr: SocketAddr) -> impl Iterator<Item = MemberSlot> + '_ {
-        let short = Address::from(addr);
-        let alike = self.used_slots(LOCAL_SLOT.next()).filter(move |slot| self.contact(*slot).addr == short);
-        alike.filter(move |slot| self.at(*slot).is_some() && self.addr(*slot) == addr)
+        self.by_addr.alike(Address::from(addr).hash(), u32::BITS).filter(move |slot| self.addr(*slot) == addr)
     }
 
     /// Addresses a message to the member at a slot.

@@ -59,6 +59,13 @@ pub(crate) struct MissingMembers {
     changes: u64,
 }
 
+impl Entry {
+    /// Whether the member still counts, and had been missing for this long at a time.
+    fn was_missing_for(&self, span: Span, at: Instant) -> bool {
+        !self.departure.is_gone && self.since + span <= at
+    }
+}
+
 impl MissingMembers {
     pub const MEMORY_BYTES: usize = NAMED_MAX * size_of::<Entry>();
 
@@ -184,20 +191,12 @@ impl MissingMembers {
         heard_after: impl FnOnce(Instant) -> u32,
         is_listed: impl Fn(NodeId) -> bool,
     ) {
-        if self.count() == 0 || self.outnumber(up) {
-            self.roll_call = None;
+        let Some((at, newcomers)) = self.open_roll_call((now, retention), up, &is_listed) else { return };
+        if heard_after(at) * 2 <= up + self.count() {
             return;
         }
-        let (at, newcomers) = self.roll_call.unwrap_or((now, self.newcomers));
-        let is_missing = |entry: &Entry| !entry.departure.is_gone && entry.since <= at;
-        let is_due =
-            |entry: &Entry| is_missing(entry) && entry.since + retention <= at && !is_listed(entry.departure.id);
-        let are_unnamed_due = self.unnamed > 0 && self.latest_at + retention <= at;
-        let is_needed = newcomers > 0 || are_unnamed_due || self.entries.iter().any(is_due);
-        self.roll_call = is_needed.then_some((at, newcomers));
-        if !is_needed || heard_after(at) * 2 <= up + self.count() {
-            return;
-        }
+        let is_missing = |entry: &Entry| entry.was_missing_for(Span::ZERO, at);
+        let is_due = |entry: &Entry| entry.was_missing_for(retention, at) && !is_listed(entry.departure.id);
         for _ in 0..newcomers.min(self.newcomers) {
             if let Some(oldest) =
                 self.entries.iter_mut().filter(|entry| is_missing(entry)).min_by_key(|entry| entry.since)
@@ -209,11 +208,28 @@ impl MissingMembers {
             entry.departure.is_gone = true;
         }
         self.named = self.named().count() as u32;
-        if are_unnamed_due {
+        if self.latest_at + retention <= at {
             self.unnamed = 0;
         }
         (self.roll_call, self.newcomers) = (None, self.newcomers.saturating_sub(newcomers));
         self.note_change();
+    }
+
+    /// Begins, keeps or ends the roll call, depending on whether it could write off a member. Returns its start, and the
+    /// number of newcomers at that time.
+    pub fn open_roll_call(
+        &mut self,
+        (now, retention): (Instant, Span),
+        up: u32,
+        is_listed: impl Fn(NodeId) -> bool,
+    ) -> Option<(Instant, u32)> {
+        let (at, newcomers) = self.roll_call.unwrap_or((now, self.newcomers));
+        let is_due = |entry: &Entry| entry.was_missing_for(retention, at) && !is_listed(entry.departure.id);
+        let are_unnamed_due = self.unnamed > 0 && self.latest_at + retention <= at;
+        let is_possible = self.count() > 0 && !self.outnumber(up);
+        let is_needed = is_possible && (newcomers > 0 || are_unnamed_due || self.entries.iter().any(is_due));
+        self.roll_call = is_needed.then_some((at, newcomers));
+        self.roll_call
     }
 
     fn find(&self, id: NodeId) -> Result<usize, usize> {

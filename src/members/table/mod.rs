@@ -71,6 +71,10 @@ pub struct Table {
     members: Box<[Member]>,
     contacts: Box<[Contact]>,
     index: Index<MemberSlot>,
+    /// The other members, by the hash of their address.
+    by_addr: Index<MemberSlot>,
+    /// The last times at which a member with an IPv6 address was heard, and one with an IPv4 address.
+    pub(super) family_heard_at: [Instant; 2],
     /// The address of this node itself. It includes the IPv6 scope, which other hosts cannot use.
     own_addr: Option<SocketAddr>,
     /// The first free slot. Each free slot holds the index of the next free one.
@@ -144,6 +148,8 @@ impl Table {
             len: 0,
             bucket_lens: boxed_slice(BUCKETS, 0),
             index: Index::new(slots),
+            by_addr: Index::dense(slots),
+            family_heard_at: [Instant::ZERO; 2],
             end: 0,
             own_addr: None,
             #[cfg(all(feature = "sim", debug_assertions))]
@@ -162,6 +168,7 @@ impl Table {
                 TEXT_MAX + TEXT_HEADER,
             )
             + Index::memory_bytes(members)
+            + Index::dense_memory_bytes(members)
             + BUCKETS * size_of::<u32>()
     }
 
@@ -342,6 +349,7 @@ impl Table {
             "generations never decrease"
         );
         self.texts.remove(before.texts_or_next_free);
+        self.unindex_addr(slot);
         self.write(slot, profile);
     }
 
@@ -364,9 +372,17 @@ impl Table {
             ..BLANK
         };
         self.contacts[slot.index()] = Contact { addr: profile.addr.into(), ..NO_CONTACT };
+        if slot != LOCAL_SLOT {
+            self.by_addr.insert(self.contacts[slot.index()].addr.hash(), slot);
+        }
         debug_assert!(profile.name.len().max(profile.zone.len()) <= usize::from(u8::MAX), "a length has one byte");
         let lengths = [profile.name.len() as u8, profile.zone.len() as u8];
         self.write_texts(slot, &[&lengths, profile.name.as_bytes(), profile.zone.as_bytes(), profile.tags]);
+    }
+
+    fn unindex_addr(&mut self, slot: MemberSlot) {
+        let hash_of = |slot: MemberSlot| self.contacts[slot.index()].addr.hash();
+        self.by_addr.remove_slot(hash_of(slot), slot, hash_of);
     }
 
     /// Replaces the tags of this node. `tags` contains the new tags in the wire format. The caller must have checked
@@ -400,6 +416,7 @@ impl Table {
         let Member { id, texts_or_next_free, taken, .. } = self.members[slot.index()];
         debug_assert!(taken && slot != LOCAL_SLOT, "only other members are removed, and each once");
         self.index.remove(id, |s| self.members[s.index()].id);
+        self.unindex_addr(slot);
         self.texts.remove(texts_or_next_free);
         let member = &mut self.members[slot.index()];
         member.taken = false;
@@ -451,6 +468,7 @@ impl Table {
         assert_eq!(self.slots().count(), self.len as usize);
         for slot in self.slots() {
             assert_eq!(self.find(self.get(slot).id), Some(slot));
+            assert!(slot == LOCAL_SLOT || self.others_at(self.addr(slot)).any(|other| other == slot));
         }
         let texts = self.slots().map(|slot| self.texts(slot)).map(|(a, b, c)| a.len() + b.len() + c.len());
         assert_eq!(texts.sum::<usize>(), self.text_used());

@@ -37,6 +37,8 @@ impl Group {
 pub struct Groups(u64);
 
 impl Groups {
+    pub const ALL: Self = Self(u64::MAX);
+
     /// Returns both groups of a zone.
     pub const fn at(site: u8) -> Self {
         Self((1 | 1 << SITES) << site)
@@ -110,7 +112,7 @@ impl MemberRing {
     pub fn members(&self, table: &Table, groups: Groups) -> impl Iterator<Item = MemberSlot> {
         let first = (self.tree[1] & groups.0 != 0).then(|| self.first_leaf(1, Direction::Forward, groups));
         let leaves = core::iter::successors(first, move |leaf| self.next_leaf(*leaf, Direction::Forward, groups));
-        leaves.flat_map(move |leaf| self.members_in(table, leaf, groups))
+        leaves.flat_map(move |leaf| self.members_in(table, self.ids_of(leaf), groups))
     }
 
     /// Moves a member to a group.
@@ -122,7 +124,8 @@ impl MemberRing {
         self.lens[usize::from(former.0)] -= 1;
         self.lens[usize::from(group.0)] += 1;
         let mut node = self.leaf_of(table.get(slot).id);
-        let was_last = former != Group::NONE && self.members_in(table, node, Groups(former.bit())).next().is_none();
+        let was_last =
+            former != Group::NONE && self.members_in(table, self.ids_of(node), Groups(former.bit())).next().is_none();
         let mut groups = self.tree[node] & !if was_last { former.bit() } else { 0 } | group.bit();
         while node > 0 && self.tree[node] != groups {
             self.tree[node] = groups;
@@ -158,7 +161,13 @@ impl MemberRing {
         let key = |id: NodeId| if direction == Direction::Forward { id.as_u64() } else { !id.as_u64() };
         let (mut leaf, mut has_wrapped) = (self.leaf_of(of), false);
         loop {
-            let members = self.members_in(table, leaf, groups).map(|slot| (key(table.get(slot).id), slot));
+            let (first, last) = self.ids_of(leaf);
+            let ahead = match direction {
+                _ if has_wrapped => (first, last),
+                Direction::Forward => (first.max(of), last),
+                Direction::Backward => (first, last.min(of)),
+            };
+            let members = self.members_in(table, ahead, groups).map(|slot| (key(table.get(slot).id), slot));
             let nearest = members.filter(|(at, slot)| (*at > key(of)) != has_wrapped && wanted(*slot)).min();
             if let Some((_, slot)) = nearest {
                 return Some(slot);
@@ -180,9 +189,18 @@ impl MemberRing {
         self.tree.len() / 2 + (id.as_u64() >> self.leaf_bits()) as usize
     }
 
-    fn members_in(&self, table: &Table, leaf: usize, groups: Groups) -> impl Iterator<Item = MemberSlot> {
+    /// Returns the first and the last id of a leaf.
+    fn ids_of(&self, leaf: usize) -> (NodeId, NodeId) {
         let first = (leaf as u64) << self.leaf_bits();
-        let (first, last) = (NodeId::from_u64(first), NodeId::from_u64(first | !(u64::MAX << self.leaf_bits())));
+        (NodeId::from_u64(first), NodeId::from_u64(first | !(u64::MAX << self.leaf_bits())))
+    }
+
+    fn members_in(
+        &self,
+        table: &Table,
+        (first, last): (NodeId, NodeId),
+        groups: Groups,
+    ) -> impl Iterator<Item = MemberSlot> {
         let is_there =
             move |slot: &MemberSlot| self.is_in(*slot, groups) && (first..=last).contains(&table.get(*slot).id);
         table.index.near(first, last).filter(is_there)

@@ -13,6 +13,8 @@ use crate::wire::{Claim, Profile, State};
 
 /// The maximum number of members that are probed at once because they have been silent for long.
 const PROBED_MAX: usize = 4;
+/// The maximum number of members among which they are chosen.
+const CANDIDATES_MAX: usize = 256;
 /// The maximum number of recently changed members that [`Members::replace_newcomer`] considers for eviction.
 const NEWCOMERS_MAX: usize = 64;
 
@@ -60,7 +62,7 @@ impl Members {
             if enough || !self.changes.has_room() {
                 return enough;
             }
-            let others = self.roster.down().iter().copied().filter(|other| *other != slot);
+            let others = self.roster.earliest_down().filter(|other| *other != slot);
             let Some(first) = others.min_by_key(|other| (self.table.get(*other).settles_or_down_at, *other)) else {
                 return false;
             };
@@ -144,6 +146,7 @@ impl Members {
         self.remove_from_fingerprint(now, slot);
         let was_up = self.roster.is_up(slot);
         let table = &self.table;
+        self.roster.count_instance(table.get(slot), was_up, false);
         self.roster.remove(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
         let id = self.table.get(slot).id;
@@ -178,8 +181,12 @@ impl Members {
         if cx.phase() != Phase::Joined || !self.admission.is_recent(now, self.settle_time()) {
             return;
         }
+        // In a large cluster, each refusal looks at another part of the members.
+        let parts = self.roster.up().len().div_ceil(CANDIDATES_MAX);
+        let nth = if parts > 1 { cx.rng.below(parts as u32) as usize } else { 0 };
         for _ in 0..PROBED_MAX {
-            let candidates = self.roster.up().iter().copied().filter(|slot| self.table.get(*slot).probe.is_none());
+            let part = self.roster.up().chunks(CANDIDATES_MAX).nth(nth).unwrap_or_default();
+            let candidates = part.iter().copied().filter(|slot| self.table.get(*slot).probe.is_none());
             if let Some(slot) = candidates.min_by_key(|slot| self.table.get(*slot).heard_at) {
                 self.probe(cx, slot);
             }

@@ -15,6 +15,8 @@ use crate::wire::{FOLDS_SINCE, State};
 
 /// A partition is considered possible if at least one member is down for this many that are up.
 const HALF_FROM_ONE_IN: u32 = 8;
+/// After so many members that have left, [`Roster::next_dead`] returns a dead one out of turn.
+const SKIPPED_MAX: u32 = 256;
 
 /// The slots of members that are up and of those that are down.
 #[derive(Debug)]
@@ -35,6 +37,9 @@ pub struct Roster {
     dead_len: u32,
     /// The members that are up and speak a protocol version without folds.
     older: SlotSet<MemberSlot>,
+    /// No member has died later than this.
+    last_death_at: Instant,
+    instances_up: u64,
 }
 
 impl Roster {
@@ -52,6 +57,8 @@ impl Roster {
             dead: SlotSet::new(members),
             dead_len: 0,
             older: SlotSet::new(members),
+            last_death_at: Instant::EARLIEST,
+            instances_up: 0,
         }
     }
 
@@ -79,6 +86,27 @@ impl Roster {
         self.index_of[slot.index()] < self.up_len
     }
 
+    /// Whether the member at a slot is listed as down.
+    #[must_use]
+    pub fn is_down(&self, slot: MemberSlot) -> bool {
+        (self.up_len..NONE).contains(&self.index_of[slot.index()])
+    }
+
+    /// Returns the sum of the [hashes](Member::instance_hash) of the members that are up.
+    #[must_use]
+    pub const fn instances_up(&self) -> u64 {
+        self.instances_up
+    }
+
+    /// Updates that sum.
+    pub fn count_instance(&mut self, member: &Member, was_up: bool, is_up: bool) {
+        match (was_up, is_up) {
+            (false, true) => self.instances_up = self.instances_up.wrapping_add(member.instance_hash()),
+            (true, false) => self.instances_up = self.instances_up.wrapping_sub(member.instance_hash()),
+            (true, true) | (false, false) => {}
+        }
+    }
+
     /// Returns the slots of the up members, except those in distant (far) zones. Their order has no meaning.
     #[must_use]
     pub fn near(&self) -> &[MemberSlot] {
@@ -92,6 +120,7 @@ impl Roster {
     }
 
     /// Returns the slots of all members that are down. Their order has no meaning.
+    #[cfg(any(test, feature = "sim"))]
     #[must_use]
     pub fn down(&self) -> &[MemberSlot] {
         &self.listed[self.listed.len() - self.down_len as usize..]
@@ -101,6 +130,11 @@ impl Roster {
     #[must_use]
     pub fn first_down(&self) -> Option<MemberSlot> {
         (self.down_len > 0).then(|| self.heap_slot(0))
+    }
+
+    /// Returns a few members that are down, among them the two that went down first.
+    pub fn earliest_down(&self) -> impl Iterator<Item = MemberSlot> {
+        (0..self.down_len.min(3)).map(|node| self.heap_slot(node))
     }
 
     /// Lists the member at a slot as up and near, and removes it from the members that are down. The present round of
@@ -146,6 +180,7 @@ impl Roster {
         if member.state == State::Dead {
             self.dead.insert(slot);
             self.dead_len += 1;
+            self.last_death_at = member.settles_or_down_at;
         } else if member.state.is_up() && member.protocol.1 < FOLDS_SINCE {
             self.older.insert(slot);
         }
@@ -160,6 +195,11 @@ impl Roster {
     #[must_use]
     pub const fn dead_len(&self) -> u32 {
         self.dead_len
+    }
+
+    #[must_use]
+    pub const fn last_death_at(&self) -> Instant {
+        self.last_death_at
     }
 
     /// Returns a member that is up and speaks a protocol version without folds.
@@ -303,8 +343,9 @@ impl Roster {
 
     /// Like [`Roster::next_down`], but skips the members that have left.
     pub fn next_dead(&mut self) -> Option<MemberSlot> {
-        let tries = if self.dead_len == 0 { 0 } else { self.down_len };
-        (0..tries).find_map(|_| self.next_down().filter(|slot| self.dead.contains(*slot)))
+        let tries = if self.dead_len == 0 { 0 } else { self.down_len.min(SKIPPED_MAX) };
+        let next = (0..tries).find_map(|_| self.next_down().filter(|slot| self.dead.contains(*slot)));
+        next.or_else(|| self.dead.first_around(MemberSlot::new(self.down_cursor)))
     }
 
     /// Fills `chosen` with distinct random near members for which `wanted` holds, and returns their number. With more

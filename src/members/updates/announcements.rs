@@ -5,6 +5,7 @@ use super::queue::{Form, UpdatePriority};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
+use crate::members::sweeps::Sweep;
 use crate::members::table::LOCAL_SLOT;
 use crate::types::Phase;
 use crate::wire::State;
@@ -103,14 +104,9 @@ impl Members {
 
     /// Queues the recent deaths again during a mass failure. Many of the first transmissions went to members that were
     /// dead too, so some live members have missed them.
-    pub(crate) fn repeat_latest_deaths(&mut self, cx: &Context) {
-        let since = cx.now() - self.settle_time() * LATEST_DEATHS;
-        let Self { roster, table, gossip, zones, .. } = self;
-        for slot in roster.down().iter().filter(|slot| roster.dead().contains(**slot)) {
-            let is_missing = gossip.get(*slot).is_none() && !zones.is_given_up(*slot);
-            if is_missing && table.get(*slot).settles_or_down_at > since {
-                gossip.announce(*slot, Form::Claim, UpdatePriority::Urgent);
-            }
+    pub(crate) fn repeat_latest_deaths(&mut self, cx: &mut Context) {
+        if !self.sweeps.is_withdrawing() {
+            Sweep::RepeatDeaths(cx.now() - self.settle_time() * LATEST_DEATHS).begin(cx, self);
         }
     }
 }

@@ -325,6 +325,8 @@ impl Members {
             self.changes.note(MembershipChange::Returned(before.settles_or_down_at));
         }
         self.table.set_profile(slot, profile);
+        self.roster.count_instance(&before, self.roster.is_up(slot), false);
+        self.roster.count_instance(self.table.get(slot), false, self.roster.is_up(slot));
         self.table.warn_when_texts_fill(cx, texts_before);
         if profile.boot == before.boot {
             // The instance is the same, so its packet counter and round-trip time are still valid.
@@ -491,6 +493,7 @@ impl Members {
     pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
+        self.roster.count_instance(table.get(slot), was_up, true);
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
         self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);
@@ -501,7 +504,6 @@ impl Members {
         if let Some(since) = self.absences.note_return(&self.table, slot) {
             self.changes.note(MembershipChange::Returned(since));
         }
-        self.join.targets.note_member(self.table.addr(slot), slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
         self.arm_forget(cx);
     }
@@ -512,6 +514,7 @@ impl Members {
         self.table.get_mut(slot).settles_or_down_at = now;
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
+        self.roster.count_instance(table.get(slot), was_up, false);
         self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
         self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);

@@ -132,7 +132,7 @@ impl Members {
                 let found = self.graph.ranks_in_zone.forward_targets(me, fanout, &mut targets, in_own_zone);
                 peers.extend(targets[..found].iter().copied());
             }
-            if !zones.uses_bridges() || roster.near().len() >= zones.own_len() as usize {
+            if !zones.uses_bridges() || zones.ring().count(zones.near_groups()) > zones.own_len() {
                 // Members in no large zone are reached along the graph of all members. If this node is in no large
                 // zone, it uses only that graph.
                 let found = self.graph.ranks.forward_targets(me, fanout, &mut targets, up);

@@ -99,7 +99,7 @@ impl Members {
         reserved: usize,
         limits: [u32; 2],
     ) {
-        while writer.remaining() > reserved {
+        while writer.remaining() > reserved && !self.sweeps.is_withdrawing() {
             let Some((slot, sends)) = self.gossip.least_sent(form) else { return };
             let is_written = match form {
                 Form::Claim | Form::Piggyback => self.write_claims(cx, writer, form, reserved, limits),

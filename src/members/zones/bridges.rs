@@ -12,6 +12,7 @@ use super::zone::{BRIDGES, Zone, ZoneLink};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
+use crate::members::sweeps::Sweep;
 use crate::members::table::{Direction, Groups, LOCAL_SLOT};
 use crate::types::{NodeId, Rng, Span};
 
@@ -99,16 +100,11 @@ impl Members {
     pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         self.enter_or_leave_zone(cx, slot, is_up);
         if self.zones.take_new_room() {
-            // The zone table has room again, so retry the members whose zone was refused.
-            for slot in self.table.used_slots(LOCAL_SLOT.next()) {
-                if self.zones.is_entered(slot) && self.zones.get(slot).is_none() {
-                    self.enter_or_leave_zone(cx, slot, true);
-                }
-            }
+            Sweep::RetryZones.begin(cx, self);
         }
     }
 
-    fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
+    pub(in crate::members) fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         let supports_zones = self.table.get(slot).supports_zones();
         let was_own = self.zones.is_entered(slot) && self.zones.is_own(slot);
         let mut regrouped = self.zones.leave(slot);
@@ -138,11 +134,7 @@ impl Members {
     /// Reclassifies all members as near or far, because a zone has become large or small. Then schedules the first ping
     /// to each far zone.
     pub(super) fn regroup_members(&mut self, cx: &mut Context) {
-        for slot in self.table.used_slots(MemberSlot::FIRST) {
-            if self.roster.is_up(slot) {
-                self.roster.set_near(slot, !self.zones.is_far(slot));
-            }
-        }
+        Sweep::Regroup.begin(cx, self);
         for at in 0..self.zones.all().len() {
             let is_far = self.zones.is_far_zone(at);
             let zone = &mut self.zones.all_mut()[at];

@@ -66,6 +66,8 @@ pub struct Zones {
     version: u32,
     /// The number of members for which [`Zones::is_unreachable`] holds.
     unreachable_len: u32,
+    /// The slot at which [`Zones::next_outdated_mark`] has stopped.
+    last_checked: u32,
     /// The traffic with the zones that were forgotten.
     pub(super) forgotten_traffic: ZoneTraffic,
     /// Whether there was no room for the zone of a member.
@@ -85,6 +87,7 @@ impl Zones {
             silent: ArrayVec::new_const(),
             version: 1,
             unreachable_len: 0,
+            last_checked: 0,
             forgotten_traffic: ZoneTraffic::default(),
             has_refused: false,
             ring: MemberRing::new(members),
@@ -267,17 +270,30 @@ impl Zones {
         self.known.iter().any(|zone| zone.reach.unreachable_since().is_some())
     }
 
-    /// Returns the first member in these slots that is marked as unreachable although its zone is not, or the reverse.
-    #[must_use]
-    pub fn first_with_outdated_mark(&self, slots: core::ops::Range<u32>) -> Option<MemberSlot> {
-        let unreachable = (1..).zip(&self.known).filter(|(_, zone)| zone.reach.unreachable_since().is_some());
-        let unreachable = unreachable.fold(0_u32, |all, (index, _)| all | 1 << index);
-        let is_outdated = |entry: &u8| {
-            let needs_mark = (entry & SUPPORTS_ZONES != 0) & (unreachable >> (entry & ZONE_MASK) & 1 == 1);
-            (entry & UP != 0) & (needs_mark != (entry & SILENT_ZONE != 0))
-        };
-        let nth = self.by_slot[slots.start as usize..slots.end as usize].iter().position(is_outdated)?;
-        Some(MemberSlot::new(slots.start + nth as u32))
+    /// Returns the first time at which an unreachable zone stops waiting for a newcomer's answer.
+    pub fn newcomer_awaited_until(&self, now: Instant) -> Option<Instant> {
+        let waiting = self.known.iter().filter(|zone| zone.lacks_marks());
+        waiting.filter_map(|zone| zone.awaited_newcomer(now)).map(|(_, until)| until).min()
+    }
+
+    /// Whether a member is marked as unreachable although its zone is not, or the reverse.
+    pub fn has_outdated_marks(&self, now: Instant) -> bool {
+        self.known.iter().any(|zone| zone.has_outdated_marks(now))
+    }
+
+    /// Continues the search for such a member, around the slots below `end`. Each slot takes one of `slots`.
+    pub fn next_outdated_mark(&mut self, now: Instant, end: u32, slots: &mut u32) -> Option<MemberSlot> {
+        loop {
+            *slots = slots.checked_sub(1)?;
+            self.last_checked = if self.last_checked + 1 < end { self.last_checked + 1 } else { 0 };
+            let slot = MemberSlot::new(self.last_checked);
+            let is_outdated = |zone: &Zone| {
+                zone.reach.unreachable_since().is_some() != self.is_unreachable(slot) && zone.has_outdated_marks(now)
+            };
+            if self.takes_part(slot) && self.get(slot).is_some_and(is_outdated) {
+                return Some(slot);
+            }
+        }
     }
 
     /// Whether a member is up, and marked as unreachable.
@@ -295,7 +311,11 @@ impl Zones {
     /// Marks a member that is up as unreachable, or removes the mark.
     pub fn set_unreachable(&mut self, slot: MemberSlot, is_unreachable: bool) {
         debug_assert!(self.is_entered(slot), "only members that are up can be unreachable");
-        self.unreachable_len = self.unreachable_len + u32::from(is_unreachable) - u32::from(self.is_unreachable(slot));
+        let (new, old) = (u32::from(is_unreachable), u32::from(self.is_unreachable(slot)));
+        self.unreachable_len = self.unreachable_len + new - old;
+        if let Some(zone) = self.get_mut(slot) {
+            zone.marked = zone.marked + new - old;
+        }
         let entry = &mut self.by_slot[slot.index()];
         *entry = if is_unreachable { *entry | SILENT_ZONE } else { *entry & !SILENT_ZONE };
     }
@@ -365,6 +385,7 @@ impl Zones {
             link,
             traffic: ZoneTraffic::default(),
             up_count: 0,
+            marked: 0,
             entered: 0,
             listed: 0,
             received_at: now,

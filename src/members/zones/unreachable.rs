@@ -60,13 +60,11 @@ impl Members {
     pub(crate) fn give_up_lost_zones(&mut self, cx: &mut Context) {
         let (now, down_after) = (cx.now(), Span::from(cx.params.zone_links.down_after()));
         let is_overdue = |zone: &Zone| zone.reach.unreachable_since().is_some_and(|at| now.since(at) >= down_after);
-        if !self.zones.all().iter().any(is_overdue) {
-            return;
-        }
-        let is_lost =
-            |slot: &MemberSlot| self.zones.is_unreachable(*slot) && self.zones.get(*slot).is_some_and(is_overdue);
+        let zones = &self.zones;
+        let overdue = (0..zones.all().len()).filter(|at| is_overdue(&zones.all()[*at]) && zones.all()[*at].marked > 0);
+        let of_overdue = overdue.flat_map(|at| zones.ring().members(&self.table, zones.groups_at(at)));
         let lost: ArrayVec<_, DEATHS_AT_ONCE> =
-            self.roster.up().iter().copied().filter(is_lost).take(DEATHS_AT_ONCE).collect();
+            of_overdue.filter(|slot| zones.is_unreachable(*slot)).take(DEATHS_AT_ONCE).collect();
         for slot in &lost {
             self.give_up(cx, *slot, &Claim { state: State::Dead, ..self.table.get(*slot).claim() });
         }

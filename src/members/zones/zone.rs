@@ -65,6 +65,8 @@ pub struct Zone {
     pub traffic: ZoneTraffic,
     /// The number of members that are up and support zones. In this node's own zone, this node counts too.
     pub(super) up_count: u32,
+    /// The number of them that are marked as unreachable.
+    pub(super) marked: u32,
     /// The number of members that are up, whether they support zones or not.
     pub(super) entered: u32,
     /// The number of members in the member table, in any state.
@@ -101,6 +103,17 @@ pub struct Zone {
 }
 
 impl Zone {
+    /// Whether the zone is unreachable, and some of its members are not marked as such.
+    pub(super) fn lacks_marks(&self) -> bool {
+        self.reach.unreachable_since().is_some() && self.marked < self.up_count
+    }
+
+    /// Whether members have to get or to lose that mark now. None gets it while a newcomer may still answer.
+    pub(super) fn has_outdated_marks(&self, now: Instant) -> bool {
+        let is_back = self.reach.unreachable_since().is_none() && self.marked > 0;
+        is_back || self.lacks_marks() && self.awaited_newcomer(now).is_none()
+    }
+
     /// Returns the number of members that are up and support zones.
     #[must_use]
     pub const fn up_count(&self) -> u32 {

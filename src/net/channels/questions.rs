@@ -14,7 +14,7 @@ use crate::config::QUESTION_PAYLOAD_MAX;
 use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
 use crate::net::wakeups::mailbox::{Mailbox, Receiver, Sender, from_loop};
 use crate::node::Node;
-use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
+use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Search, Unanswered};
 use crate::types::{Instant, Name, NodeId, Topic};
 
 /// The greatest number of calls that are under way at once.
@@ -144,13 +144,21 @@ pub(crate) struct LoopEnds {
     batches: [Option<Batch>; BATCHES],
     /// How often the node had freed room when a call first found none.
     refused_at: Option<u64>,
+    /// A question whose members are being counted. The other orders wait behind it.
+    unfinished: Option<(Order, Search)>,
 }
 
 /// Allocates the queues.
 pub(crate) fn channel() -> (HandleEnds, LoopEnds) {
     let (orders_in, orders) = to_loop(CALLS + BATCHES);
     let (reports_in, reports) = from_loop(REPORTS);
-    let loop_ends = LoopEnds { orders, reports: reports_in, batches: [const { None }; BATCHES], refused_at: None };
+    let loop_ends = LoopEnds {
+        orders,
+        reports: reports_in,
+        batches: [const { None }; BATCHES],
+        refused_at: None,
+        unfinished: None,
+    };
     (HandleEnds { orders: orders_in, reports }, loop_ends)
 }
 
@@ -162,21 +170,30 @@ impl LoopEnds {
 
     /// Whether a call or a batch waits.
     pub(crate) fn has_orders(&self) -> bool {
-        !self.orders.is_empty()
+        self.is_amid_call() || !self.orders.is_empty()
+    }
+
+    /// Whether a call has steps left, so that the event loop must not sleep.
+    pub(crate) const fn is_amid_call(&self) -> bool {
+        self.unfinished.is_some()
     }
 
     /// Carries out the calls that wait. An order that comes later wakes the event loop again.
     pub(crate) fn take_orders(&mut self, now: Instant, node: &mut Node) {
         for _ in 0..CALLS + BATCHES {
-            match self.orders.pop() {
-                Some(Order::Call(queue, call)) => {
-                    let result = carry_out(now, node, &call);
+            match self.unfinished.take().or_else(|| Some((self.orders.pop()?, Search::default()))) {
+                Some((Order::Call(queue, call), mut search)) => {
+                    let result = carry_out(now, node, &call, &mut search);
+                    if let (Call::Ask(_), Ok(None)) = (&call, &result) {
+                        self.unfinished = Some((Order::Call(queue, call), search));
+                        return;
+                    }
                     if result == Err(QuestionError::NoRoom) {
                         self.refused_at.get_or_insert(node.questions().frees());
                     }
                     self.report(Report::Done(queue, call, result));
                 }
-                Some(Order::Batch(batch)) => {
+                Some((Order::Batch(batch), _)) => {
                     let [first, second] = &mut self.batches;
                     *(if first.is_none() { first } else { second }) = Some(batch);
                 }
@@ -209,11 +226,12 @@ impl LoopEnds {
     }
 }
 
-fn carry_out(now: Instant, node: &mut Node, call: &Call) -> CallResult {
+/// Makes a call. A question takes one step of `search`, and has no id before the last one.
+fn carry_out(now: Instant, node: &mut Node, call: &Call, search: &mut Search) -> CallResult {
     match call {
         Call::Ask(question) => {
-            let id = node.ask(now, &question.borrowed(now))?;
-            return Ok(Some((id, node.questions().remaining(id))));
+            let id = node.continue_asking(now, &question.borrowed(now), search)?;
+            return Ok(id.map(|id| (id, node.questions().remaining(id))));
         }
         Call::Cancel(id) => node.cancel_question(now, *id),
         Call::Answer(topic) => node.answer(topic)?,

@@ -128,7 +128,7 @@ impl Node {
     /// [compaction of shared keys](Node::folding).
     pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
         let is_awaited =
-            self.states.store.has_shared_keys() && self.members.absent(&self.cx).any(|(absent, _)| absent == id);
+            self.states.store.has_shared_keys() && self.members.absences.is_absent(&self.cx, &self.members.table, id);
         let mut result = self.members.on_remove_command(&mut self.cx, id);
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
         // Even if the member is up, another instance with its name may block the compaction of shared keys.

@@ -1,19 +1,35 @@
 //! Asks members, and answers their questions.
 
 use crate::node::Node;
-use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId};
+use crate::questions::{Question, QuestionError, QuestionEvent, QuestionId, Search};
 use crate::types::{Instant, Topic};
 
 impl Node {
     /// Asks the members that a question selects, this node included if it is among them. [`Node::poll_question`] then
     /// returns one [`QuestionEvent::Answered`] for each, at the latest when the question's timeout has passed.
+    /// Unless the question names a member, this call compares each member with it.
     ///
     /// # Errors
     /// If the node is no member, if the question selects nobody or is too long, or with [`QuestionError::NoRoom`] while
     /// other questions take the room.
     pub fn ask(&mut self, now: Instant, question: &Question<'_>) -> Result<QuestionId, QuestionError> {
+        let mut search = Search::default();
+        loop {
+            if let Some(id) = self.continue_asking(now, question, &mut search)? {
+                return Ok(id);
+            }
+        }
+    }
+
+    /// Takes a step of [`Node::ask`]. Returns the result after the last one.
+    pub(crate) fn continue_asking(
+        &mut self,
+        now: Instant,
+        question: &Question<'_>,
+        search: &mut Search,
+    ) -> Result<Option<QuestionId>, QuestionError> {
         self.set_now(now);
-        self.questions.ask(&mut self.cx, &self.members, question)
+        self.questions.ask(&mut self.cx, &self.members, question, search)
     }
 
     /// Ends a question of this node early. There are no further events about it.

@@ -5,8 +5,9 @@ use crate::types::Span;
 
 impl Node {
     /// Sets the budget of a step of the jobs, and the pause after a step that has spent it.
-    pub(crate) const fn set_pace(&mut self, step: u32, pause: Span) {
+    pub(crate) fn set_pace(&mut self, step: u32, pause: Span) {
         self.states.jobs.set_pace(step, pause);
+        self.members.sweeps.set_pace(step, pause);
     }
 
     /// Returns the number of entries and logs that this node has visited or changed so far. Tests check by it that

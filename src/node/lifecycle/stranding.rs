@@ -60,7 +60,7 @@ impl Node {
 
     /// Writes off missing members, and tells the program and a member if this node is stranded. Runs in each probe interval.
     pub(in crate::node) fn review_stranding(&mut self) {
-        self.members.call_roll(&self.cx);
+        self.members.call_roll(&mut self.cx);
         if self.minority().is_some() {
             let now = self.cx.now();
             self.life().stranding.note_minority(now);

@@ -17,7 +17,7 @@ impl Node {
     /// ask for, the rounds end.
     pub(in crate::node) fn on_gossip_timer(&mut self) {
         if self.members.gossip.note_claims() {
-            self.members.repeat_latest_deaths(&self.cx);
+            self.members.repeat_latest_deaths(&mut self.cx);
         }
         self.rumors.begin_round(&mut self.cx, &self.members);
         let is_alone = self.members.roster.up_len() + self.members.roster.down_len() == 0;

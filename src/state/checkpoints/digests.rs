@@ -7,6 +7,7 @@
 use super::votes::View;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
+use crate::members::table::{Direction, Groups};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::manifest::Checkpoint;
 use crate::state::reader::Reader;
@@ -190,14 +191,21 @@ impl View for Facts<'_> {
         self.members.table.get(slot).id
     }
 
+    fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId> {
+        let Members { table, zones, .. } = self.members;
+        let below = move |of: &NodeId| {
+            let slot = zones.ring().neighbour(table, *of, Direction::Backward, Groups::ALL, |_| true)?;
+            Some(table.get(slot).id).filter(|id| id < of)
+        };
+        core::iter::successors(below(&id), below)
+    }
+
     fn absent_before(&self, cutoff: Instant) -> Option<NodeId> {
         self.members.absent_before(self.cx, cutoff)
     }
 
     fn members_digest(&self) -> u64 {
-        let up = self.up().iter().chain(&[LOCAL_SLOT]).map(|slot| self.members.table.get(*slot));
-        up.map(|member| hash([member.id.as_u64(), member.boot.as_u64()].map(u64::to_le_bytes).as_flattened()))
-            .fold(0, u64::wrapping_add)
+        self.members.roster.instances_up().wrapping_add(self.members.table.get(LOCAL_SLOT).instance_hash())
     }
 
     fn has_digests(&self) -> bool {

@@ -20,6 +20,9 @@ impl View for Facts {
     fn up(&self) -> &[MemberSlot] {
         &[PEER]
     }
+    fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId> {
+        self.up().iter().map(|slot| self.id_at(*slot)).filter(move |other| *other < id)
+    }
     fn id_at(&self, _: MemberSlot) -> NodeId {
         process(1).id
     }

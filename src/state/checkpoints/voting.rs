@@ -296,7 +296,7 @@ impl States {
 /// Sends the request to the members of the present round, from the slot `first` on. If the budget or the outbox refuses
 /// a request, returns the member with which the round must continue.
 fn ask(cx: &mut Context, members: &Members, votes: &Votes, first: MemberSlot) -> Option<MemberSlot> {
-    let is_up = |slot: &MemberSlot| members.table.at(*slot).is_some_and(|member| member.state.is_up());
+    let is_up = |slot: &MemberSlot| members.roster.is_up(*slot);
     let mut slots = members.table.used_slots(first).filter(is_up).filter(|slot| votes.asks(*slot)).enumerate();
     let rest = slots.find(|(nth, slot)| {
         let has_budget =

@@ -15,6 +15,7 @@ use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes, KnownLayout, Unaligne
 
 use crate::context::Context;
 use crate::members::Members;
+use crate::members::leave::absences::has_unread_dead;
 use crate::state::States;
 use crate::state::store::{LogId, LogKind};
 use crate::types::{Instant, NodeId, Span};
@@ -125,7 +126,8 @@ impl States {
             age_ms: age_ms(now, since),
             stands_for_more: stands_for_more.into(),
         };
-        let has_more = absent().nth(NAMED_MAX).is_some() || members.absences.has_unlisted(cx);
+        let has_more =
+            absent().nth(NAMED_MAX).is_some() || members.absences.has_unlisted(cx) || has_unread_dead(&members.roster);
         let latest = if has_more { absent().max_by_key(|(_, since)| *since) } else { None };
         // A section needs at least one record, so list this node. The joiner never regards it as absent.
         let own = RawAbsence { age_ms: u32::from(self.estimates.has_any()).into(), ..raw((cx.me.id, now), false) };

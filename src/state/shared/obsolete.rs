@@ -15,7 +15,7 @@ use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
 use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp};
-use crate::types::{Class, Instant, MergeRule, Span};
+use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::{Nature, State};
 
 /// The number of settle times within which a member that has come back should have compared its state with others.
@@ -292,11 +292,8 @@ impl States {
             keys.is_unseen(stamp) && keys.superseders(held.key, *stamp).all(|other| other.slot == held.slot)
         };
         let is_first = || {
-            members
-                .roster
-                .up()
-                .iter()
-                .all(|slot| members.table.get(*slot).id > cx.me.id || !members.is_reachable(*slot))
+            let Members { table, zones, .. } = members;
+            zones.ring().first_from(table, NodeId::from_u64(0), zones.reachable_groups(), |_| true) == Some(LOCAL_SLOT)
         };
         let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
         let (Some(key), true) = (Key::new(held.key), is_needed) else { return };

@@ -76,6 +76,7 @@ impl Endpoint {
     pub(super) fn take_question_calls(&mut self, now: Instant, buffers: &mut Buffers) {
         if self.questions.has_orders() {
             self.questions.take_orders(now, &mut self.node);
+            self.pending.work |= self.questions.is_amid_call();
             self.take_output(now, buffers);
             self.end_lap(Job::Calls);
         }

@@ -115,7 +115,7 @@ impl Votes {
     /// Returns how long this node waits before it leads a fold. Members with lower ids wait less.
     pub fn wait_before_leading(&self, input: &Input<impl View>) -> Span {
         let Input { now, settle_time, ref view, .. } = *input;
-        let rank = view.up().iter().filter(|slot| view.id_at(**slot) < input.me.id).take(RANK_MAX).count() as u32;
+        let rank = view.ids_below(input.me.id).take(RANK_MAX).count() as u32;
         let rest = self.asked_at.map_or(Span::ZERO, |at| (settle_time * SILENCE).saturating_sub(now.since(at)));
         rest + settle_time / 2 + settle_time * (rank * 2)
     }

@@ -21,6 +21,8 @@ pub(crate) trait View {
     /// Returns the other members that are up.
     fn up(&self) -> &[MemberSlot];
     fn id_at(&self, slot: MemberSlot) -> NodeId;
+    /// Returns the ids of the other members that are up and lower than `id`.
+    fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId>;
     /// Returns a process that has been absent since `cutoff` or earlier.
     fn absent_before(&self, cutoff: Instant) -> Option<NodeId>;
     /// Returns a digest of the node ids and boot ids of all members that are up, including this node.
