@@ -14,8 +14,8 @@ use super::puppets::{Puppet, ZONES};
 /// The real nodes. The number after theirs is kept for a namesake.
 const VOTERS: usize = 3;
 const FIRST_PUPPET: usize = VOTERS + 1;
-/// So many former writers cause a fold.
-const OWNERS: u32 = 2;
+/// The room in the store, which unset counters fill.
+const KEYS: u32 = 64;
 
 /// Changes the puppets in some zones. The first puppet, which stays as it is, tells the nodes in full datagrams.
 fn spread(
@@ -65,7 +65,7 @@ fn ask(network: &mut Network<'_>, question: Question<'_>) -> u32 {
 pub fn zones(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let voters = Voters::new(VOTERS as u32).expect("not 0").with_tag("role", "voter");
     let config = Config { down_retention: Duration::from_secs(300), ..Config::default() };
-    let params = Params::new(&config, &Limits { state_owners: OWNERS, ..Limits::for_members(size + 24) })
+    let params = Params::new(&config, &Limits { state_keys: KEYS, ..Limits::for_members(size + 24) })
         .and_then(|params| params.with_fence(voters, Duration::from_secs(10)))
         .and_then(|params| params.with_questions(QuestionLimits::default()))
         .and_then(|params| params.with_zone_links(ZoneLinks::default().with_down_after(Duration::from_secs(30))));
@@ -97,11 +97,9 @@ pub fn zones(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     assert_eq!(ask(&mut network, Question::new("load", "")), all);
 
     network.phase = "a fold asks for votes";
-    for _ in 0..2 * OWNERS {
-        network.start(1);
-        network.run(10_000);
-        network.share(1, "hits", SharedOp::Add(1));
-        network.run(2_000);
+    for nth in 0..KEYS {
+        network.share(0, &format!("counter{nth}"), SharedOp::Add(1));
+        network.share(0, &format!("counter{nth}"), SharedOp::Unset);
     }
     // The leader names a silent member after 32 rounds, and asks 1,280 members a second.
     network.run(100_000 + 30 * u64::from(size));
