@@ -6,7 +6,6 @@
 use core::ops::Range;
 
 use super::Members;
-use super::updates::queue::{Form, UpdatePriority};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::types::{Instant, Phase, Span};
@@ -128,7 +127,7 @@ impl Sweep {
             Self::RepeatDeaths(since) => {
                 let is_missing = roster.dead().contains(slot) && gossip.get(slot).is_none() && !zones.is_given_up(slot);
                 if is_missing && table.get(slot).settles_or_down_at > *since {
-                    gossip.announce(slot, Form::Claim, UpdatePriority::Urgent);
+                    gossip.announce_death(slot);
                 }
             }
             Self::Regroup => {

@@ -129,6 +129,11 @@ impl UpdateQueue {
         before.is_none() && self.claims_together().is_some()
     }
 
+    /// Queues the claim that the member at a slot is dead.
+    pub fn announce_death(&mut self, slot: MemberSlot) {
+        self.announce(slot, Form::Claim, UpdatePriority::Urgent);
+    }
+
     /// Returns the peak number of queued claims, if they fill at least one datagram. This indicates a mass failure.
     #[must_use]
     pub fn claims_together(&self) -> Option<u32> {
