@@ -100,8 +100,8 @@ excuses! {
     REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
     /// The small store of an owner was full, and the owner has gone since.
     REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "A member whose store is full forgets such removals sooner",
-    /// There are more members than `limits.state_owners`, and the owner has gone after it made a durable key ephemeral.
-    LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md": "So do members that hold the keys of more owners than `limits.state_owners`",
+    /// A member has reached a low `limits.state_owners`, and the owner has gone after it made a durable key ephemeral.
+    LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md": "So do members that have reached `limits.state_owners`",
 
     /// More processes have published than `limits.origins` permits.
     FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",

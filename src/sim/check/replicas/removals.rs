@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 
 use super::{LogId, present_log};
+use crate::config::Limits;
 use crate::node::Node;
 use crate::sim::check::census::has_small_store;
 use crate::types::{Instant, NodeId};
@@ -20,7 +21,7 @@ pub(super) struct Removals {
     across_generations: Vec<Removal>,
     /// The logs whose owners have forgotten removals early.
     of_full_owners: BTreeSet<LogId>,
-    /// Whether `limits.state_owners` is set below the number of members, so that nodes forget empty logs early.
+    /// Whether `limits.state_owners` is set below its default, and a node has as many logs. It then forgets empty logs early.
     pub has_few_logs: bool,
 }
 
@@ -61,7 +62,8 @@ impl Removals {
                 removal.forgotten_at = removal.forgotten_at.min(at);
             }
         }
-        self.has_few_logs |= node.params().limits().state_owners < node.members_up();
+        let logs_max = node.params().limits().state_owners;
+        self.has_few_logs |= logs_max < Limits::default().state_owners && node.state_used().1 >= logs_max;
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
             if node.watermark(log.owner, log.generation) < version {
