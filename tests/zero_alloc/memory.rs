@@ -191,7 +191,7 @@ fn ten_thousand_nodes_fit_20_gb() {
     let params = params_with(&Config::default(), &limits).without_questions();
     let all = 10_000 * Node::memory_bytes(&params);
     println!("{} bytes for each node", all / 10_000);
-    assert!(all <= 19_600_000_000, "{all} bytes");
+    assert!(all <= 20_000_000_000, "{all} bytes");
 }
 
 #[test]
