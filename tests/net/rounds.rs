@@ -306,8 +306,12 @@ fn busiest_round(looped: &mut Loop, now: Instant, call: impl FnOnce() + Send) ->
         while !caller.is_finished() && began.elapsed() < 4 * PATIENCE {
             let before = looped.node(0).entries_touched();
             round(looped, now);
-            most = most.max(looped.node(0).entries_touched() - before);
-            std::thread::yield_now();
+            let touched = looped.node(0).entries_touched() - before;
+            most = most.max(touched);
+            // On a busy machine, each yield costs a time slice, and a call of thousands of rounds would time out.
+            if touched == 0 {
+                std::thread::yield_now();
+            }
         }
         most
     })
