@@ -41,7 +41,7 @@ mod counts {
     /// 10 acks out, which are filled with 47 claims each.
     pub const FULL_ACKS: u64 = 62_041;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 849_596;
+    pub const QUIET_MINUTE: u64 = 739_764;
     /// 10 datagrams with 11 rumors that the node has received before.
     pub const KNOWN_RUMORS: u64 = 28_980;
     /// 10 datagrams with 11 rumors that are new to the node.
