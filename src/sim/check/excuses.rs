@@ -53,7 +53,7 @@ excuses! {
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.
     OLDER_MEMBER_UP = "older_member_up" for "shared_value" in "keys.md": "suspend this while they are up",
-    /// Two processes of an older protocol version have had the same name and generation.
+    /// Two processes of an older protocol version have had the same name and generation, and their host has written the key.
     OLDER_WRITER_REUSES_GENERATION = "older_writer_reuses_generation" for "orderly_value" in "mixed-versions.md":
         "can lose its next writes to those of its former process",
     /// Like [`Self::OLDER_MEMBER_UP`], for a counter after an accident.

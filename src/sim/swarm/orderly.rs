@@ -12,12 +12,17 @@ use crate::types::MergeRule;
 
 /// The value that each shared key must have at every member.
 #[derive(Debug, Default)]
-pub(super) struct OrderlyValues(BTreeMap<String, Value>);
+pub(super) struct OrderlyValues {
+    values: BTreeMap<String, Value>,
+    /// The numbers of the hosts that have written each key.
+    writers: BTreeMap<String, BTreeSet<u32>>,
+}
 
 impl OrderlyValues {
-    /// Notes a write that a node has accepted.
-    pub(super) fn note_write(&mut self, key: &str, rule: MergeRule, deed: SharedDeed) {
-        let value = self.0.entry(key.to_owned()).or_insert(Value::Absent);
+    /// Notes a write that the host with the number `writer` has accepted.
+    pub(super) fn note_write(&mut self, writer: u32, key: &str, rule: MergeRule, deed: SharedDeed) {
+        self.writers.entry(key.to_owned()).or_default().insert(writer);
+        let value = self.values.entry(key.to_owned()).or_insert(Value::Absent);
         let text = |number: u16| number.to_string().into_bytes();
         *value = match (deed, core::mem::replace(value, Value::Absent)) {
             (SharedDeed::Unset, _) => Value::Absent,
@@ -34,13 +39,14 @@ impl OrderlyValues {
         };
     }
 
-    /// Describes the first key that has a wrong value at this node.
-    pub(super) fn first_wrong(&self, node: &Node) -> Option<String> {
-        self.0.iter().find_map(|(key, expected)| {
+    /// Describes each key that has a wrong value at this node, and returns the numbers of its writers.
+    pub(super) fn wrong_at(&self, node: &Node) -> impl Iterator<Item = (String, &BTreeSet<u32>)> {
+        self.values.iter().filter_map(|(key, expected)| {
             let got = Value::at(node, key.as_bytes());
             let is_empty = |value: &Value| *value == Value::Absent || *value == Value::Set(BTreeSet::new());
             let is_right = got == *expected || is_empty(&got) && is_empty(expected);
-            (!is_right).then(|| format!("holds {got:?} as {key}, but the writes in their order give {expected:?}"))
+            let describe = || format!("holds {got:?} as {key}, but the writes in their order give {expected:?}");
+            (!is_right).then(|| (describe(), &self.writers[key]))
         })
     }
 }

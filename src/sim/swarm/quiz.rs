@@ -74,10 +74,13 @@ fn calm_processes(world: &CheckedWorld) -> Option<Vec<BootId>> {
     (!is_faulty).then(|| world.running().map(|(_, node)| node.me().boot).collect())
 }
 
-/// Whether a process has dropped the key of another one, and so cannot hear it.
+/// Whether the history has given a process a key file without the key that another one encrypts with.
 fn lacks_key(world: &CheckedWorld) -> bool {
-    let keyrings = || world.running().filter_map(|(_, node)| node.sealing()).map(crate::seal::Sealing::keys);
-    keyrings().any(|sender| keyrings().any(|receiver| receiver.get(sender.first().id()).is_none()))
+    let has = |host: HostId, key| {
+        world.hosts[host.index()].spec.params.sealing.as_ref().is_some_and(|file| file.keys().get(key).is_some())
+    };
+    let mut senders = world.running().filter_map(|(host, node)| Some((host, node.sealing()?.keys().first().id())));
+    senders.any(|(sender, key)| has(sender, key) && world.running().any(|(receiver, _)| !has(receiver, key)))
 }
 
 fn take_events(node: &mut Node, now: Instant) -> Vec<Taken> {

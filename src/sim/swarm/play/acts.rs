@@ -247,7 +247,7 @@ impl Player<'_> {
         self.script.push_command(&format!("share n{number} {} {key} {} {verb} {text}", class.name(), rule.name()));
         accepted.ok()?;
         if let Some(values) = &mut self.orderly {
-            values.note_write(&key, rule, deed);
+            values.note_write(number, &key, rule, deed);
         }
         Some(())
     }

@@ -223,17 +223,21 @@ impl<'a> Player<'a> {
     /// Compares the shared keys of all running nodes with the writes so far, if the plan is orderly.
     fn check_values(&mut self) {
         let Some(values) = self.orderly.as_ref().filter(|_| self.wrong_value.is_none()) else { return };
-        let wrong = self.hosts.values().filter(|host| host.state == ProcessState::Up).find_map(|host| {
-            let what = values.first_wrong(self.stage.world.node(host.id)?)?;
-            Some(Violation { check: Check::Replicas, at: self.stage.world.now(), host: Some(host.id), what })
-        });
-        let world = &mut self.stage.world;
-        let has_reused = |(number, host): (&u32, &PlannedHost)| {
-            self.features.build_of(*number).protocol() < FOLDS_SINCE
-                && world.observer.0.has_reused_generation(world.id(host.id))
+        let world = &self.stage.world;
+        let has_reused = |writer: &u32| {
+            self.features.build_of(*writer).protocol() < FOLDS_SINCE
+                && world.observer.0.has_reused_generation(world.id(self.hosts[writer].id))
         };
-        let excuse = self.hosts.iter().any(has_reused).then_some(Excuse::OLDER_WRITER_REUSES_GENERATION);
-        self.wrong_value = world.observer.0.judgements.judge("orderly_value", wrong, excuse);
+        let mut found = Vec::new();
+        for host in self.hosts.values().filter(|host| host.state == ProcessState::Up) {
+            for (what, writers) in world.node(host.id).into_iter().flat_map(|node| values.wrong_at(node)) {
+                let excuse = writers.iter().any(has_reused).then_some(Excuse::OLDER_WRITER_REUSES_GENERATION);
+                found.push((Violation { check: Check::Replicas, at: world.now(), host: Some(host.id), what }, excuse));
+            }
+        }
+        // An excused key must not hide another one.
+        let (wrong, excuse) = found.into_iter().min_by_key(|(_, excuse)| excuse.is_some()).unzip();
+        self.wrong_value = self.stage.world.observer.0.judgements.judge("orderly_value", wrong, excuse.flatten());
     }
 
     /// Lets time pass until `at`.
