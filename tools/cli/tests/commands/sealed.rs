@@ -85,6 +85,10 @@ fn changed_key_files_are_noticed() {
     fs::write(&second, "nonsense").expect("our own file");
     while !agent.log("message")["message"].to_string().contains("keeps its keys") {}
     assert_eq!(keys(&agent).len(), 2);
+    let is_reported = || agent.ask(&["doctor", "--local", "--json"]).stdout.contains("cannot use its key file");
+    until("the doctor names the file", is_reported);
+    fs::write(&second, more).expect("our own file");
+    until("the corrected file is no problem", || !is_reported());
 }
 
 #[test]

@@ -23,12 +23,15 @@ pub struct Following {
     path: Mutex<Option<PathBuf>>,
     /// The keys that the log has named last.
     logged: Mutex<Vec<KeyId>>,
+    /// Why the agent has refused the present content of the file.
+    pub refused: Mutex<Option<String>>,
 }
 
 impl Following {
     /// Returns the state of an agent whose node has just got its keys from the file at `path`.
     pub fn new(cx: &Context, path: Option<&Path>) -> Self {
-        Self { cx: cx.clone(), path: Mutex::new(path.map(absolute)), logged: Mutex::new(present(cx)) }
+        let (path, logged) = (Mutex::new(path.map(absolute)), Mutex::new(present(cx)));
+        Self { cx: cx.clone(), path, logged, refused: Mutex::default() }
     }
 
     /// Returns the keys with which the node encrypts its datagrams, and how it uses them.
@@ -110,6 +113,7 @@ pub fn on_file_read(following: &Following, path: &Path, sealing: &Sealing) -> Re
     let before = following.sealing();
     following.cx.handle.set_sealing(sealing.clone())?;
     *locked(&following.path) = Some(absolute(path));
+    *locked(&following.refused) = None;
     following.log_keys();
     Ok(before.as_ref().map(Sealing::keys) != following.sealing().as_ref().map(Sealing::keys))
 }

@@ -13,6 +13,7 @@ use super::agent::Agent;
 use super::reload;
 use crate::keys::key_file;
 use crate::protocol::event::Level;
+use crate::running::threads::locked;
 
 /// The interval for polling the key file.
 const EVERY: Duration = Duration::from_secs(2);
@@ -56,7 +57,7 @@ impl KeyWatch {
     }
 
     /// Polls the key file if that is due. If the file has new keys, gives them to the node. If it has none that are
-    /// valid, the node keeps its keys, and the log says why.
+    /// valid, the node keeps its keys, and the log and the status say why.
     pub fn look(&mut self, agent: &Agent) {
         if self.due.is_none_or(|due| Instant::now() < due) {
             return;
@@ -68,6 +69,7 @@ impl KeyWatch {
         }
         if let Err(why) = found.and_then(|_| reload::reload_keys(agent, &agent.settings)) {
             agent.log.say(Level::Error, &format!("the agent keeps its keys, because it cannot take new ones: {why}"));
+            *locked(&agent.shared.following.refused) = Some(why);
         }
     }
 

@@ -70,6 +70,10 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
         let advice = "Run `bruit keyring install FILE` on its host, or in Kubernetes add the key to its Secret";
         found.add(Severity::Critical, "locked_out", text, advice);
     }
+    if let Some(why) = &snapshot.key_file_error {
+        let advice = "Correct the file before the agent restarts. Until then, it keeps the keys that it has";
+        found.add(Severity::Warning, "bad_key_file", format!("This agent cannot use its key file: {why}"), advice);
+    }
     let lines = recent.warnings(&NOTICES, NOTICE_FOR);
     let obstacle = OBSTACLES.iter().find(|(event, _)| lines.iter().any(|line| line.event == *event));
     let unreachable = monitor.reachability.advice(snapshot);
@@ -307,15 +311,15 @@ fn of_data(status: &Status, found: &mut Found) {
         );
     }
     for limit in status.limits.iter().filter(|limit| limit.fills_up()) {
-        found.add(
-            Severity::Warning,
-            "limit",
-            format!("limits.{} is nearly reached", limit.name),
-            &format!(
-                "{} of {} are used. Raise it in the configuration of every agent, one after the other",
-                limit.usage.used, limit.usage.max
-            ),
-        );
+        let (used, max) = (limit.usage.used, limit.usage.max);
+        // In a store above its limits, `max` is the amount in use, and not the setting.
+        let (state, amount) = if used < max {
+            ("nearly reached", format!("{used} of {max} are used"))
+        } else {
+            ("reached", format!("{used} are used, and more may be refused"))
+        };
+        let advice = format!("{amount}. Raise it in the configuration of every agent, one after the other");
+        found.add(Severity::Warning, "limit", format!("limits.{} is {state}", limit.name), &advice);
     }
     // The rate covers the time since an earlier request for the status. If that was long ago, the rate says nothing
     // about the present.

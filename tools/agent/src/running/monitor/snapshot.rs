@@ -31,6 +31,8 @@ pub struct Snapshot {
     pub stats: Stats,
     /// The id of the key that the agent lacks, if it is locked out.
     pub missing_key: Option<bruit::seal::KeyId>,
+    /// Why the agent has refused the present content of its key file.
+    pub key_file_error: Option<String>,
     pub ranges: Vec<Ranges>,
     pub members: Vec<Member>,
     /// The members that are not up only because their zone cannot be reached.
@@ -80,6 +82,7 @@ impl Snapshot {
             seeds: shared.seeds.list().iter().map(ToString::to_string).collect(),
             stats: handle.stats(),
             missing_key: handle.missing_key(),
+            key_file_error: locked(&shared.following.refused).clone(),
             ranges: handle.ranges(),
             members: handle.members(),
             unreachable: handle.unreachable_members().into_iter().collect(),
