@@ -217,7 +217,8 @@ impl fmt::Display for Refusal {
                 write!(
                     f,
                     "there is no room for another key: {what} is {max}; remove some keys, or raise this limit at every \
-                     node; if a removal is refused too, only a higher limit helps"
+                     node; if a removal is refused too, only a higher limit helps; each writer of a shared key takes \
+                     room of its own"
                 )
             }
             Self::OtherRule { rule } => write!(

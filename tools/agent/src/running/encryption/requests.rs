@@ -3,7 +3,8 @@
 use std::sync::mpsc::{Sender, sync_channel};
 use std::time::{Duration, Instant};
 
-use bruit::net::{ClusterKeys, ClusterKeysError, KeyReport, MemberKeys};
+use bruit::Refusal;
+use bruit::net::{ClusterKeys, ClusterKeysError, CommandError, KeyReport, MemberKeys};
 use bruit::seal::KeyId;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
@@ -111,10 +112,15 @@ fn texts(items: &[impl ToString]) -> Vec<String> {
 }
 
 fn failed(error: ClusterKeysError) -> Failure {
-    if let ClusterKeysError::Command(error) = error {
-        convert::refused(error)
-    } else {
-        Failure::new(Code::Failed, error)
+    match error {
+        // The usual advice, to remove keys, would be read as one about encryption keys.
+        ClusterKeysError::Command(CommandError::Refused(Refusal::StateFull { what, max })) => {
+            let cause = format!("this command is stored among the shared keys, whose store is full: {what} is {max}");
+            Failure::new(Code::Failed, cause)
+                .advise("make room with `bruit unset`, or raise this limit at every agent; then run the command again")
+        }
+        ClusterKeysError::Command(error) => convert::refused(error),
+        error => Failure::new(Code::Failed, error),
     }
 }
 
