@@ -87,6 +87,8 @@ fn changed_key_files_are_noticed() {
     assert_eq!(keys(&agent).len(), 2);
     let is_reported = || agent.ask(&["doctor", "--local", "--json"]).stdout.contains("cannot use its key file");
     until("the doctor names the file", is_reported);
+    let report = agent.ask(&["doctor", "--local"]).stdout;
+    assert!(report.contains("characters; `bruit keygen` makes keys"), "{report}");
     fs::write(&second, more).expect("our own file");
     until("the corrected file is no problem", || !is_reported());
 }

@@ -71,6 +71,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
         found.add(Severity::Critical, "locked_out", text, advice);
     }
     if let Some(why) = &snapshot.key_file_error {
+        let why = why.lines().map(str::trim).collect::<Vec<_>>().join("; ");
         let advice = "Correct the file before the agent restarts. Until then, it keeps the keys that it has";
         found.add(Severity::Warning, "bad_key_file", format!("This agent cannot use its key file: {why}"), advice);
     }
