@@ -2,14 +2,15 @@
 //! cluster still find each other without their seeds.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Profile, Span};
 
 use super::reused_addresses::assert_only_each_other;
-use super::support::named_cluster;
+use super::support::{conflicts, named_cluster};
 use crate::common::clusters::run_until_all_see;
-use crate::common::params::params;
+use crate::common::params::{params, tuned};
 
 fn restart(world: &mut World, host: HostId, seeds: &[HostId], then_ms: u64) {
     let seeds: Vec<SocketAddr> = seeds.iter().map(|seed| world.addr(*seed)).collect();
@@ -100,5 +101,49 @@ fn a_side_that_has_restarted_is_found_without_seeds() {
         restart(&mut world, hosts[4], &hosts[3..4], 5_000);
         world.network.heal();
         run_until_all_see(&mut world, 4, Span::secs(60));
+    }
+}
+
+/// The new host asks at the old address whether its name is still in use. That hello comes from a joining node.
+#[test]
+fn a_moved_host_does_not_follow_the_host_that_replaces_it() {
+    for name in ["b2", "a2"] {
+        let mut world = World::new(1);
+        let kind = (false, false);
+        let (mut a, mut b) = (named_cluster(&mut world, "a", 3, kind), named_cluster(&mut world, "b", 2, kind));
+        let spec = |name| Spec::new(name, params(Profile::Lan, 16));
+        world.crash(a[2], Death::Silent);
+        world.pause(b[0]);
+        let moved = Spec { addr: Some(world.addr(a[2])), ..spec(name) };
+        a[2] = world.start(&spec("a2"), &[world.addr(a[0])]).expect("a good spec");
+        world.run_for(Span::millis(50));
+        b.push(world.start(&moved, &[world.addr(b[0])]).expect("a good spec"));
+        world.run_for(Span::millis(1_500));
+        world.resume(b[0]);
+        world.run_for(Span::secs(30));
+        assert_only_each_other(&world, &a, name);
+        if name == "a2" {
+            // The moved host has lost its name to the new one, and says so. The manual advises a restart.
+            assert!(conflicts(&world) > 0);
+            restart(&mut world, b[2], &b[..1], 30_000);
+            assert_only_each_other(&world, &a, name);
+        }
+        assert_only_each_other(&world, &b, name);
+    }
+}
+
+#[test]
+fn a_node_whose_seed_is_silent_joins_a_node_that_has_it_as_seed() {
+    // Either of the two has the lower id, and so founds the cluster.
+    for names in [["a", "b"], ["b", "a"]] {
+        for wait_s in [2, 20] {
+            let mut world = World::new(1);
+            let params = tuned(Profile::Lan, 16, |config| config.cold_start_wait = Duration::from_secs(wait_s));
+            let silent = SocketAddr::from(([10, 9, 9, 9], 4_100));
+            let first = world.start(&Spec::new(names[0], params.clone()), &[silent]).expect("a good spec");
+            let second = world.start(&Spec::new(names[1], params), &[world.addr(first)]).expect("a good spec");
+            world.run_for(Span::secs(wait_s + 30));
+            assert_only_each_other(&world, &[first, second], &format!("{names:?}, {wait_s} s"));
+        }
     }
 }

@@ -33,7 +33,7 @@ impl Members {
     /// Sends hellos to the join targets, and plans the next round.
     pub(crate) fn send_hello_round(&mut self, cx: &mut Context) {
         self.try_other_key(cx);
-        self.join.send_round(cx);
+        self.join.send_round(cx, &self.table);
     }
 
     /// Handles a datagram with the label of another cluster.

@@ -72,6 +72,8 @@ impl Joining {
         let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
         self.targets.retain(|target| match target.kind {
             TargetKind::Seed | TargetKind::Recalled => true,
+            // The hello in return may have been deferred.
+            TargetKind::Joiner if target.nonce == 0 => true,
             TargetKind::Joiner => target.answer.is_some_and(|(_, at, _)| now.since(at) <= answers_count_for),
             // Each hello from a member permits only one hello in return.
             TargetKind::Greeter => target.nonce == 0 && target.answer.is_none(),
@@ -88,13 +90,14 @@ impl Joining {
     }
 
     /// Sends hellos to the join targets, and plans the next round.
-    pub(super) fn send_round(&mut self, cx: &mut Context) {
+    pub(super) fn send_round(&mut self, cx: &mut Context, table: &Table) {
         let now = cx.now();
         self.report_silent_seeds(cx);
+        let defers_joiners = self.defers_joiners(cx, table);
         // An address that is only known from a received hello gets just one hello until it answers. This prevents
         // amplification of forged hellos.
         let is_skipped = |target: &JoinTarget| {
-            target.leads_back_directly() || target.kind == TargetKind::Joiner && target.nonce != 0
+            target.leads_back_directly() || target.kind == TargetKind::Joiner && (defers_joiners || target.nonce != 0)
         };
         for target in self.targets.iter_mut().filter(|target| !is_skipped(target)) {
             target.send_hello(cx);

@@ -6,7 +6,7 @@
 
 use super::progress::Joining;
 use super::recall::{Recall, Round};
-use super::targets::{BACKOFF_MAX, JoinTarget, TargetKind};
+use super::targets::{BACKOFF_MAX, JoinTarget, LeadsBack, TargetKind};
 use crate::context::{Context, Timer};
 use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::Phase;
@@ -48,6 +48,15 @@ impl Joining {
             params.cold_start_wait
         };
         self.other_seeds().any(is_member) || now.since(self.started_at) < wait
+    }
+
+    /// Whether this node must not send hellos to other joining nodes yet. They may have asked for a former owner of its
+    /// address. If a seed is joining too, no cluster exists yet, and any of them may found it.
+    pub(super) fn defers_joiners(&self, cx: &Context, table: &Table) -> bool {
+        let is_joining = |seed: &JoinTarget| {
+            matches!(seed.answer, Some((_, _, SeedStatus::Joining))) || seed.leads_back != LeadsBack::No
+        };
+        self.awaits_seeds(cx, table) && !self.other_seeds().any(is_joining)
     }
 
     /// Forgets the members and the earlier instances in the snapshot, if the seeds have led to another cluster. Must be

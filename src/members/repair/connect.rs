@@ -102,8 +102,12 @@ impl Members {
         self.join.want_seeds_and(cx, &self.greetings.promising());
     }
 
-    /// Tries to reach one missing node: a dead member, a forgotten member or a seed.
+    /// Tries to reach one missing node: a dead member, a forgotten member or a seed. Only a member does so: the hello
+    /// of a joining node would ask whoever has the address now to found a cluster with it.
     pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context) {
+        if cx.phase() != Phase::Joined {
+            return;
+        }
         self.join.allow_more_hellos();
         let tried = self.reconnect.next_order().into_iter().any(|lost| self.try_to_reach(cx, lost));
         let has_room = self.table.missing_capacity(0).is_none() || self.roster.down_len() > 0;

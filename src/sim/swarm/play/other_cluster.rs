@@ -10,11 +10,24 @@ use crate::types::{Phase, Span};
 const LOSS_MAX_PERMILLE: u32 = 20;
 
 impl Player<'_> {
-    /// Starts another cluster of two nodes, one of which has the address of a host that is down.
+    /// Starts another cluster of two nodes, one of which has the address of a host that is down. Its seed answers
+    /// late, if the links lose little.
     pub(super) fn reuse_address(&mut self, number: u32) -> Option<()> {
         let (host, seed) = self.found_other_cluster(number)?;
         self.start_foreign(number, None, self.stage.world.addr(host), Some(seed), None);
+        if self.within.loss_permille <= LOSS_MAX_PERMILLE {
+            self.delay_foreign_seed();
+        }
         Some(())
+    }
+
+    /// Pauses the seed of the other cluster for a part of the time that a joining node waits for it.
+    fn delay_foreign_seed(&mut self) {
+        self.stage.world.pause(self.foreign[0]);
+        self.script.push_command(&format!("pause {}", self.foreign_label(0)));
+        self.wait(Span::from(self.plan.config.cold_start_wait) / 4);
+        self.stage.world.resume(self.foreign[0]);
+        self.script.push_command(&format!("resume {}", self.foreign_label(0)));
     }
 
     /// Starts a host that is down in another cluster, whose seed answers late. Restarts it if it runs there already.
@@ -34,13 +47,9 @@ impl Player<'_> {
             self.script.push_command(&format!("restart {} join {seed}", self.foreign_label(1)));
         } else {
             let (_, seed) = self.found_other_cluster(number)?;
-            self.stage.world.pause(self.foreign[0]);
-            self.script.push_command(&format!("pause {}", self.foreign_label(0)));
             let folder = (keeps_folder && self.stage.world.build(host).has_folder()).then_some(host);
             self.start_foreign(number, Some(&name), addr, Some(seed), folder);
-            self.wait(Span::from(self.plan.config.cold_start_wait) / 4);
-            self.stage.world.resume(self.foreign[0]);
-            self.script.push_command(&format!("resume {}", self.foreign_label(0)));
+            self.delay_foreign_seed();
         }
         let moved = self.foreign[1];
         self.wait_until(|world| world.node(moved).is_some_and(|node| node.phase() == Phase::Joined))

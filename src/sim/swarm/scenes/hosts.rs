@@ -50,6 +50,7 @@ impl Scenes<'_> {
     }
 
     /// Pauses a host or cuts it off, alone or with another one. A new host takes its name, and then it wakes up.
+    /// Or it crashes at that moment, and a node of another cluster gets its address.
     fn replaced_host(&mut self, host: u32) {
         let (companion, by) = (self.member(), self.member());
         let Some(new) = self.new_host() else { return };
@@ -72,6 +73,10 @@ impl Scenes<'_> {
         }
         self.add(Act::Namesake(new, host));
         let pause = self.one_of(&[4, CALM_INTERVALS]);
+        if self.rng.below(3) == 0 {
+            self.add(Act::Crash(host, Death::Silent));
+            self.add(Step::ReuseAddress(host));
+        }
         self.wait(pause);
         self.add(end);
     }
