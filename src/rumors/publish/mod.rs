@@ -95,7 +95,7 @@ impl Rumors {
     ///
     /// Fails if this would evict a rumor that waits for eager push, or was sent fewer than [`Self::enough_sends`]
     /// times: with too few copies, it could be lost with one member. A bulk rumor evicts no rumor that is still queued.
-    /// Never fails while no other member is up.
+    /// Never fails while no other member is up and in a reachable zone.
     fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
         match self.room_after_quick_eviction(len) {
             Some(room) => Ok(room),
@@ -119,7 +119,7 @@ impl Rumors {
             let (index, _) = self.store.oldest().expect("each permitted payload fits into the empty store");
             let sends = self.gossip_queue.status(index).map(|(_, sends)| sends);
             let is_needed = sends.is_some_and(|sends| class == Class::Bulk || sends < self.enough_sends(cx, members));
-            if (is_needed || self.push_queue.oldest() == Some(index)) && members.roster.up_len() > 0 {
+            if (is_needed || self.push_queue.oldest() == Some(index)) && members.reachable_count() > 1 {
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
             self.evict_rumor(cx, members);
