@@ -55,15 +55,22 @@ impl Removals {
 
     /// Notes what a member holds of the removals that may be forgotten. This is called after each step.
     pub fn stepped(&mut self, at: Instant, node: &Node) {
+        let has_received = |(log, version): (LogId, u64)| node.watermark(log.owner, log.generation) >= version;
         if node.counters().state_removals_forgotten > 0 && has_small_store(node.params()) {
             self.of_full_owners.insert(present_log(node));
-            let has_received = |(log, version): (LogId, u64)| node.watermark(log.owner, log.generation) >= version;
             for removal in self.across_generations.iter_mut().filter(|removal| has_received(removal.write)) {
                 removal.forgotten_at = removal.forgotten_at.min(at);
             }
         }
         let logs_max = node.params().limits().state_owners;
-        self.has_few_logs |= logs_max < Limits::default().state_owners && node.state_used().1 >= logs_max;
+        if logs_max < Limits::default().state_owners && node.state_used().1 >= logs_max {
+            self.has_few_logs = true;
+            // Such a node has forgotten a removal once it has released the emptied log of the value.
+            let lacks = |log: LogId| node.watermark(log.owner, log.generation) == 0;
+            for removal in self.across_generations.iter_mut().filter(|it| has_received(it.write) && lacks(it.earlier)) {
+                removal.forgotten_at = removal.forgotten_at.min(at);
+            }
+        }
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
             if node.watermark(log.owner, log.generation) < version {
