@@ -133,6 +133,9 @@ impl Fences {
             self.held_at = None;
             return;
         }
+        // The check of folds needs this reason also while fences are not judged.
+        let all_miss_leavers = members().all(|(_, node)| misses_leavers(world, conditions, node));
+        self.lack_of_seats = self.lack_of_seats.or(all_miss_leavers.then_some(Excuse::FOLD_AFTER_MISSED_LEAVE));
         let long_ago = now - ttl * VALID_AFTER_TTLS;
         let has_recovered = conditions.together_since.is_some_and(|since| since < long_ago)
             && !conditions.lossy.since(long_ago)
@@ -149,9 +152,8 @@ impl Fences {
         let has_no_seats = members().all(|(_, node)| node.seated_voters().is_empty());
         let is_leave_missed =
             has_no_seats && running <= voters(world, conditions, |left_at| conditions.cut.since(left_at)) / 2;
-        if members().all(|(_, node)| misses_leavers(world, conditions, node)) {
+        if all_miss_leavers {
             self.missed_leavers_at = Some(now);
-            self.lack_of_seats.get_or_insert(Excuse::FOLD_AFTER_MISSED_LEAVE);
         }
         let excuse = first_of([
             (Excuse::LEAVE_MISSED_WITHOUT_SEATS, is_leave_missed),
