@@ -147,8 +147,6 @@ pub struct Node {
     emptying: Option<MemberSlot>,
     /// The last time at which a tick has left timers to the next one. They are not late by the fault of the driver.
     yielded_at: Instant,
-    /// Whether a removal of many members waits for further steps.
-    is_removing: bool,
     seal_drops: SealDrops,
     cx: Context,
     access: NodeAccess,
@@ -202,7 +200,6 @@ impl Node {
             recent_receivers: RecentReceivers::new(),
             stays_whole: false,
             emptying: None,
-            is_removing: false,
             yielded_at: Instant::ZERO,
             seal_drops: SealDrops::default(),
             members: Members::new(&cx, phase_access, first_sequence, secret),

@@ -179,10 +179,6 @@ impl Node {
         if !self.cx.is_member() {
             return;
         }
-        if self.is_removing {
-            // A zone that is half removed may become small, and its last members would seem to be back.
-            return self.cx.arm(Timer::Zones, self.cx.now() + EVENTS_APART);
-        }
         self.report_reach_of_members();
         self.members.contact_due_zones(&mut self.cx);
         self.members.give_up_lost_zones(&mut self.cx);

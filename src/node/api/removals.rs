@@ -39,7 +39,7 @@ impl Node {
         }
     }
 
-    /// Takes a step of [`Node::remove_at_once`]. Returns the result after the last one. The caller must take all.
+    /// Takes a step of [`Node::remove_at_once`]. Returns the result after the last one.
     pub(crate) fn continue_removal(
         &mut self,
         now: Instant,
@@ -47,7 +47,6 @@ impl Node {
         removal: &mut Removal,
     ) -> Result<Option<u32>, Refusal> {
         self.set_now(now);
-        self.is_removing = false;
         may_remove(self.cx.phase())?;
         let (Removal::Checking { next, .. } | Removal::Removing { next, .. }) = *removal;
         let (slots, next) = ((next..next + SLOTS_IN_STEP).map(MemberSlot::new), next + SLOTS_IN_STEP);
@@ -86,7 +85,6 @@ impl Node {
                 Removal::Removing { next, removed }
             }
         };
-        self.is_removing = true;
         Ok(None)
     }
 }

@@ -10,6 +10,8 @@ mod rumor_loops;
 mod running;
 pub(crate) mod shortage;
 mod storage;
+#[cfg(test)]
+mod tests;
 mod transit;
 mod work;
 
