@@ -92,6 +92,9 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     client.patience(Some(args.holding.patience()))?;
     let written: Written = client.ask_to_write(&Request::Set(request))?;
+    if args.ttl.is_some_and(|ttl| ttl.is_zero()) {
+        eprintln!("warning: with a time to live of 0, the value expires at once; leave out --ttl to keep it");
+    }
     if args.json {
         output::print_json(&written)?;
     } else {

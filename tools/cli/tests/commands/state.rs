@@ -474,6 +474,8 @@ fn shared_keys_expire_unless_written_again() {
         until("the key has expired", || agent.ask(&["get", "lease"]).code == 1);
         assert_eq!(done(agent, &["get", "kept"]), "2\n");
     }
+    let out = a.ask(&["set", "brief", "1", "--ttl", "0s"]);
+    assert!(out.code == 0 && out.stderr.contains("expires at once"), "{out:?}");
 }
 
 #[test]
