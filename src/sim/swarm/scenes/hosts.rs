@@ -4,7 +4,7 @@ use super::{CALM_INTERVALS, Scenes};
 use crate::sim::swarm::plan::SEEDS;
 use crate::sim::swarm::{Act, Step};
 use crate::sim::{Build, Death};
-use crate::types::Rng;
+use crate::types::{Rng, Span};
 
 /// One in this many histories moves a host, unless it has older members, which would follow the host.
 const MOVES_ONE_IN: u32 = 3;
@@ -50,10 +50,12 @@ impl Scenes<'_> {
     }
 
     /// Pauses a host or cuts it off, alone or with another one. A new host takes its name, and then it wakes up.
-    /// Or it crashes at that moment, and a node of another cluster gets its address.
     fn replaced_host(&mut self, host: u32) {
         let (companion, by) = (self.member(), self.member());
         let Some(new) = self.new_host() else { return };
+        if self.rng.below(3) == 0 {
+            return self.give_away_name_and_address(host, new);
+        }
         let (alone, pair) = (1 << (host % 64), 1 << (host % 64) | 1 << (companion % 64));
         let (begin, end) = self.one_of(&[
             (Act::Pause(host), Act::Resume(host)),
@@ -73,11 +75,18 @@ impl Scenes<'_> {
         }
         self.add(Act::Namesake(new, host));
         let pause = self.one_of(&[4, CALM_INTERVALS]);
-        if self.rng.below(3) == 0 {
-            self.add(Act::Crash(host, Death::Silent));
-            self.add(Step::ReuseAddress(host));
-        }
         self.wait(pause);
         self.add(end);
+    }
+
+    /// Crashes a host. While a new one checks whether the name is free, a node of another cluster gets the old address.
+    fn give_away_name_and_address(&mut self, host: u32, new: u32) {
+        self.add(Act::Crash(host, Death::Silent));
+        let pause = self.one_of(&[0, 0, 2, 20]);
+        self.wait(pause);
+        self.add(Act::Namesake(new, host));
+        self.at = self.at + Span::from(self.plan.config.hello_interval) * self.rng.below(5);
+        self.add(Step::ReuseAddress(host));
+        self.wait(CALM_INTERVALS);
     }
 }
