@@ -145,7 +145,7 @@ impl Agreement {
         self.end_lost_ballot(now);
         // A restarted voter cannot see that voters have left before its start, and so waits for their votes. A node whose
         // own fence is valid would have no other reason to tell it.
-        let waits_for_void_seats = self.seating.is_void && !theirs.is_void && theirs.has_proposal();
+        let waits_for_void_seats = self.seating.is_void && !theirs.is_void;
         let has_agreed = self.count_answer(received);
         Reaction { replaced, answers: received.asks || waits_for_void_seats, has_agreed }
     }
@@ -298,12 +298,13 @@ mod tests {
     }
 
     #[test]
-    fn void_seats_answer_a_stale_proposal() {
+    fn void_seats_answer_stale_ones() {
         let pending = Seating { promised: 5, proposed: 5, proposal: seats(&[1]), ..first() };
         let mut voter = leader(&first());
         assert!(!voter.on_seating(NOW, answer(2, &pending)).answers, "the seats are in force");
         voter.void(|id| id.as_u64() > 1);
         assert_eq!(voter.seating(), &Seating::new(1, true, seats(&[1])));
-        assert_eq!([&pending, &first()].map(|theirs| voter.on_seating(NOW, answer(2, theirs)).answers), [true, false]);
+        let theirs = [pending, first(), voter.seating().clone()];
+        assert_eq!(theirs.map(|theirs| voter.on_seating(NOW, answer(2, &theirs)).answers), [true, true, false]);
     }
 }
