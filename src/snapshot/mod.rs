@@ -125,7 +125,8 @@ pub(crate) struct RawRemoval {
 #[repr(C)]
 pub(crate) struct RawOwn {
     pub generation: U32,
-    pub was_handed_over: u8,
+    /// Written as 0, and ignored. Earlier builds report fewer dropped writes if it is 1.
+    pub reserved: u8,
     /// The id of the encryption key that was configured for sending when the node started, or 0.
     pub configured_key: u8,
     /// The id of the encryption key that the node used for sending at the time of the snapshot, or 0.

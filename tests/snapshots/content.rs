@@ -1,9 +1,9 @@
 //! Tests what a snapshot keeps, and which snapshots a node refuses.
 
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::{ClusterKey, Handover, Limits, MergeRule, Node, RestoreError, Rng, SharedOp, Span, Write};
+use bruit::{ClusterKey, Limits, MergeRule, Node, RestoreError, Rng, SharedOp, Span, Write};
 
-use super::support::{Net, START, Setup, WALL_MS, attribute, durable, shared, snapshot, value};
+use super::support::{START, Setup, WALL_MS, attribute, durable, shared, snapshot, value};
 
 fn refusal(setup: &Setup, snapshot: &[u8]) -> Option<RestoreError> {
     setup.node(2, START).restore(START, WALL_MS, snapshot).err()
@@ -115,27 +115,6 @@ fn the_key_that_seals_survives_unless_the_configuration_changes() {
     let adopted = |ring: &[u8], bytes| with(ring).restored(bytes, Span::ZERO).adopted_key();
     assert_eq!(adopted(&[0xa1, 0xa2], &after), Some(key(0xa2).id()));
     assert_eq!([adopted(&[0xa1, 0xa2], &before), adopted(&[0xa1], &after), adopted(&[0xa3, 0xa2], &after)], [None; 3]);
-}
-
-#[test]
-fn only_a_handover_without_later_writes_is_noted() {
-    /// Returns the flag in the record of kind 7.
-    fn flag(mut rest: &[u8]) -> u8 {
-        while rest[0] != 7 {
-            rest = &rest[5 + u32::from_le_bytes(rest[1..5].try_into().expect("four bytes")) as usize..];
-        }
-        rest[9]
-    }
-    let mut net = Net::all_ready(2);
-    net.write(1, durable("k", "v"));
-    let now = net.now;
-    assert_eq!(flag(&snapshot(net.node(1), now)), 0);
-    net.node(1).hand_over(now, Span::secs(2));
-    net.run_until("the handover", Span::secs(2), |net| net.node(1).handover() == Some(Handover::Done));
-    let now = net.now;
-    assert_eq!(flag(&snapshot(net.node(1), now)), 1);
-    net.write(1, durable("k", "w"));
-    assert_eq!(flag(&snapshot(net.node(1), now)), 0);
 }
 
 #[test]

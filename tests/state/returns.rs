@@ -156,3 +156,26 @@ fn a_dropped_write_leaves_the_value_of_the_larger_side() {
         assert_eq!(reports(&world, &hosts), ["color"]);
     }
 }
+
+#[test]
+fn members_that_have_handed_over_to_each_other_report_dropped_writes() {
+    for folds in [1, 3] {
+        let (mut world, hosts) = four_small_stores(1);
+        let (stayers, leavers) = hosts.split_at(2);
+        write(&mut world, leavers[0], "kept", SharedOp::Add(1));
+        world.run_for(Span::secs(3));
+        world.network.partition(&[stayers, leavers]);
+        write(&mut world, leavers[1], "lost", SharedOp::Add(1));
+        world.run_for(BEYOND_RETENTION);
+        leavers.iter().for_each(|host| world.hand_over(*host, Span::secs(2)));
+        world.run_for(Span::secs(3));
+        leavers.iter().for_each(|host| world.leave(*host).expect("it is a member"));
+        world.remove_missing(stayers[0]).expect("it is a member");
+        world.run_for(BEYOND_RETENTION);
+        (0..folds).for_each(|_| fold(&mut world, stayers[0]));
+        world.network.heal();
+        world.restart(leavers[0], None, &[world.addr(stayers[0])]).expect("the same spec");
+        restart_and_settle(&mut world, &hosts, 0);
+        assert_eq!(reports(&world, &hosts), ["lost", "lost"], "{folds} folds");
+    }
+}

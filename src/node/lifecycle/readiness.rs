@@ -55,9 +55,7 @@ impl Node {
             Some(Next::Wait(until)) => self.cx.arm(Timer::StateCheck, until),
             Some(Next::CompareFrom(since)) => self.cx.arm_earlier(Timer::StateCheck, since),
             Some(Next::Compare { since }) => self.catch_up(since),
-            // Others may now hand their keys to this node, and rely on it to report those that a fold drops.
-            Some(Next::Ready) => self.states.folds.dropped.distrust_handover(),
-            None => {}
+            Some(Next::Ready) | None => {}
         }
     }
 

@@ -95,8 +95,6 @@ pub(crate) struct Snapshots {
     urgent_at: Instant,
     /// The number of failures since the last snapshot that was stored.
     failures: u32,
-    /// Whether the node is being stopped.
-    is_last: bool,
     /// The tags of the configuration. The present tags differ from them by the changes that were made while running.
     configured_tags: ArrayVec<u8, { PROFILE_BYTES_MAX as usize }>,
     /// The id of the encryption key that was configured for sending when the node started.
@@ -155,7 +153,6 @@ impl Node {
             next_at: self.cx.now(),
             urgent_at: self.cx.now(),
             failures: 0,
-            is_last: false,
             configured_tags: self.members.table.texts(LOCAL_SLOT).2.iter().copied().collect(),
             configured_key: self.members.sender_key_id(),
             status: SnapshotStatus::default(),
@@ -210,7 +207,7 @@ impl Node {
     /// report its result. Call this after [`Node::hand_over`] and [`Node::leave`] have ended.
     pub fn request_last_snapshot(&mut self) {
         let Some(snapshots) = &mut self.snapshots else { return };
-        (snapshots.stage, snapshots.is_last, snapshots.urgent_at) = (Stage::Idle, true, Instant::ZERO);
+        (snapshots.stage, snapshots.urgent_at) = (Stage::Idle, Instant::ZERO);
         self.request_snapshot();
     }
 

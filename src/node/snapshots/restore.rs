@@ -83,7 +83,7 @@ impl Node {
         // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
         self.members.set_phase(&mut self.cx, Phase::Joining);
-        self.states.begin_restore(&mut self.cx, frame.pledges, frame.own.was_handed_over != 0);
+        self.states.begin_restore(&mut self.cx, frame.pledges);
         let restored = self.restore_records(&frame, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
         self.hide_expired();
         self.states.end_restore(&mut self.cx);

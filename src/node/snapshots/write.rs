@@ -212,7 +212,7 @@ impl Node {
         let shorts = self.members.join.names.predecessors.with(self.cx.me.boot.short());
         let own = RawOwn {
             generation: self.members.table.get(LOCAL_SLOT).incarnation.generation().into(),
-            was_handed_over: u8::from(snapshots.is_last && self.has_handed_over()),
+            reserved: 0,
             configured_key: snapshots.configured_key.map_or(0, KeyId::get),
             key: self.members.sender_key_id().map_or(0, KeyId::get),
             instance_count: shorts.len() as u8,

@@ -28,19 +28,9 @@ pub(crate) struct Dropped {
     /// The number of reports for which there was no room.
     unnamed: u64,
     rival: Option<Rival>,
-    past: Past,
-    /// Whether this process has ever been a member. If it has to join again, it may hold writes that no member has.
-    pub has_joined: bool,
-}
-
-/// The data that this process has from an earlier one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Past {
-    /// This process has started without a snapshot.
-    Nothing,
-    Snapshot,
-    /// A snapshot, all of whose entries a member had confirmed before that process stopped.
-    HandedOver,
+    /// Whether this process has started from a snapshot, or has ever been a member. It may then hold writes that no
+    /// member has. That is so even after a handover, since the other member may have been cut off too.
+    pub has_past: bool,
 }
 
 /// The process that installs a checkpoint.
@@ -83,8 +73,7 @@ impl Dropped {
             read: 0,
             unnamed: 0,
             rival: None,
-            past: Past::Nothing,
-            has_joined: false,
+            has_past: false,
         }
     }
 
@@ -113,18 +102,6 @@ impl Dropped {
         Some(Notice::WriteDropped { key: Key::new(&rest[..usize::from(*len)])?, writer })
     }
 
-    /// Notes that this process starts from a snapshot.
-    pub const fn note_restore(&mut self, was_handed_over: bool) {
-        self.past = if was_handed_over { Past::HandedOver } else { Past::Snapshot };
-    }
-
-    /// Notes that the store may now have entries that no member has confirmed to the earlier process.
-    pub fn distrust_handover(&mut self) {
-        if self.past == Past::HandedOver {
-            self.past = Past::Snapshot;
-        }
-    }
-
     /// Reports the write in a slot as dropped.
     fn report(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
         let writer = keys.store.writer_of(keys.store.stamp_of(slot).log()).map(|writer| writer.id);
@@ -150,13 +127,11 @@ impl Dropped {
         }
     }
 
-    /// Describes this process for the installation of a checkpoint. `is_joining` says that it has not been a member yet.
-    pub(super) fn installer(&self, boot: BootId, is_joining: bool, is_child: bool) -> Installer {
+    /// Describes this process for the installation of a checkpoint.
+    pub(super) const fn installer(&self, boot: BootId, is_child: bool) -> Installer {
         // A checkpoint lists only the latest logs that earlier checkpoints have replaced, so an unlisted log need not be
-        // lost. If this node passed its logs to a member before it stopped, that member has merged or reported them. A
-        // new node has only logs that came from members.
-        let is_newcomer = self.past == Past::Nothing && is_joining;
-        Installer { boot, is_child, trusts: (self.past == Past::HandedOver || is_newcomer) && !is_child }
+        // lost. A new node has only logs that came from members, which report them.
+        Installer { boot, is_child, trusts: !self.has_past && !is_child }
     }
 
     /// Notes that the checkpoint `former` has lost against a concurrent one.
@@ -202,20 +177,19 @@ mod tests {
 
     #[test]
     fn writes_beyond_the_manifest_are_reported() {
-        for (past, is_joining, has_parent, lost, reason) in [
-            (Past::Nothing, false, false, &[1, 2][..], "the leader had neither the later write nor the other log"),
-            (Past::HandedOver, false, false, &[1, 2], "the manifest of a child lists all that it contains"),
-            (Past::HandedOver, false, true, &[1], "a member has merged or reported the unlisted log"),
-            (Past::Nothing, true, true, &[1], "the unlisted log has come from a member"),
-            (Past::Snapshot, true, true, &[1, 2], "it may come from the snapshot alone"),
+        for (has_past, has_parent, lost, reason) in [
+            (true, false, &[1, 2][..], "the leader had neither the later write nor the other log"),
+            (false, false, &[1, 2], "the manifest of a child lists all that it contains"),
+            (false, true, &[1], "the unlisted log has come from a member"),
+            (true, true, &[1, 2], "it may come from the snapshot alone"),
         ] {
             let mut keys = Keys::new(64);
             let listed = keys.write_log(1, [(0, 1)]);
             let new = keys.make(1);
             keys.add(listed, 1, 1);
             let unlisted = keys.write_log(1, [(2, 1)]);
-            let (mut dropped, mut counters) = (Dropped { past, ..Dropped::new(&keys.limits) }, Counters::default());
-            let me = dropped.installer(BootId::from_u64(1), is_joining, !has_parent);
+            let (mut dropped, mut counters) = (Dropped { has_past, ..Dropped::new(&keys.limits) }, Counters::default());
+            let me = dropped.installer(BootId::from_u64(1), !has_parent);
             for log in [listed, unlisted] {
                 let after = me.lost_after(&keys.store, &new, keys.store.log(log).id()).unwrap_or(u64::MAX);
                 let slots = keys.store.entries_after(log, after);

@@ -70,8 +70,7 @@ impl States {
         if let Job::Make(_, draft) = core::mem::take(&mut folds.job) {
             self.store.discard(draft);
         }
-        let is_joining = !folds.dropped.has_joined;
-        let me = folds.dropped.installer(cx.me.boot, is_joining, new.seal.parent == self.installed.id());
+        let me = folds.dropped.installer(cx.me.boot, new.seal.parent == self.installed.id());
         let stage = Stage::Compare(Ancestry::default());
         folds.install = Some(Install { new, me, is_rival: false, is_expected: false, stage });
         // From now on, the logs that it replaces get no more entries.

@@ -212,7 +212,6 @@ impl Folds {
     /// Ends the present fold, because a checkpoint has been installed.
     fn on_installed(&mut self, checkpoint: LogId) {
         self.status = Folding { checkpoints: self.status.checkpoints + 1, waits_for: None };
-        self.dropped.distrust_handover();
         self.votes.on_installed(checkpoint);
     }
 }

@@ -197,12 +197,12 @@ impl Copier<'_> {
 
 impl States {
     /// Prepares for the pages of a snapshot.
-    pub(crate) fn begin_restore(&mut self, cx: &mut Context, pledges: &[u8], was_handed_over: bool) {
+    pub(crate) fn begin_restore(&mut self, cx: &mut Context, pledges: &[u8]) {
         self.first_copy = FirstCopy::Restoring;
         self.estimates.note_source();
         // No member can be asked for the versions in a gap.
         self.gaps.pause_until(cx.now() + Span::nanos(1));
-        self.folds.dropped.note_restore(was_handed_over);
+        self.folds.dropped.has_past = true;
         if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
             self.on_fold_notes(cx, notes);
         }

@@ -85,7 +85,7 @@ impl States {
     pub(crate) fn end_first_transfer(&mut self, cx: &mut Context) {
         self.drop_state_walk(cx);
         self.joined_at = cx.now();
-        self.folds.dropped.has_joined = true;
+        self.folds.dropped.has_past = true;
         if self.first_copy.is_restored() {
             self.first_copy = FirstCopy::Idle;
             self.session.begin_catching_up();
