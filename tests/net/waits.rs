@@ -97,6 +97,23 @@ fn waits_count_the_declared_voters_and_those_that_join() {
 }
 
 #[test]
+fn spare_voters_confirm_nothing_in_a_minority() {
+    let params = testing::params().with_voters(Voters::new(2).expect("not 0"));
+    let network = Network::new();
+    let start = |name| network.builder(name).params(params.clone()).start().expect("it starts");
+    let [a, b] = ["a", "b"].map(start);
+    form(&[&a, &b]);
+    let [c, d] = ["c", "d"].map(start);
+    form(&[&a, &b, &c, &d]);
+    until("all four count", || c.seen_voters().is_some_and(|seen| seen.up == 4));
+    network.partition(["c", "d"]);
+    until("two are dead", || c.members().iter().filter(|member| member.state.is_up()).count() == 2);
+    c.set("key", "value").expect("there is room");
+    let half = c.wait_held(1.0, Duration::from_millis(500)).expect("it runs").coverage;
+    assert!(half.held * 2 <= half.of, "{half:?}");
+}
+
+#[test]
 fn a_write_that_meets_the_shutdown_is_not_made() {
     for round in 0..20 {
         let network = Network::new();

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use super::survey_turns::{Kind, Step, SurveyTurns, Waiter};
 use super::{Handle, reads};
+use crate::config::Standing;
 use crate::net::channels::calls::{Turn, Work};
 use crate::net::error::CommandError;
 use crate::net::values::keys::Surveyed;
@@ -185,7 +186,11 @@ impl Handle {
         self.visit_members(|member| voters.extend(declared.include(member.tags()).then_some(member.id)));
         let answers = surveyed.members.iter().filter(|(id, _)| voters.contains(id)).map(|(_, progress)| progress);
         let held = answers.clone().flatten().filter(|progress| progress.complete >= surveyed.coverage.version).count();
-        (surveyed.coverage.held, surveyed.coverage.of) = (held as u32, declared.count().max(answers.count() as u32));
+        let (held, of) = (held as u32, declared.count().max(answers.count() as u32));
+        // Voters without a seat do not stand in for a majority that is missing.
+        let minority = self.seen_voters().filter(|seen| seen.standing() == Standing::Minority);
+        (surveyed.coverage.held, surveyed.coverage.of) =
+            minority.map_or((held, of), |seen| (held.min(seen.up), of.max(seen.known)));
         surveyed
     }
 }

@@ -67,6 +67,21 @@ fn waits_count_against_the_declared_voters() {
 }
 
 #[test]
+fn spare_voters_confirm_nothing_in_a_minority() {
+    let (dir, voters) = (scratch("standing-spare"), ["--voters", "2"]);
+    let a = Agent::start_with(&dir, "a", &[], &voters);
+    let b = Agent::start_with(&dir, "b", &[&a.addr], &voters);
+    b.wait(&["--members", "2"]);
+    let spares = ["c", "d"].map(|name| Agent::start_with(&dir, name, &[&a.addr], &voters));
+    spares.iter().for_each(|spare| spare.wait(&["--members", "4"]));
+    let (lost, c) = ([a, b], &spares[0]);
+    Agent::signal_all(&lost, "KILL");
+    c.wait(&["--members", "2", "--state", "dead", "--standing", "minority"]);
+    let out = c.ask(&["set", "color", "red", "--wait", "51%", "--timeout", "1s"]);
+    assert!(out.code == 4 && out.stderr.contains("voters hold the write"), "{out:?}");
+}
+
+#[test]
 fn contradictory_voters_are_refused() {
     let cases = [
         (["--voter-tag", "role=db"].as_slice(), "voter_tag needs voters"),

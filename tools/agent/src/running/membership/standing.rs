@@ -42,6 +42,8 @@ pub struct Standings {
 pub struct Electorate {
     declared: u32,
     ids: HashSet<NodeId>,
+    /// The count by seats, while that is a minority. Voters without a seat do not stand in for the missing ones.
+    minority: Option<SeenVoters>,
 }
 
 impl Standings {
@@ -100,7 +102,8 @@ impl Standings {
         let voters = self.voters()?;
         let members = handle.members();
         let ids = members.iter().filter(|member| voters.include(tags(&member.tags))).map(|member| member.id).collect();
-        Some(Electorate { declared: voters.count(), ids })
+        let minority = handle.seen_voters().filter(|seen| seen.standing() == Standing::Minority);
+        Some(Electorate { declared: voters.count(), ids, minority })
     }
 
     /// Returns when to count the voters again after an event, if the event can change their number.
@@ -180,7 +183,8 @@ impl Electorate {
         let voters = || surveyed.members.iter().filter(|(id, _)| self.ids.contains(id));
         let holds = |complete: u64| complete >= surveyed.coverage.version;
         let held = voters().filter(|(_, progress)| progress.is_some_and(|p| holds(p.complete))).count();
-        (held as u32, self.declared.max(voters().count() as u32))
+        let (held, of) = (held as u32, self.declared.max(voters().count() as u32));
+        self.minority.map_or((held, of), |seen| (held.min(seen.up), of.max(seen.known)))
     }
 }
 
