@@ -228,7 +228,8 @@ impl Planner<'_> {
         for value in &values {
             let needed = value.bytes.len() + HEAD + if replaces { STAMP } else { 0 };
             if needed > self.value_max() {
-                return Err(format!("has a value of {} bytes, but {}", value.bytes.len(), self.raise(needed)));
+                let or = if value.bytes.len() + HEAD <= self.value_max() { ", or unset the key first" } else { "" };
+                return Err(format!("has a value of {} bytes, but {}{or}", value.bytes.len(), self.raise(needed)));
             }
             // The first release describes no clients.
             if value.expiry != Expiry::Never && self.info.clients.is_none() {

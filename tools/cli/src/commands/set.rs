@@ -95,6 +95,9 @@ pub fn run(args: Args) -> Result<(), Failure> {
     if args.ttl.is_some_and(|ttl| ttl.is_zero()) {
         eprintln!("warning: with a time to live of 0, the value expires at once; leave out --ttl to keep it");
     }
+    if args.mine && !args.durable && waits.is_some_and(|waits| waits.stored) {
+        eprintln!("warning: no data folder keeps this attribute; add --durable if it is to survive a restart");
+    }
     if args.json {
         output::print_json(&written)?;
     } else {

@@ -83,6 +83,7 @@ fn members_without_a_folder_are_named() {
     let out = bruit(&args, r#"{"key":"l","value":"w"}"#);
     assert!(out.code == 0 && out.stdout.contains("stored by 1 of 2"), "{out:?}");
     assert_eq!(a.ask(&["set", "k", "v", "--stored"]).code, 2);
+    assert!(store(&a, &["set", "k", "v", "--mine"]).stderr.contains("add --durable"));
     assert_eq!(info(&b)["storage"], Value::Null);
     assert!(said(&b.ask(&["doctor", "--local", "--json"]), "storage").contains("loses every key"));
 }

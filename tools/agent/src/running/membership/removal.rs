@@ -47,7 +47,7 @@ pub fn zone(handle: &Handle, zone: &str) -> Result<RemovedZone, Failure> {
         }
         Err(CommandError::Refused(Refusal::UnknownMember)) => {
             Err(Failure::new(Code::Failed, format_args!("no member is in a zone called `{zone}`"))
-                .advise("`bruit zones` lists the zones"))
+                .advise("`bruit zones` lists the zones; `bruit remove --missing` also removes forgotten members"))
         }
         Err(CommandError::Refused(Refusal::StillAlive)) => Err(still_answers(handle, zone, &members)),
         Err(error) => Err(refused(error)),
@@ -76,5 +76,5 @@ fn still_answers(handle: &Handle, zone: &str, members: &[Member]) -> Failure {
         }
     };
     Failure::new(Code::Failed, format_args!("the zone `{zone}` still answers: {cause}"))
-        .advise("stop its agents, and wait until `bruit zones` shows them as unreachable or dead")
+        .advise("stop its agents, and wait until `bruit zones` shows them as unreachable or dead; or remove only the lost ones, by name")
 }
