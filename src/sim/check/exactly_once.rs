@@ -374,6 +374,7 @@ impl ExactlyOnce {
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
                         (Excuse::ORIGIN_GONE, !runs && !self.undisturbed),
                         (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
+                        (Excuse::FULL_ORIGIN_TABLE_OF_PEER, is_any_full && !self.undisturbed),
                     ])
                 };
                 // An excuse for a later rumor holds for the earlier ones too.

@@ -83,6 +83,8 @@ excuses! {
     READY_WITH_LAGGING_FOLDER = "ready_with_lagging_folder" for "ready_holds_state" in "data-folder.md": "if it crashed before it had stored its first member",
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
     READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md": "Agents notice this within `zones.interval` and a few seconds",
+    /// Links have lost many datagrams since the start of the process, and it has reported that it gives up.
+    READY_AFTER_GIVING_UP = "ready_after_giving_up" for "ready_holds_state" in "protocol.md": "It gives up, reports that, and is ready",
     /// The small store of the process has refused an entry.
     READY_WITHOUT_ROOM = "ready_without_room" for "ready_holds_state" in "protocol.md": "if it has had no room for an entry",
 
@@ -107,6 +109,8 @@ excuses! {
     FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",
     /// The same at another member, and the rumor is from another zone.
     FULL_ORIGIN_TABLE_OF_BRIDGE = "full_origin_table_of_bridge" for "rumor_arrival" in "guide.md": "another zone may never hear of them",
+    /// The same at another member, and processes were cut off, paused or slow. Only the origin may then know of the rumor.
+    FULL_ORIGIN_TABLE_OF_PEER = "full_origin_table_of_peer" for "rumor_arrival" in "guide.md": "It does not pass them on either, so others may get them late",
     /// The same, for the fingerprints of rumors.
     ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md": "has no room for some data, this data is missing only at that agent",
     /// A small queue of events has overflowed since the publication, and the node has said so.

@@ -305,6 +305,8 @@ impl Observer for Checks {
             self.note(host, Happening::Released(member.id));
         } else if let Notice::Fence { .. } = notice {
             self.note(host, Happening::FenceChanged);
+        } else if let Notice::StateIncomplete { .. } = notice {
+            self.note(host, Happening::GaveUp);
         } else if let Notice::WriteDropped { key, writer } = notice {
             self.note(host, Happening::Dropped(*key));
             let needless = self.oracle.dropped(at, key.as_bytes(), *writer, &mut self.judgements);

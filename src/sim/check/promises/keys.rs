@@ -20,6 +20,8 @@ pub(super) struct Keys {
     batches: Vec<Batch>,
     /// Whether a store that is smaller than by default has refused an entry.
     was_full: bool,
+    /// The last time at which a process on each host has stopped waiting for the state.
+    gave_up_at: BTreeMap<HostId, Instant>,
 }
 
 /// The keys that one node has written at one instant.
@@ -79,6 +81,10 @@ impl Keys {
         }
     }
 
+    pub fn note_giving_up(&mut self, host: HostId, at: Instant) {
+        self.gave_up_at.insert(host, at);
+    }
+
     /// Checks that a node which has just become ready holds all keys that had spread before its start.
     pub fn judge_ready(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId, verdicts: &mut Verdicts) {
         let (Some(node), Some(instance)) = (world.node(host), conditions.instance(host)) else { return };
@@ -90,11 +96,13 @@ impl Keys {
         let may_be_lone_seed = |(other, node): (HostId, &Node)| {
             !node.is_ready() && conditions.instance(other).is_some_and(|one| conditions.rough.since(one.started_at))
         };
+        let has_heavy_loss = conditions.lossy.since(began) && conditions.rough.since(began);
         let excuse = first_of([
             (Excuse::READY_ALONE, may_be_alone),
             (Excuse::READY_THROUGH_LONE_SEED, conditions.members(world).any(may_be_lone_seed)),
             (Excuse::READY_WITH_LAGGING_FOLDER, node.members_up() == 1 && has_lagging_folder(world, conditions, host)),
             (Excuse::READY_IN_LOST_ZONE, is_in_unnoticed_zone(world, conditions, host, node, began)),
+            (Excuse::READY_AFTER_GIVING_UP, has_heavy_loss && self.gave_up_at.get(&host) > Some(&began)),
             (Excuse::READY_WITHOUT_ROOM, has_small_store(node.params()) && node.counters().state_refused > 0),
         ]);
         for batch in self.batches.iter().filter(|batch| batch.spread_at.is_some_and(|at| at < began)) {

@@ -120,6 +120,8 @@ impl Violation {
 pub(super) enum Happening {
     /// The node has become ready.
     Ready,
+    /// The node has reported that it stops waiting for the state.
+    GaveUp,
     /// The node has become a member.
     Joined,
     /// The node has lost its name to the one at this address.
@@ -228,6 +230,7 @@ impl Promises {
             match happening {
                 Happening::Up(member) => members::judge_newcomer(conditions, host, &member, &mut verdicts),
                 _ if conditions.foreign.contains(&host) => {}
+                Happening::GaveUp => self.keys.note_giving_up(host, world.now()),
                 Happening::Ready => self.keys.judge_ready(world, conditions, host, &mut verdicts),
                 Happening::Joined => self.names.note_join(world, conditions, host),
                 Happening::NameLost(winner) => self.names.judge_loss(world, host, winner, &mut verdicts),
