@@ -77,7 +77,13 @@ impl Names {
             let asked_at = conditions.instance(host).map_or(world.now(), |it| it.started_at);
             let death_at = |(_, witness): &Process| self.deaths.get(&(*witness, boot)).copied();
             let has_seen_death = |witness: &Process| death_at(witness).is_some();
-            let is_early = witnesses.iter().any(|witness| death_at(witness) > Some(asked_at));
+            // A seed that the others hold as dead answers too.
+            let is_behind = |seed: HostId| {
+                !conditions.cut_from.contains_key(&(host.min(seed), host.max(seed)))
+                    && world.node(seed).is_some_and(|it| seed != other && holds_up(it, rival))
+            };
+            let is_early =
+                witnesses.iter().any(|witness| death_at(witness) > Some(asked_at)) || world.hosts().any(is_behind);
             let is_paused_and_dead = world.is_paused(other) && self.deaths.keys().any(|(_, dead)| *dead == boot);
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
                 let may_be_forgotten =
