@@ -58,7 +58,9 @@ impl Members {
         cx.put(writer, Kind::Ping, &RawPing { nonce: nonce.into() });
         let (slot, _) = self.table.resolve(outgoing.receiver);
         let seems_full = slot.is_some_and(|slot| self.table.get(slot).introduction == Introduction::InVain);
-        if unknown && (!seems_full || cx.me.counter % PROFILE_ONE_IN == 0) {
+        // Members that lack this node ignore its ping requests. That worsens its health, and so makes its pings rare.
+        let one_in = (PROFILE_ONE_IN / u64::from(self.health.factor())).max(1);
+        if unknown && (!seems_full || cx.me.counter % one_in == 0) {
             self.write_own_profile(cx, writer);
         }
     }
