@@ -182,10 +182,8 @@ impl Node {
             Phase::Joining => {
                 matches!(self.members.join.step(), JoinStep::Hellos { .. }) && !self.states.first_copy.is_walking()
             }
-            // The member list is useless if the table has no room for any further member.
-            Phase::Joined => {
-                !is_known && (self.members.table.missing_capacity(0).is_none() || self.members.roster.down_len() > 0)
-            }
+            // The member list is useless if the table has no room for its sender. A restarted member has a slot.
+            Phase::Joined => !is_known && self.members.missing_capacity_for(sender).is_none(),
             Phase::Idle | Phase::Leaving | Phase::Left => false,
         };
         if !is_wanted || self.members.join.walk().is_some() {
