@@ -179,3 +179,26 @@ fn members_that_have_handed_over_to_each_other_report_dropped_writes() {
         assert_eq!(reports(&world, &hosts), ["lost", "lost"], "{folds} folds");
     }
 }
+
+#[test]
+fn an_overwritten_value_returns_although_the_writer_has_restarted() {
+    for restarts_behind_the_cut in [false, true] {
+        let (mut world, hosts) = four_small_stores(1);
+        world.write_shared(hosts[0], set("color", "red")).expect("there is room");
+        world.run_for(Span::secs(3));
+        world.network.partition(&[&hosts[..3], &hosts[3..]]);
+        world.run_for(BEYOND_RETENTION);
+        world.write_shared(hosts[3], set("color", "blue")).expect("there is room");
+        world.run_for(Span::secs(3));
+        if restarts_behind_the_cut {
+            world.restart(hosts[3], None, &[world.addr(hosts[0])]).expect("the same spec");
+            world.run_for(Span::secs(30));
+        }
+        world.crash(hosts[3], Death::Silent);
+        fold(&mut world, hosts[0]);
+        world.network.heal();
+        restart_and_settle(&mut world, &hosts, 0);
+        assert_eq!(reports(&world, &hosts), ["color"]);
+        all_see(&world, &hosts, "color", "red");
+    }
+}

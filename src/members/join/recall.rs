@@ -221,7 +221,7 @@ impl Recall {
         Self { missing, instances, stage: Stage::Joining { may_found: true }, ..Self::default() }
     }
 
-    pub(super) fn is_restored(&self) -> bool {
+    pub(crate) fn is_restored(&self) -> bool {
         self.stage != Stage::NotRestored
     }
 

@@ -327,6 +327,9 @@ fn may_be_cut_off(cx: &Context, members: &Members, age: Span) -> bool {
     let has_others = members.roster.up_count() > 1 || members.missing.count() > 0;
     let is_unheard = has_others && now.since(members.heard_anybody_at) > age;
     let may_learn_it = age < patience && (members.suspicions.len() > 0 || members.zones.is_any_unreachable());
+    // A snapshot does not say on which side it was taken.
+    let is_restored = members.join.recall.is_restored() && age >= cx.uptime();
+    let is_unchecked = is_restored && (!cx.life.has_caught_up() || cx.uptime() < patience);
     // The checkpoint of the other side arrives only some time after the partition has healed.
-    is_unheard || may_learn_it || cx.life.stranding.was_in_minority(now, patience)
+    is_unheard || may_learn_it || is_unchecked || cx.life.stranding.was_in_minority(now, patience)
 }
