@@ -58,3 +58,22 @@ fn a_later_member_is_told_of_no_end() {
     world.run_for(Span::secs(120));
     assert_eq!(world.observer.lost, []);
 }
+
+#[test]
+fn an_end_outlives_a_rolling_restart() {
+    for members in [3, 6] {
+        let (mut world, hosts) = subscribers(5, members, &Config::default(), 0);
+        world.network.partition(&[&hosts[..1], &hosts[1..]]);
+        (0..3).for_each(|_| _ = publish(&mut world, hosts[1], Class::Urgent));
+        world.run_for(Span::from(Config::default().rumor_retention) + Span::secs(10));
+        let seeds: Vec<_> = hosts.iter().map(|host| world.addr(*host)).collect();
+        for host in hosts[1..].repeat(2) {
+            world.restart(host, None, &seeds).expect("a good spec");
+            world.subscribe(host, None, Order::Arrival).expect("room");
+            world.run_for(Span::secs(3));
+        }
+        world.network.heal();
+        world.run_for(Span::secs(120));
+        assert_eq!(world.observer.lost, [(hosts[0], 1, 3)], "{members} members");
+    }
+}

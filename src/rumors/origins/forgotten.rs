@@ -104,6 +104,16 @@ impl ForgottenOrigins {
         set[0] = ForgottenOrigin { id, boot, complete, published_at };
     }
 
+    /// Like [`Self::remember`], for an origin that this node knows only from others. It displaces no entry, and is the
+    /// first to be displaced. Returns whether anything has changed.
+    pub fn adopt(&mut self, RumorId { origin: id, boot, sequence }: RumorId, published_at: Instant) -> bool {
+        let range = self.set(id, boot);
+        let place = self.entries[range].iter_mut().find(|entry| entry.is_of(id, boot) || entry.complete == 0);
+        let Some(entry) = place.filter(|entry| entry.complete < sequence) else { return false };
+        *entry = ForgottenOrigin { id, boot, complete: sequence, published_at };
+        true
+    }
+
     /// Returns the latest publication time among the entries evicted from this cache, or `None` if none was evicted.
     #[must_use]
     pub const fn dropped_until(&self) -> Option<Instant> {

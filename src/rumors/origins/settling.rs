@@ -80,7 +80,7 @@ impl Rumors {
         }
         let forgotten_at = record.last_published + cx.params.rumor_retention * 2;
         self.set_in_fingerprint(now, origin, 0);
-        self.remember_end(cx, origin);
+        self.remember_end(cx, members, origin);
         if now < forgotten_at {
             return Some(forgotten_at);
         }

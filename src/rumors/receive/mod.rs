@@ -20,7 +20,7 @@ use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 
 /// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt: even
 /// an origin that publishes 100,000 rumors a second needs half a day to get so far ahead.
-const PLAUSIBLE_AHEAD: u64 = 1 << 32;
+pub(super) const PLAUSIBLE_AHEAD: u64 = 1 << 32;
 
 /// Up to 64 duplicates of one origin, to be reported to their sender.
 struct KnownRumors {

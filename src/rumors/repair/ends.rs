@@ -14,15 +14,20 @@ use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::RawRumorEnd;
 use crate::rumors::origins::is_instance_up;
+use crate::rumors::receive::PLAUSIBLE_AHEAD;
 use crate::types::{DropReason, Phase};
 
 impl Rumors {
     /// Remembers the last sequence number of a departed origin whose rumors have expired, and schedules its gossip.
-    pub(in crate::rumors) fn remember_end(&mut self, cx: &mut Context, origin: OriginSlot) {
+    pub(in crate::rumors) fn remember_end(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
         let record = self.origins.get(origin);
         if record.window.complete() > 0 {
+            let is_news = self.forgotten.watermark(record.id, record.boot) < record.window.complete();
             self.forgotten.remember(record.id, record.boot, record.window.complete(), record.last_published);
             cx.arm_earlier(Timer::Rumors, self.end_rounds.schedule_by(cx.now() + cx.params.rumor_retention));
+            if is_news {
+                self.hasten_ends(cx, members);
+            }
         }
     }
 
@@ -44,23 +49,36 @@ impl Rumors {
         if cx.phase() != Phase::Joined || self.starting || members.pauses.reads_old_datagrams(cx) {
             return;
         }
+        let Some(joined_at) = self.before_join.joined_at() else { return };
         for end in ends {
-            if cx.handles(end.last().origin) && self.has_missed(cx, members, end) {
+            let last = end.last();
+            // Rumors of an origin that is up are repaired through digests instead.
+            let is_up = self.is_own(cx, last.origin, last.boot) || is_instance_up(cx, members, last.origin, last.boot);
+            if is_up || !cx.handles(last.origin) || end.age() < cx.params.rumor_retention {
+                continue;
+            }
+            if cx.now() - end.age() <= joined_at {
+                self.adopt_end(cx, members, end);
+            } else if self.has_missed(cx, members, end) {
                 self.give_up_to_end(cx, members, end);
             }
         }
     }
 
-    /// Whether the last rumor of a departed origin was published after this node joined, cannot arrive any more, and
-    /// was neither delivered nor reported.
+    /// Keeps an end from before this node's membership, only to pass it on. All that were members then may restart
+    /// before the one that has missed the rumors is back.
+    fn adopt_end(&mut self, cx: &mut Context, members: &Members, end: &RawRumorEnd) {
+        let (last, now) = (end.last(), cx.now());
+        let is_unknown = self.origins.find(last.origin, last.boot).is_none();
+        if is_unknown && last.sequence <= PLAUSIBLE_AHEAD && self.forgotten.adopt(last, now - end.age()) {
+            self.end_rounds.schedule_by(now + cx.params.rumor_retention);
+            self.hasten_ends(cx, members);
+        }
+    }
+
+    /// Whether the last rumor of a departed origin was neither delivered nor reported.
     fn has_missed(&self, cx: &Context, members: &Members, end: &RawRumorEnd) -> bool {
         let (last, published_at) = (end.last(), cx.now() - end.age());
-        let is_due =
-            end.age() >= cx.params.rumor_retention && self.before_join.joined_at().is_some_and(|at| at < published_at);
-        // Rumors of an origin that is up are repaired through digests instead.
-        if !is_due || self.is_own(cx, last.origin, last.boot) || is_instance_up(cx, members, last.origin, last.boot) {
-            return false;
-        }
         if let Some(origin) = self.origins.find(last.origin, last.boot) {
             return self.origins.get(origin).window.complete() < last.sequence;
         }
@@ -86,7 +104,6 @@ impl Rumors {
         record.last_published = if known.is_some() { record.last_published.max(published_at) } else { published_at };
         record.window.note_used(last.sequence);
         self.give_up(cx, members, origin, last.sequence);
-        self.remember_end(cx, origin);
-        self.hasten_ends(cx, members);
+        self.remember_end(cx, members, origin);
     }
 }
