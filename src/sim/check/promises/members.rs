@@ -55,7 +55,12 @@ pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut
         return;
     }
     let Some((promise, at, lost)) = only_loss(world, conditions, calm_at) else { return };
-    let others = || conditions.members(world).filter(|(host, _)| lost.iter().all(|lost| lost.host != *host));
+    // A process that has left a full cluster and joined again is not among `lost`, but may be in their zone.
+    let is_outside = |host: HostId| match promise {
+        Promise::LostZone => world.zone(host) != world.zone(lost[0].host),
+        _ => host != lost[0].host,
+    };
+    let others = || conditions.members(world).filter(|(host, _)| is_outside(*host));
     if others().count() < 2 {
         // A node that hears nobody first doubts its own health, so the deadline is for two or more.
         return;
