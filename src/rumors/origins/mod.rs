@@ -28,6 +28,10 @@ use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawDigest;
 use stream_links::StreamLinks;
 
+/// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt: even
+/// an origin that publishes 100,000 rumors a second needs half a day to get so far ahead.
+pub(super) const PLAUSIBLE_AHEAD: u64 = 1 << 32;
+
 /// The first gap in the sequence numbers of an origin: rumors are missing, although later ones have arrived or are
 /// known from a digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

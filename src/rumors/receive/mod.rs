@@ -5,7 +5,7 @@ mod runs;
 use arrayvec::ArrayVec;
 
 use super::Rumors;
-use super::origins::{Marked, Origin, Start};
+use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Start};
 use super::publish::payload_max;
 use super::repair::before_join::losses::report_lost;
 use super::repair::holes::Streams;
@@ -17,10 +17,6 @@ use crate::context::{Context, Message, Outgoing, Sender, Setting, Timer};
 use crate::members::Members;
 use crate::types::{Class, Instant, NodeId, RumorId, Span};
 use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
-
-/// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt: even
-/// an origin that publishes 100,000 rumors a second needs half a day to get so far ahead.
-pub(super) const PLAUSIBLE_AHEAD: u64 = 1 << 32;
 
 /// Up to 64 duplicates of one origin, to be reported to their sender.
 struct KnownRumors {

@@ -13,8 +13,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::RawRumorEnd;
-use crate::rumors::origins::is_instance_up;
-use crate::rumors::receive::PLAUSIBLE_AHEAD;
+use crate::rumors::origins::{PLAUSIBLE_AHEAD, is_instance_up};
 use crate::types::{DropReason, Phase};
 
 impl Rumors {
@@ -57,22 +56,19 @@ impl Rumors {
             if is_up || !cx.handles(last.origin) || end.age() < cx.params.rumor_retention {
                 continue;
             }
-            if cx.now() - end.age() <= joined_at {
-                self.adopt_end(cx, members, end);
-            } else if self.has_missed(cx, members, end) {
-                self.give_up_to_end(cx, members, end);
+            let published_at = cx.now() - end.age();
+            if joined_at < published_at {
+                if self.has_missed(cx, members, end) {
+                    self.give_up_to_end(cx, members, end);
+                }
+                continue;
             }
-        }
-    }
-
-    /// Keeps an end from before this node's membership, only to pass it on. All that were members then may restart
-    /// before the one that has missed the rumors is back.
-    fn adopt_end(&mut self, cx: &mut Context, members: &Members, end: &RawRumorEnd) {
-        let (last, now) = (end.last(), cx.now());
-        let is_unknown = self.origins.find(last.origin, last.boot).is_none();
-        if is_unknown && last.sequence <= PLAUSIBLE_AHEAD && self.forgotten.adopt(last, now - end.age()) {
-            self.end_rounds.schedule_by(now + cx.params.rumor_retention);
-            self.hasten_ends(cx, members);
+            // An older end is only passed on. All members of that time may restart before an absent one is back.
+            let is_unknown = self.origins.find(last.origin, last.boot).is_none();
+            if is_unknown && last.sequence <= PLAUSIBLE_AHEAD && self.forgotten.adopt(last, published_at) {
+                self.end_rounds.schedule_by(cx.now() + cx.params.rumor_retention);
+                self.hasten_ends(cx, members);
+            }
         }
     }
 
