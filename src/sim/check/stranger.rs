@@ -17,7 +17,6 @@ use super::opener::Opener;
 use crate::node::Node;
 use crate::sim::passing::has_code;
 use crate::sim::{HostId, Passing};
-use crate::state::messages::state_piece;
 use crate::types::LOOPS_MAX;
 use crate::wire::{Binding, Datagram, Kind, Section, Sections};
 
@@ -32,8 +31,6 @@ pub(super) struct Stranger {
     issued_cookies: BTreeSet<(HostId, SocketAddr, u64)>,
     /// The addresses that have returned a cookie, each with the host whose node had issued the cookie.
     proven_addresses: BTreeSet<(HostId, SocketAddr)>,
-    /// The addresses from which each node has heard a member.
-    member_addresses: BTreeSet<(HostId, SocketAddr)>,
 }
 
 /// A datagram that a node is handling.
@@ -51,7 +48,6 @@ impl Stranger {
     pub fn started(&mut self, host: HostId) {
         self.issued_cookies.retain(|(of, ..)| *of != host);
         self.proven_addresses.retain(|(of, _)| *of != host);
-        self.member_addresses.retain(|(of, _)| *of != host);
     }
 
     /// Notes that a node begins to handle a datagram, whose sections are in `body`.
@@ -77,9 +73,7 @@ impl Stranger {
     pub fn sent(&mut self, passing: &Passing<'_>, body: &[u8]) -> Option<String> {
         let key = (passing.from, passing.to_addr);
         if let Some(request) = self.request.as_mut().filter(|request| (request.host, request.from) == key) {
-            // The pieces of a long entry wait for the budget, and may leave when their member has been replaced.
-            let is_late = has_code(body, |code| code == state_piece::CODE) && self.member_addresses.contains(&key);
-            request.answer_bytes += if is_late { 0 } else { passing.bytes.len() };
+            request.answer_bytes += passing.bytes.len();
         }
         if has(body, Kind::Cookie) {
             for section in Sections::check(body).into_iter().flatten() {
@@ -96,10 +90,6 @@ impl Stranger {
     /// stranger and the node has answered with more bytes than the datagram had.
     pub fn stepped(&mut self, host: HostId, node: &Node, opener: &Opener) -> Option<String> {
         let request = self.request.take().filter(|request| request.host == host)?;
-        let key = (host, request.from);
-        if !self.member_addresses.contains(&key) && node.members().any(|member| member.addr == request.from) {
-            self.member_addresses.insert(key);
-        }
         let (request_bytes, answer_bytes) = (request.bytes.len(), request.answer_bytes);
         let is_too_long = answer_bytes > request_bytes && Self::is_stranger(node, &request, opener);
         let what = || format!("answered {request_bytes} bytes of a stranger at {} with {answer_bytes}", request.from);

@@ -43,12 +43,13 @@ impl States {
     }
 
     /// Queues the next datagram of requested pages, if nothing else waits to be sent. A node that has left sends none.
-    pub(in crate::state) fn serve_next(&mut self, cx: &mut Context) {
+    pub(in crate::state) fn serve_next(&mut self, cx: &mut Context, members: &Members) {
         if !self.serving.is_any_open() || !cx.outbox.is_empty() || cx.phase() == Phase::Left {
             return;
         }
         // Try again after a pause, even if nothing can be sent now.
         cx.arm_earlier(Timer::StatePush, cx.now() + PAUSE);
+        self.serving.end_unless(|slot, boot| members.table.at(slot).is_some_and(|member| member.boot == boot));
         // A node that stops prefers its handover peer: one complete replica is worth more than many partial ones.
         let handover = self.peer_check.handover_peer().and_then(|boot| self.serving.open_to(boot));
         if !self.serving.has_budget(cx, handover.is_some()) {

@@ -141,6 +141,14 @@ impl Serving {
         self.open_count = self.transfers.iter().filter(|transfer| transfer.is_open()).count() as u32;
     }
 
+    /// Ends the transfers to instances that have been replaced or forgotten. A stranger may have their address now.
+    pub(super) fn end_unless(&mut self, is_member: impl Fn(MemberSlot, BootId) -> bool) {
+        for transfer in self.transfers.iter_mut().filter(|it| it.is_open() && !is_member(it.slot, it.boot)) {
+            transfer.datagrams_left = 0;
+            self.open_count -= 1;
+        }
+    }
+
     /// Stores a transfer, unless it has nothing to send. It replaces the last one to the same member, or a finished one
     /// if the table is full. Returns `false` if all transfers in a full table are still in progress.
     fn store(&mut self, new: Transfer) -> bool {

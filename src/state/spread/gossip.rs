@@ -218,7 +218,7 @@ impl States {
     /// requested.
     pub(crate) fn push_urgent_state_and_pages(&mut self, cx: &mut Context, members: &Members) {
         self.gossip.push_urgent(cx, members);
-        self.serve_next(cx);
+        self.serve_next(cx, members);
     }
 
     /// Writes the changes of the logs in the urgent class, and nothing else.
