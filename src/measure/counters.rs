@@ -252,7 +252,7 @@ counters! {
     state_writes_dropped,
     /// Tombstones dropped before their time because the store was full.
     state_removals_forgotten,
-    /// Entries of the replicated state refused because the store was full, or because they were too long for this node.
+    /// Entries of the replicated state refused or evicted because the store was full, or refused as too long.
     state_refused,
     /// Pages (consecutive entries that one member has written) dropped because an entry in them was damaged, and
     /// damaged entries dropped from this node's own memory.

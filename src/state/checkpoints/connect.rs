@@ -117,6 +117,7 @@ impl States {
         if !folds.votes.forget_check(id) {
             self.garbage.report_later(log);
         }
+        cx.counters.state_refused += 1;
         self.writers.finish(evicted);
         self.gaps.forget_log(evicted);
         self.store.discard(log);
