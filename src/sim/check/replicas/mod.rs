@@ -111,6 +111,7 @@ impl Replicas {
         if let Some(received) = self.received.get_mut(&host).filter(|_| node.snapshot_due().is_some()) {
             received.extend(self.own.logs().map(|log| (log, node.watermark(log.owner, log.generation))));
         }
+        self.own.removals.note_stale_values(at, node);
         if node.phase() != Phase::Joined {
             self.members.remove(&host);
             return;

@@ -72,12 +72,19 @@ impl Removals {
             }
         }
         for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
+            removal.is_traceless |= node.watermark(removal.earlier.owner, removal.earlier.generation) == 0;
+        }
+    }
+
+    /// Notes the values that a node holds after their removal may be forgotten. It need not be a member: one that a full
+    /// cluster keeps out brings its values along later.
+    pub fn note_stale_values(&mut self, at: Instant, node: &Node) {
+        for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
             if node.watermark(log.owner, log.generation) < version {
                 let held = node.state(Instant::ZERO, owner, &removal.key);
                 removal.is_outlived |= held.is_some_and(|view| view.life == generation);
             }
-            removal.is_traceless |= node.watermark(owner, generation) == 0;
         }
     }
 
