@@ -101,6 +101,8 @@ struct Subscriber {
     has_full_origins: bool,
     /// The last time at which its small queue of events has overflowed.
     overflowed_at: Option<Instant>,
+    /// The end of the last time in which the test has cut it off, paused it or slowed it down.
+    away_until: Option<Instant>,
     /// The rumors of each publisher that the process has received or reported as lost.
     received: BTreeMap<Publisher, Received>,
     /// The events about rumors that the check has not processed yet.
@@ -146,6 +148,13 @@ impl ExactlyOnce {
     pub fn clock_rate_changed(&mut self, host: HostId, gains_ppm: i32) {
         self.clocks.gains_ppm.insert(host, gains_ppm);
         self.drift_permille = self.drift_permille.max(u64::from(gains_ppm.unsigned_abs()).div_ceil(1_000));
+    }
+
+    /// Notes that a process is cut off, paused or slow.
+    pub fn note_absence(&mut self, host: HostId, until: Instant) {
+        if let Some(subscriber) = self.subscribers.get_mut(&host) {
+            subscriber.away_until = Some(until);
+        }
     }
 
     /// Notes that a process has died.
@@ -374,7 +383,7 @@ impl ExactlyOnce {
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
                         (Excuse::ORIGIN_GONE, !runs && !self.undisturbed),
                         (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
-                        (Excuse::FULL_ORIGIN_TABLE_OF_PEER, is_any_full && !self.undisturbed),
+                        (Excuse::FULL_ORIGIN_TABLE_OF_PEER, is_any_full && subscriber.away_until >= Some(rumor.at)),
                     ])
                 };
                 // An excuse for a later rumor holds for the earlier ones too.

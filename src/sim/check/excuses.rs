@@ -109,7 +109,7 @@ excuses! {
     FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",
     /// The same at another member, and the rumor is from another zone.
     FULL_ORIGIN_TABLE_OF_BRIDGE = "full_origin_table_of_bridge" for "rumor_arrival" in "guide.md": "another zone may never hear of them",
-    /// The same at another member, and processes were cut off, paused or slow. Only the origin may then know of the rumor.
+    /// The same at another member, and this process was cut off, paused or slow since the publication. Only the origin may then know of the rumor.
     FULL_ORIGIN_TABLE_OF_PEER = "full_origin_table_of_peer" for "rumor_arrival" in "guide.md": "It does not pass them on either, so others may get them late",
     /// The same, for the fingerprints of rumors.
     ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md": "has no room for some data, this data is missing only at that agent",
@@ -212,7 +212,7 @@ excuses! {
     SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md": "is out of reach when the old one comes back",
     /// The cable of the replaced process was throttled.
     SLOW_LINK_OF_PREDECESSOR = "slow_link_of_predecessor" for "successor_stays" in "operations.md": "or the old one's link is so slow that it seems so",
-    /// A member has declared the replaced process dead only after its successor had started, or one within reach has not yet.
+    /// A member has declared the replaced process dead only after its successor had started, or a seed within reach has not yet.
     SUCCESSOR_STARTED_EARLY = "successor_started_early" for "successor_stays" in "operations.md": "if it has started before the old one was declared dead",
     /// More members were declared dead than `limits.book` has room for.
     PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md": "It remembers up to `limits.book` forgotten members",

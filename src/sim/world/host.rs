@@ -95,6 +95,8 @@ pub(in crate::sim) struct Host {
     pub spec: Box<Spec>,
     /// The program that the next process of this host runs.
     pub build: Build,
+    /// The addresses through which the present process was told to join.
+    pub seeds: Vec<SocketAddr>,
     pub storage: Box<Storage>,
     /// The views of the node, if the world builds them.
     #[cfg(feature = "net")]
@@ -117,6 +119,7 @@ impl Host {
         Self {
             spec: Box::new(spec),
             build,
+            seeds: Vec::new(),
             storage: Box::default(),
             #[cfg(feature = "net")]
             views: None,

@@ -222,6 +222,7 @@ impl<O: Observer> World<O> {
     /// # Panics
     /// If the process does not run, or if the node refuses the seeds.
     pub fn join(&mut self, host: HostId, seeds: &[SocketAddr]) {
+        self.hosts[host.index()].seeds.extend(seeds);
         self.erased().command(host, Input::Join(seeds)).expect("a node takes as many seeds as its limits say");
     }
 
@@ -234,6 +235,7 @@ impl<O: Observer> World<O> {
         h.process = Process::Down;
         h.rumor_loops = None;
         h.inbox.clear();
+        h.seeds.clear();
         h.runs_at = None;
         self.schedule.cancel(host.0);
         let addr = h.addr;

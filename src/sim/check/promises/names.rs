@@ -79,7 +79,8 @@ impl Names {
             let has_seen_death = |witness: &Process| death_at(witness).is_some();
             // A seed that the others hold as dead answers too.
             let is_behind = |seed: HostId| {
-                !conditions.cut_from.contains_key(&(host.min(seed), host.max(seed)))
+                world.hosts[host.index()].seeds.contains(&world.addr(seed))
+                    && !conditions.cut_from.contains_key(&(host.min(seed), host.max(seed)))
                     && world.node(seed).is_some_and(|it| seed != other && holds_up(it, rival))
             };
             let is_early =
