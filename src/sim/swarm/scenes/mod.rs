@@ -195,7 +195,23 @@ impl<'a> Scenes<'a> {
         self.wait(60);
         self.add(Step::Traffic(host, Load::Rumors(class), Span::millis(10), 100));
         self.wait(3);
+        if self.rng.below(2) == 0 {
+            self.outlive_publisher(host);
+        }
         self.add(Act::Heal);
+    }
+
+    /// Lets rumors expire while a host is away. Their publisher then restarts, and so do some or all of the others.
+    fn outlive_publisher(&mut self, away: u32) {
+        let mut others: Vec<u32> = self.members.iter().copied().filter(|host| *host != away).collect();
+        let Some(publisher) = others.first().copied() else { return };
+        self.add(Act::Publish(publisher, Class::Normal, 3));
+        self.at = self.at + Span::from(self.plan.config.rumor_retention);
+        others.truncate(self.one_of(&[1, 3, usize::MAX]));
+        for host in others {
+            self.add(Step::Roll(host, false));
+            self.wait(3);
+        }
     }
 
     /// Adds members and lets others leave for good.

@@ -46,7 +46,7 @@ impl Scenes<'_> {
         }
     }
 
-    /// Cuts off a side without `writer`, beyond all retentions. It is idle or writes, may restart, and may get a new member.
+    /// Cuts off a side without `writer`, beyond all retentions. It is idle or writes, may restart or stop, and may grow.
     fn small_side(&mut self, writer: u32) {
         let mut others: Vec<u32> = self.members.iter().copied().filter(|host| *host != writer).collect();
         let most = (self.members.len() as u32 - 1) / 2;
@@ -82,6 +82,13 @@ impl Scenes<'_> {
             self.write_among(&others, 2);
         }
         self.wait(3);
+        let stops = self.features.has_folders() && self.rng.below(3) == 0;
+        if stops {
+            // Only the folders of the small side keep its writes, while the others fold again.
+            small.iter().for_each(|host| self.add(Act::Leave(*host)));
+            self.replace_writers(&[writer]);
+        }
         self.add(Act::Heal);
+        small.iter().filter(|_| stops).for_each(|host| self.add(Act::Restart(*host, None)));
     }
 }
