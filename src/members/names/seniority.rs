@@ -33,8 +33,8 @@ pub(crate) struct Seniority {
     /// A rival that was silent, but not known to be down, counts as replaced if it claims nothing for this long.
     grace: Span,
     in_touch_since: Instant,
-    /// The time of the last datagram from a member; `None` if this node has always been alone.
-    heard_at: Option<Instant>,
+    /// The time of the last datagram from a member, or of the start.
+    heard_at: Instant,
     /// The oldest comes first.
     replaced: ArrayVec<Replaced, REPLACED_MAX>,
 }
@@ -43,11 +43,11 @@ impl Seniority {
     pub(crate) fn new(params: &Params, now: Instant) -> Self {
         let patience = params.pause_to_forgive.max(params.probe_interval * 2);
         let grace = (params.conflict_wait + patience) * 2;
-        Self { patience, grace, in_touch_since: now, heard_at: None, replaced: ArrayVec::new() }
+        Self { patience, grace, in_touch_since: now, heard_at: now, replaced: ArrayVec::new() }
     }
 
     fn is_out_of_touch(&self, now: Instant) -> bool {
-        self.heard_at.is_some_and(|at| now.since(at) > self.patience)
+        now.since(self.heard_at) > self.patience
     }
 
     /// Notes a datagram from a member.
@@ -55,7 +55,7 @@ impl Seniority {
         if self.is_out_of_touch(now) {
             self.in_touch_since = now;
         }
-        self.heard_at = Some(now);
+        self.heard_at = now;
     }
 
     /// Notes that this node takes its name from an instance that is dead or has left.
@@ -108,9 +108,9 @@ mod tests {
     #[test]
     fn the_rank_begins_anew_after_a_silence() {
         let mut own = seniority();
-        assert_eq!(own.rank(at(9_000), 1), 9_000, "a node that has always been alone misses nobody");
-        own.note_heard(at(9_000));
-        assert_eq!([11_000, 11_001].map(|ms| own.rank(at(ms), 1)), [11_000, 0]);
+        assert_eq!(own.rank(at(2_001), 1), 0, "a node that has always been alone may have started behind a partition");
+        own.note_heard(at(1_000));
+        assert_eq!([3_000, 3_001].map(|ms| own.rank(at(ms), 1)), [3_000, 0]);
         own.note_heard(at(20_000));
         assert_eq!(own.rank(at(20_005), 1), 5);
     }
@@ -118,6 +118,7 @@ mod tests {
     #[test]
     fn a_successor_outranks_only_the_instances_that_it_has_replaced() {
         let mut own = seniority();
+        [2_000, 4_000].into_iter().for_each(|ms| own.note_heard(at(ms)));
         own.replace_gone(at(0), 1, 7);
         own.replace_silent(at(0), 2, 8);
         assert_eq!([1, 2, 3].map(|rival| own.rank(at(4_999), rival)), [SUCCESSOR_RANK + 7, 4_999, 4_999]);

@@ -45,6 +45,15 @@ fn holds_up(node: &Node, other: &Node) -> bool {
     node.member(other.me().id).is_some_and(|held| held.boot == other.me().boot && held.state.is_up())
 }
 
+/// Returns whether a process has started a while ago, is cut off from all other hosts, and knows no member.
+fn has_started_alone(world: &CheckedWorld, conditions: &Conditions, host: HostId, node: &Node) -> bool {
+    let patience = node.params().pause_to_forgive + node.params().probe_interval * 2;
+    let is_cut = |other: HostId| other == host || !world.network.connects(other, host);
+    conditions.instance(host).is_some_and(|it| world.now().since(it.started_at) > patience)
+        && node.members().count() == 1
+        && world.hosts().all(is_cut)
+}
+
 impl Names {
     pub fn note_death(&mut self, world: &CheckedWorld, host: HostId, member: &MemberRef) {
         if let Some((_, boot)) = process(world, host) {
@@ -54,7 +63,7 @@ impl Names {
     }
 
     /// Notes which processes a new member has replaced. The manual promises it the name against one that all its
-    /// members have seen die, and against any dead one that is paused.
+    /// members have seen die, against any dead one that is paused, and against one that has started behind a partition.
     pub fn note_join(&mut self, world: &CheckedWorld, conditions: &Conditions, host: HostId) {
         let (Some(new), Some(node)) = (process(world, host), world.node(host)) else { return };
         self.successions.retain(|succession| succession.old != new && succession.new != new);
@@ -86,7 +95,8 @@ impl Names {
             let is_early =
                 witnesses.iter().any(|witness| death_at(witness) > Some(asked_at)) || world.hosts().any(is_behind);
             let is_paused_and_dead = world.is_paused(other) && self.deaths.keys().any(|(_, dead)| *dead == boot);
-            if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_paused_and_dead) {
+            let is_outranked = is_paused_and_dead || has_started_alone(world, conditions, other, rival);
+            if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_outranked) {
                 let may_be_forgotten =
                     !world.is_paused(other) && self.dead.len() > node.params().limits().book as usize;
                 let excuse = first_of([

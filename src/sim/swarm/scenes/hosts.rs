@@ -49,7 +49,8 @@ impl Scenes<'_> {
         self.add(Act::Restart(host, None));
     }
 
-    /// Pauses a host or cuts it off, alone or with another one. A new host takes its name, and then it wakes up.
+    /// Pauses a host or cuts it off, alone or with another one. It may restart. A new host takes its name, and then
+    /// it comes back.
     fn replaced_host(&mut self, host: u32) {
         let (companion, by) = (self.member(), self.member());
         let Some(new) = self.new_host() else { return };
@@ -72,6 +73,11 @@ impl Scenes<'_> {
             self.add(Act::Crash(0, Death::Refusing));
             self.add(Act::Restart(0, None));
             self.wait(4);
+        }
+        if end == Act::Heal && self.rng.below(3) == 0 {
+            self.add(Act::Crash(host, Death::Silent));
+            self.add(Act::Restart(host, None));
+            self.wait(CALM_INTERVALS);
         }
         self.add(Act::Namesake(new, host));
         let pause = self.one_of(&[4, CALM_INTERVALS]);
