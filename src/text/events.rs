@@ -289,7 +289,7 @@ impl fmt::Display for Notice {
             Self::Replaced { by } => write!(
                 f,
                 "the node at {by} has taken this node's name while this node was paused or cut off; stop this node, or \
-                 give it another name"
+                 give it another name; the writes that only this node holds reach the others only if it gets its name back"
             ),
             Self::SeedUnresolved { host, port, reason } => {
                 write!(f, "cannot resolve the seed {host}:{port}: {reason}; check the name and this host's resolver")

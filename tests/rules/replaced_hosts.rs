@@ -1,7 +1,7 @@
 //! Tests that a process which wakes up yields to the one that has taken its name meanwhile.
 
 use bruit::sim::{HostId, World};
-use bruit::{Event, Notice, Phase, Profile, Span};
+use bruit::{Class, Event, Handover, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
 
 use super::support::{boot, own_incarnation};
 use crate::common::clusters::{join_one, name, settled};
@@ -104,4 +104,37 @@ fn a_member_keeps_its_name_against_a_duplicate_that_could_not_reach_it() {
     world.run_for(Span::secs(20));
     let phases = [hosts[4], duplicate].map(|host| world.node(host).map(bruit::Node::phase));
     assert_eq!(phases, [Some(Phase::Joined), Some(Phase::Joining)]);
+}
+
+#[test]
+fn a_process_that_has_started_behind_the_partition_yields() {
+    let (mut world, hosts) = five(1);
+    world.network.partition(&[&hosts[4..]]);
+    world.run_for(Span::secs(20));
+    world.restart(hosts[4], None, &[]).expect("it starts");
+    world.run_for(Span::secs(20));
+    world.join(hosts[4], &[world.addr(hosts[0])]);
+    let new = replace(&mut world);
+    assert_yields(&mut world, hosts[4], new, "it has never met a member");
+}
+
+#[test]
+fn a_replaced_process_hands_nothing_over_until_it_has_its_name_back() {
+    let (mut world, hosts) = five(1);
+    world.network.partition(&[&hosts[4..]]);
+    let write = SharedWrite { key: b"color", op: SharedOp::Set(b"red"), rule: None, class: Class::Normal, wall_ms: 0 };
+    world.write_shared(hosts[4], write).expect("there is room");
+    world.run_for(Span::secs(20));
+    let new = replace(&mut world);
+    assert_yields(&mut world, hosts[4], new, "it was cut off");
+    let hand_over = |world: &mut World| {
+        world.hand_over(hosts[4], Span::secs(2));
+        world.run_for(Span::secs(2));
+        let has_arrived = world.node(hosts[0]).is_some_and(|node| node.shared(b"color").is_some());
+        (world.node(hosts[4]).and_then(bruit::Node::handover), has_arrived)
+    };
+    assert_eq!(hand_over(&mut world), (Some(Handover::Failed), false));
+    world.leave(new).expect("it is a member");
+    world.run_for(Span::secs(60));
+    assert_eq!(hand_over(&mut world), (Some(Handover::Done), true));
 }

@@ -26,12 +26,16 @@ impl Node {
     pub fn hand_over(&mut self, now: Instant, within: Span) {
         self.set_now(now);
         self.states.continue_unsets(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
-        // A joining node holds only copies of what members hold, and keys that are not durable end with their owners
-        // anyway.
-        let has_keys = self.cx.phase() == Phase::Joined && self.states.store.has_durable_entries();
+        // A new node holds only copies of what members hold, and keys that are not durable end with their owners anyway.
+        // A joiner that was restored, or has lost its name, may hold more, and no member can confirm it.
+        let is_member = self.cx.phase() == Phase::Joined;
+        let is_returning = self.cx.phase() == Phase::Joining && self.states.folds.dropped.has_past;
+        let has_keys = (is_member || is_returning) && self.states.store.has_durable_entries();
         let handing = Handing::new(now, within, has_keys, self.states.own_writes.count, self.rumors.last_own());
         self.life().handover = Some(handing);
-        if has_keys {
+        if is_returning {
+            self.continue_handover();
+        } else if has_keys {
             self.states.peer_check.end();
             self.members.greet_all(&mut self.cx);
             self.on_state_check_timer();

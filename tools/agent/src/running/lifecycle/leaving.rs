@@ -3,8 +3,8 @@
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use bruit::Event;
 use bruit::net::CommandError;
+use bruit::{Event, Phase};
 use bruit_terminal::failure::Failure;
 
 use super::agent::Agent;
@@ -30,7 +30,9 @@ impl Agent {
     /// Waits until other members hold the keys and rumors of this agent, but not longer than `timeout`.
     fn hand_over(&self, timeout: Duration) {
         let handle = &self.shared.cx.handle;
-        if !handle.hand_over(timeout) && !timeout.is_zero() && handle.members().len() > 1 {
+        let has_others =
+            || handle.members().len() > 1 || handle.stranded().is_some() || handle.phase() == Phase::Joining;
+        if !handle.hand_over(timeout) && !timeout.is_zero() && has_others() {
             let text = "no other member has confirmed that it holds all keys and rumors; some may end with this agent";
             self.log.say(Level::Warn, text);
         }

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use bruit::net::{Handle, Member};
-use bruit::{BootId, Event, MemberRef, NodeId};
+use bruit::{BootId, Event, MemberRef, NodeId, Phase};
 use bruit_terminal::output;
 use serde_json::Value;
 
@@ -130,7 +130,8 @@ impl Partitions {
             return;
         };
         let back = Vec::from_iter(healing.back);
-        if back.is_empty() {
+        // An agent that has lost its name sees the members again, but shares no keys with them.
+        if back.is_empty() || cx.handle.phase() == Phase::Joining {
             return;
         }
         let lasted = (healing.report_at - QUIET_FOR).saturating_duration_since(healing.since);
