@@ -119,6 +119,20 @@ fn reset_rebuilds_state_from_owners() {
 }
 
 #[test]
+fn a_reset_keeps_the_durable_attributes_of_a_restarted_owner() {
+    let (mut world, hosts) = replicas(3, 3, &Config::default(), 0);
+    write(&mut world, hosts[1], bruit::Write { durable: true, ..own("rack", "7") }).expect("taken");
+    world.run_for(Span::secs(5));
+    world.restart(hosts[1], None, &[world.addr(hosts[0])]).expect("the same spec");
+    world.run_for(Span::secs(5));
+    for by in &hosts {
+        world.reset_state(*by).expect("a member may");
+        world.run_for(Span::secs(40));
+        assert!(hosts.iter().all(|host| held(&world, *host).values().eq(["7"])), "reset at {by:?}");
+    }
+}
+
+#[test]
 fn listings_encode_versions_of_any_size() {
     // A datagram uses only as many bytes for a version as necessary. Test the greatest versions that fit into one and
     // two bytes, and the next ones.

@@ -85,14 +85,11 @@ impl Resets {
         budget: &mut Budget,
     ) {
         let me = cx.me.id;
-        // No other member could restore the entries of this node.
-        let is_own = |store: &Store, chores: &Chores, log| store.is_own_log(me, log) || chores.has(log, Chore::Renew);
+        // No other member could restore the entries of this node, which include the durable ones of earlier generations.
+        let is_own = |store: &Store, log| store.log(log).owner == me;
         if let Some((tour, command_log)) = &mut self.forgetting {
             let has_ended = tour.for_each_log(store, budget, |log| {
-                if store.log(log).id().kind() == LogKind::Named
-                    && !is_own(store, chores, log)
-                    && Some(log) != *command_log
-                {
+                if store.log(log).id().kind() == LogKind::Named && !is_own(store, log) && Some(log) != *command_log {
                     chores.add(log, Chore::Forget, 0);
                 }
             });
@@ -101,12 +98,10 @@ impl Resets {
         while let Some(stop) = self.resending.as_mut().and_then(|tour| tour.next(store, budget)) {
             let Stop::Log(log) = stop else { return self.resending = None };
             budget.spend(Budget::SEARCH);
-            if store.is_own_log(me, log) {
+            if is_own(store, log) {
                 gossip.add_again(store, log);
                 cx.arm_gossip_round();
-            } else if store.find(store.log(log).owner, RESET_KEY).is_some_and(|slot| store.get(slot).log() == log)
-                && !is_own(store, chores, log)
-            {
+            } else if store.find(store.log(log).owner, RESET_KEY).is_some_and(|slot| store.get(slot).log() == log) {
                 chores.add(log, Chore::Forget, 0);
             }
         }

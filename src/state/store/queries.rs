@@ -39,12 +39,6 @@ impl Store {
         self.draft(slot).is_whole(log.owner, log.generation)
     }
 
-    /// Whether a log is of this node's present generation.
-    pub fn is_own_log(&self, me: NodeId, log: LogSlot) -> bool {
-        let record = self.log(log);
-        record.owner == me && record.owner_is_up
-    }
-
     /// Whether the sender has forgotten more versions (up to `floor`) only because an entry has expired there a little
     /// earlier than here. The log need not be fetched again then.
     pub fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
