@@ -7,8 +7,7 @@
 //! rumor lies that is closer to it than the clocks have drifted apart. Neither rule holds for such a rumor.
 //!
 //! Some rules are checked only if no process is ever cut off, paused or slow ([`ExactlyOnce::undisturbed`]). For
-//! example, if the publisher of a rumor is gone, a process that was cut off from all members that hold the rumor may
-//! never learn of it.
+//! example, a new process that is cut off may take a short-lived publisher for one from before its join.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,6 +90,10 @@ struct Subscriber {
     last_loss_at: Instant,
     /// The time at which the process became a member.
     joined_at: Option<Instant>,
+    /// Until this time, it takes an instance that it has never met for one from before its join.
+    new_until: Instant,
+    /// The instances that it has reported as up.
+    met: BTreeSet<Publisher>,
     /// The value of [`Clocks::apart`] at that time.
     apart_at_join: Span,
     /// From this time on, the process must receive each newly published rumor, or a report that the rumor is lost.
@@ -162,10 +165,12 @@ impl ExactlyOnce {
         self.members.remove(&publisher_of(node));
     }
 
-    /// Notes an event of a node, if it is about rumors. [`ExactlyOnce::stepped`] checks it.
+    /// Notes an event of a node. [`ExactlyOnce::stepped`] checks those about rumors.
     pub fn event(&mut self, host: HostId, event: &Event) {
-        let is_about_rumors = matches!(event, Event::Rumor(_) | Event::RumorsLost { .. } | Event::Resync { .. });
-        if let Some(subscriber) = self.subscribers.get_mut(&host).filter(|_| is_about_rumors) {
+        let Some(subscriber) = self.subscribers.get_mut(&host) else { return };
+        if let Event::Up(member) = event {
+            subscriber.met.insert((member.id, member.boot.tag()));
+        } else if matches!(event, Event::Rumor(_) | Event::RumorsLost { .. } | Event::Resync { .. }) {
             subscriber.events.push(*event);
         }
     }
@@ -199,6 +204,7 @@ impl ExactlyOnce {
         if node.phase() == Phase::Joined {
             if subscriber.joined_at.is_none() {
                 (subscriber.joined_at, subscriber.apart_at_join) = (Some(at), self.clocks.apart);
+                subscriber.new_until = at + node.params().rumor_retention + node.settle_time();
             }
             subscriber.deaf_loops &= !(u32::from(node.hears_rumors()) << event_loop);
             if subscriber.deaf_loops == 0 && subscriber.complete_since.is_none() {
@@ -356,6 +362,7 @@ impl ExactlyOnce {
     pub fn missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<(HostId, String)> {
         let census = Census::take(world);
         let is_any_full = self.subscribers.values().any(|one| one.has_full_origins);
+        let is_older = |one: &ProcessView| world.build(one.host).protocol() < NEWEST_PROTOCOL;
         let mut all = Vec::new();
         for process in census.members() {
             let Some(subscriber) = self.subscribers.get(&process.host) else { continue };
@@ -368,6 +375,7 @@ impl ExactlyOnce {
                 let is_origin =
                     |other: &ProcessView| (other.id, other.boot.tag()) == *publisher && other.side == process.side;
                 let runs = census.members().any(is_origin);
+                let is_gone = !runs && !self.undisturbed;
                 let zone = |host| world.node(host).map(|node| node.me().zone);
                 let is_far = census.members().any(|other| is_origin(other) && zone(other.host) != zone(process.host));
                 let is_missing = |(n, rumor): &(u64, &Published)| {
@@ -375,13 +383,16 @@ impl ExactlyOnce {
                         && !subscriber.knows(*publisher, *n)
                         && (runs || census.members().any(|other| self.has_delivered(other.host, *publisher, *n)))
                 };
-                let excuse = |rumor: &Published| {
+                let excuse = |(n, rumor): (u64, &Published)| {
+                    let mut holders = census.members().filter(|other| self.has_delivered(other.host, *publisher, n));
                     first_of([
                         (Excuse::RUMOR_AT_FOUNDING, rumor.at < since + subscriber.founder_margin),
                         (Excuse::RUMOR_AT_JOIN_WITH_DRIFT, rumor.at < undrifted),
                         (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
-                        (Excuse::ORIGIN_GONE, !runs && !self.undisturbed),
+                        (Excuse::ORIGIN_GONE, is_gone && subscriber.may_overlook(*publisher, rumor)),
+                        (Excuse::END_AMONG_OLDER, is_gone && (is_older(process) || holders.all(is_older))),
+                        (Excuse::ORIGIN_IS_NAMESAKE, is_gone && publisher.0 == process.id),
                         (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
                         (Excuse::FULL_ORIGIN_TABLE_OF_PEER, is_any_full && subscriber.away_until >= Some(rumor.at)),
                     ])
@@ -392,7 +403,7 @@ impl ExactlyOnce {
                     let id = RumorId { origin: publisher.0, boot: publisher.1, sequence: n };
                     (process.host, format!("has received neither {id} nor a report that it is lost"))
                 });
-                all.extend(judgements.judge("rumor_arrival", wrong, last.and_then(|(_, rumor)| excuse(rumor))));
+                all.extend(judgements.judge("rumor_arrival", wrong, last.and_then(excuse)));
             }
         }
         all
@@ -471,6 +482,11 @@ impl Subscriber {
     fn is_older_than_membership(&self, rumor: &Published, node: &Node) -> bool {
         let margin: Span = node.params().gossip_interval * 2;
         self.joined_at.is_none_or(|joined_at| rumor.at + margin < joined_at)
+    }
+
+    /// Returns whether a rumor is from the first moments of this process, and from an instance that it has never met.
+    fn may_overlook(&self, publisher: Publisher, rumor: &Published) -> bool {
+        rumor.at < self.new_until && !self.met.contains(&publisher)
     }
 
     fn has_delivered(&self, publisher: Publisher, n: u64) -> bool {

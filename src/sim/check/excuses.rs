@@ -115,8 +115,12 @@ excuses! {
     ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md": "has no room for some data, this data is missing only at that agent",
     /// A small queue of events has overflowed since the publication, and the node has said so.
     FULL_EVENT_QUEUE = "full_event_queue" for "rumor_arrival" in "guide.md": "or a `Resync`, if it reads too slowly",
-    /// The origin has gone, and processes were cut off, paused or slow.
+    /// The origin has gone, the process has never met it, and had joined less than `rumor_retention` before the rumor.
     ORIGIN_GONE = "origin_gone" for "rumor_arrival" in "protocol.md": "it reports nothing for an instance that began and ended unnoticed in that time",
+    /// The origin has gone. The process has an older protocol version, or so have all members that have received the rumor.
+    END_AMONG_OLDER = "end_among_older" for "rumor_arrival" in "mixed-versions.md": "such a member gets no report of the rumors that it has lost from them",
+    /// The origin has gone, and had the name of the process.
+    ORIGIN_IS_NAMESAKE = "origin_is_namesake" for "rumor_arrival" in "protocol.md": "It always assumes this for other instances with its own name",
     /// The rumor was published within two gossip intervals after the process founded a cluster apart.
     RUMOR_AT_FOUNDING = "rumor_at_founding" for "rumor_arrival" in "protocol.md": "a time more than two gossip intervals after the join",
     /// The rumor is closer to the join than fast or slow clocks have drifted apart since.
