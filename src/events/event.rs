@@ -129,8 +129,8 @@ pub enum Event {
         /// The last sequence number that is lost.
         to: u64,
     },
-    /// The value of a watched key has changed, or the key has been removed. When a member leaves or dies, its keys that
-    /// are not durable are removed without an event for each key.
+    /// The value of a watched key has changed, or the key has been removed. Keys that are not durable also disappear
+    /// and appear with their owner: see [`StateRef::follows_owner`].
     Changed(StateRef),
     /// A shared key with the rule [`MergeRule::Conflict`](crate::MergeRule::Conflict) has been written concurrently.
     /// The key has several values until a member overwrites them. This event is emitted whether the key is watched or

@@ -288,9 +288,9 @@ impl Node {
                 Ok(())
             }
             Input::Contribute { name, value } => self.averaging.on_contribute(&mut self.cx, name, value),
-            Input::Watch(prefix) => self.states.watches.watch(&self.cx, prefix),
+            Input::Watch(prefix) => self.states.listeners.watches.watch(&self.cx, prefix),
             Input::Unwatch(prefix) => {
-                self.states.watches.remove(prefix);
+                self.states.listeners.watches.remove(prefix);
                 Ok(())
             }
         }

@@ -185,7 +185,7 @@ impl Node {
     }
 
     fn report_reach_of_members(&mut self) {
-        let Self { cx, members, fences, questions, .. } = self;
+        let Self { cx, members, fences, questions, states, .. } = self;
         if members.zones.unreachable_len() == 0 && !members.zones.is_any_unreachable() {
             return;
         }
@@ -205,6 +205,7 @@ impl Node {
             };
             room -= 1;
             let change = members.report_reach(cx, slot);
+            states.emit_owner_changed(cx, members.table.get(slot).id, None);
             questions.on_member_change(cx);
             if let Some(fences) = fences {
                 fences.on_change(cx, members, change);

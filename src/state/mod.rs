@@ -77,6 +77,7 @@ use jobs::Jobs;
 use join::bootstrap::{Copied, FirstCopy};
 use join::peer_check::PeerCheck;
 use keys::generations::Generations;
+use keys::listeners::Listeners;
 use keys::watch::Watches;
 use reader::Reader;
 use repair::fetch::Fetching;
@@ -121,10 +122,7 @@ pub(crate) struct States {
     pub peer_check: PeerCheck,
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
-    pub watches: Watches,
-    /// The watches of a second reader, once the driver has provided their memory.
-    #[cfg(feature = "net")]
-    pub(crate) tapped: Option<Box<TappedKeys>>,
+    pub listeners: Listeners,
     /// Whether this process has written a [group](keys::groups) of attributes.
     writes_groups: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
@@ -164,9 +162,7 @@ impl States {
     pub(crate) fn new(limits: &Limits, now: Instant) -> Self {
         Self {
             store: Store::new(limits),
-            watches: Watches::new(limits.watches as usize),
-            #[cfg(feature = "net")]
-            tapped: None,
+            listeners: Listeners::new(limits.watches as usize),
             deadlines: CompactTimers::new(Store::entry_slots(limits)),
             gossip: Gossip::new(Store::log_slots(limits)),
             writes_groups: false,

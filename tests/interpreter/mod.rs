@@ -17,7 +17,7 @@
 //! retag A VALUE (of the tag `version`)   disk A full|free|back-up|restore|damage (`crash A silent` cuts its power)
 //! disk A read-error a|b (its next start cannot read that file, and is tried again)
 //! ask-disks A (whether its last write is stored)   trust-disks A (the checks demand it from those that have said yes)
-//! subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
+//! watch A   subscribe A arrival|origin   publish A CLASS [COUNT] (payloads of 0 bytes, 1, 2 and so on)
 //! write A HOW CLASS KEY COUNT NUMBER (COUNT keys of A itself: k3, k4 .. if KEY is k3; the values follow from NUMBER)
 //!     HOW: ephemeral | durable | removed | TIME (to live)
 //! share A CLASS KEY RULE OP NUMBER [dots N (after the number)] [ttl TIME]      (a key that all nodes may write)
@@ -96,6 +96,7 @@ impl Interpreter {
             "crash" | "restart" | "leave" | "remove" => self.tell(verb, rest),
             "join" | "move" | "advertise" | "translate" => self.readdress(verb, rest),
             "publish" | "subscribe" => self.speak(verb, rest),
+            "watch" => self.watch(rest),
             "write" => self.write(rest),
             "share" => self.share(rest),
             "pause" | "block" | "resume" | "starve" | "step" | "junk" => self.befall(verb, rest),
@@ -323,6 +324,12 @@ impl Interpreter {
             }
         };
         Ok(refused.err().map(|refusal| format!("refused: {refusal}")).into_iter().collect())
+    }
+
+    /// Lets a node watch all keys.
+    fn watch(&mut self, rest: &[&str]) -> Printed {
+        let host = self.host(rest, 0)?;
+        self.world().watch(host, b"").map(|()| vec![]).map_err(|refusal| refusal.to_string())
     }
 
     /// Publishes rumors or subscribes to them.

@@ -160,7 +160,7 @@ impl Node {
             return Err(Refusal::KeyLength { got: key.len(), max: KEY_MAX });
         }
         let max = self.cx.params.limits.watches;
-        if self.states.watches.add_key(key) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
+        if self.states.listeners.watches.add_key(key) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
     }
 
     /// Reports changes of all keys with this prefix, as [`Event::Changed`](crate::Event::Changed). The empty prefix
@@ -176,7 +176,7 @@ impl Node {
     /// Ends the reports for one key that [`Node::watch_key`] began.
     pub fn unwatch_key(&mut self, now: Instant, key: &[u8]) {
         self.set_now(now);
-        self.states.watches.remove_key(key);
+        self.states.listeners.watches.remove_key(key);
     }
 
     /// Ends the reports for a prefix that [`Node::watch_prefix`] began.

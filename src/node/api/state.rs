@@ -31,6 +31,11 @@ impl Node {
         self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, slot)
     }
 
+    #[cfg(feature = "sim")]
+    pub(crate) fn watches_all_keys(&self) -> bool {
+        self.states.listeners.watches.matches(&[])
+    }
+
     /// Returns the value that this node has written to a key.
     #[must_use]
     pub fn own_state(&self, now: Instant, key: &[u8]) -> Option<StateView<'_>> {

@@ -98,7 +98,7 @@ impl Node {
             ("state_owners", state_owners, limits.state_owners.max(state_owners)),
             ("state_keys", state_keys, limits.state_keys.max(state_keys)),
             ("state_bytes", state_bytes as u32, limits.state_bytes.max(state_bytes as u32)),
-            ("watches", self.states.watches.len(), limits.watches),
+            ("watches", self.states.listeners.watches.len(), limits.watches),
             ("averages", self.averaging.averages_used(), limits.averages),
         ]
     }

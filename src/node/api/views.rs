@@ -32,7 +32,7 @@ impl Node {
 
     /// Returns the watches of a second reader. They are `None` until the driver provides them.
     pub(crate) const fn tapped_keys(&mut self) -> &mut Option<Box<TappedKeys>> {
-        &mut self.states.tapped
+        &mut self.states.listeners.tapped
     }
 
     /// Begins to mark the slots of the store that change in `marks`.

@@ -117,6 +117,7 @@ impl Node {
     /// Resets this node's incarnation, and begins to remove all other members from the table, so that it can join again.
     fn forget_all_members(&mut self) {
         let me = self.cx.me.id;
+        self.states.emit_owner_changed(&mut self.cx, me, None);
         self.states.on_owner_forgotten(&mut self.cx, me);
         self.empty_table_from(MemberSlot::FIRST.next());
         self.members.reset_own_entry(&mut self.cx);

@@ -31,6 +31,7 @@ mod exactly_once;
 mod excuses;
 mod false_death;
 mod folders;
+mod mirrors;
 mod missed_death;
 mod opener;
 pub(crate) mod oracle;
@@ -77,6 +78,7 @@ use budget::Budget;
 use census::Census;
 use disturbance::Disturbance;
 use exactly_once::ExactlyOnce;
+use mirrors::Mirrors;
 use opener::Opener;
 use oracle::Oracle;
 use own_record::OwnRecord;
@@ -171,6 +173,7 @@ pub struct Checks {
     exactly_once: ExactlyOnce,
     replicas: Replicas,
     oracle: Oracle,
+    mirrors: Mirrors,
     allocation: Option<Allocation>,
     found: Vec<Violation>,
     /// The judgements of the rules that are checked while time passes.
@@ -225,9 +228,10 @@ impl Checks {
 
     /// Does the same as [`Checks::missing`], and counts the judgements.
     pub(crate) fn judge_missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
-        let found: [(Check, Found); 2] = [
+        let found: [(Check, Found); 3] = [
             (Check::MissingRumor, self.exactly_once.missing(world, judgements)),
             (Check::Replicas, self.replicas.wrong(world, &self.oracle, judgements)),
+            (Check::Replicas, self.mirrors.wrong(world)),
         ];
         violations(found, world.now())
     }
@@ -281,6 +285,7 @@ impl Observer for Checks {
         self.exactly_once.started(at, host, node);
         self.replicas.started(host);
         self.oracle.started(at, host, node);
+        self.mirrors.forget(host);
         self.unready.insert(host);
     }
 
@@ -339,6 +344,7 @@ impl Observer for Checks {
 
     fn event(&mut self, _at: Instant, host: HostId, event: &Event) {
         self.exactly_once.event(host, event);
+        self.mirrors.event(host, event);
         if let Event::Up(member) = event {
             self.note(host, Happening::Up(*member));
         } else if let Event::Failed(member) = event {
@@ -410,6 +416,7 @@ impl Observer for Checks {
             self.left.entry(node.me().boot).or_insert(node.handover().is_some());
         }
         self.replicas.stepped(at, host, node);
+        self.mirrors.stepped(host, node);
         let impossible = self.oracle.stepped(at, host, node, &mut self.judgements);
         self.report(Check::Replicas, at, host, impossible);
         let too_long_answer = self.stranger.stepped(host, node, &self.opener);

@@ -55,7 +55,10 @@ impl States {
                     let (folds, keys) = self.folds_and_keys();
                     folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, |_| false);
                 }
-                self.emit_changed_if(cx, slot, true, |states| states.garbage.changes_value(states.reader(), slot));
+                let is_watched = self.listeners.any(|watches| watches.matches(self.store.key(slot)));
+                if is_watched && self.garbage.changes_value(self.reader(), slot) {
+                    self.listeners.report(cx, self.store.state_ref(slot, true));
+                }
                 self.drop_entry(cx.now(), slot);
             } else if let Some(ghost) =
                 self.store.next_ghost(self.garbage.next_ghost).filter(|_| self.store.log(log).ghosts > 0)

@@ -2,7 +2,6 @@
 
 use crate::bounded::EntrySlot;
 use crate::context::Context;
-use crate::events::{Event, StateRef};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::chores::{Chore, Step, Todo};
@@ -44,15 +43,22 @@ impl States {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
                 // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
                 // values.
-                cx.counters.state_refused += u64::from(!entry.is_tombstone());
+                if !entry.is_tombstone() {
+                    cx.counters.state_refused += 1;
+                    self.listeners.report(cx, self.store.state_ref(slot, true));
+                }
                 self.drop_entry(now, slot);
             }
             return;
         }
         let has_ephemeral_value = entry.is_ephemeral() && !entry.is_tombstone();
-        if todo.has(Chore::Announce) && has_ephemeral_value && self.reader().is_watched(&self.watches, slot) {
+        // The pass that would announce a purged entry may come too late for it.
+        if (todo.has(Chore::Announce) || todo.has(Chore::Purge) && self.chores.has(log, Chore::Announce))
+            && has_ephemeral_value
+        {
             budget.spend(Budget::SEARCH);
-            cx.emit(Event::Changed(StateRef { follows_owner: true, ..self.store.state_ref(slot, !is_up) }));
+            let changed = self.reader().change_with_owner(&self.chores, cx, members, slot);
+            changed.into_iter().for_each(|changed| self.listeners.report(cx, changed));
         }
         if todo.has(Chore::Purge) && entry.is_ephemeral() && !is_up {
             budget.spend(Budget::CHANGE);
@@ -62,7 +68,7 @@ impl States {
             budget.spend(Budget::CHANGE);
             // The key has no value until its owner sends it again.
             if !entry.is_tombstone() {
-                self.emit_changed(cx, slot, true);
+                self.listeners.report(cx, self.store.state_ref(slot, true));
             }
             self.drop_entry(now, slot);
             forget_versions(&mut self.store, &mut self.gaps, log);

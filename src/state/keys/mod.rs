@@ -4,6 +4,7 @@
 pub(super) mod changed;
 pub(super) mod generations;
 pub(super) mod groups;
+pub(super) mod listeners;
 pub(crate) mod read;
 #[cfg(feature = "net")]
 pub(super) mod tapped;

@@ -1,9 +1,8 @@
 //! Reads keys for the program, and reports their changes to it.
 
-use super::watch::Watches;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
-use crate::events::Event;
+use crate::events::StateRef;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::chores::{Chore, Chores};
 use crate::state::reader::Reader;
@@ -88,52 +87,41 @@ impl<'a> Reader<'a> {
         })
     }
 
-    pub(in crate::state) fn is_watched(self, watches: &Watches, slot: EntrySlot) -> bool {
-        watches.len() > 0 && watches.matches(self.store.key(slot)) && self.is_shown(slot)
+    /// Describes an ephemeral entry that has appeared or disappeared without a write. If its owner has restarted or is
+    /// forgotten, the entry is gone for good, which counts as a plain removal.
+    pub(in crate::state) fn change_with_owner(
+        self,
+        chores: &Chores,
+        cx: &Context,
+        members: &Members,
+        slot: EntrySlot,
+    ) -> Option<StateRef> {
+        let changed = self.store.state_ref(slot, self.view_of(chores, cx, members, cx.now(), slot).is_none());
+        let has_failed = |owner| owner != LOCAL_SLOT && !members.is_reachable(owner);
+        let follows_owner = !changed.removed || members.table.find(changed.owner).is_some_and(has_failed);
+        self.is_shown(slot).then_some(StateRef { follows_owner, ..changed })
     }
 }
 
 impl States {
-    /// Emits [`Event::Changed`] if the program sees the entry and watches its key. `removed` says that the key has no
+    /// Reports a change if the program sees the entry and watches its key. `removed` says that the key has no
     /// value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
-        self.emit_changed_if(cx, slot, removed, |states| states.reader().is_shown(slot));
-    }
-
-    /// Emits [`Event::Changed`] if the key is watched, and `is_wanted` agrees.
-    pub(in crate::state) fn emit_changed_if(
-        &mut self,
-        cx: &mut Context,
-        slot: EntrySlot,
-        removed: bool,
-        is_wanted: impl Fn(&Self) -> bool,
-    ) {
-        let is_watched = |states: &Self, watches: &Watches| {
-            watches.len() > 0 && watches.matches(states.store.key(slot)) && is_wanted(states)
-        };
-        if is_watched(self, &self.watches) {
-            cx.emit(Event::Changed(self.store.state_ref(slot, removed)));
-        }
-        #[cfg(feature = "net")]
-        if let Some(mut tapped) = self.tapped.take() {
-            if is_watched(self, &tapped.watches) {
-                tapped.note(self.store.state_ref(slot, removed));
-            }
-            self.tapped = Some(tapped);
+        if self.listeners.any(|watches| watches.matches(self.store.key(slot))) && self.reader().is_shown(slot) {
+            self.listeners.report(cx, self.store.state_ref(slot, removed));
         }
     }
 
-    /// Begins to emit [`Event::Changed`] for the watched ephemeral keys of a member that is about to be noted as up in a
-    /// generation, or with `None` as down. These keys appear or disappear without a write.
+    /// Begins to report the watched ephemeral keys of a member that is about to be noted as up in a
+    /// generation. With `None`, it goes down, or the route to its zone has changed. These keys appear or disappear without
+    /// a write.
     pub(crate) fn emit_owner_changed(&mut self, cx: &mut Context, id: NodeId, generation: Option<u32>) {
-        if self.watches.len() == 0 {
+        if !self.listeners.any(|_| true) {
             return;
         }
-        let log = match generation {
-            Some(generation) => self.store.find_log(id, generation).filter(|log| !self.store.log(*log).owner_is_up),
-            None => self.store.logs_in(id, id).find(|log| self.store.log(*log).owner_is_up),
-        };
-        if let Some(log) = log {
+        let former = self.store.logs_in(id, id).find(|log| self.store.log(*log).owner_is_up);
+        let present = generation.and_then(|generation| self.store.find_log(id, generation));
+        for log in [former, present].into_iter().flatten().filter(|_| former != present) {
             self.chores.add(log, Chore::Announce, 0);
             self.jobs.wake(cx);
         }

@@ -9,6 +9,7 @@ use arrayvec::ArrayVec;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
+use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
 use crate::state::store::{Aside, Born, EntryStage, Full, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
@@ -155,7 +156,14 @@ impl States {
             self.store.supersede(slot);
             self.on_superseded(cx, members, slot, old, (log, born));
         }
-        let old = self.store.get(last).write_id();
+        let (former, old) = (*self.store.get(last), self.store.get(last).write_id());
+        let is_unseen = !draft.nature.durable && !self.store.log(log).owner_is_up;
+        let was_seen =
+            || !former.is_ephemeral() || self.store.log(old.0).owner_is_up || self.chores.has(old.0, Chore::Announce);
+        if is_unseen && !former.is_tombstone() && was_seen() {
+            // The key has no value until the generation that has written it is up.
+            self.listeners.report(cx, self.store.state_ref(last, true));
+        }
         let slot = self.store.replace(last, log, draft, born)?;
         self.estimates.forget(slot);
         self.on_superseded(cx, members, last, old, (log, born));

@@ -21,7 +21,7 @@ use super::script::{Script, build_options, link_options, numbers, time};
 use super::share::Arguments;
 use super::stage::{Load, Stage, VOTER_TAG, tagged_voters};
 use super::step::Step;
-use crate::config::{Params, ZoneLinks};
+use crate::config::{Limits, Params, ZoneLinks};
 use crate::node::Node;
 use crate::rumors::Order;
 use crate::sim::addresses::address;
@@ -333,11 +333,16 @@ impl<'a> Player<'a> {
     }
 
     /// Subscribes a process to all rumors. Every second process receives the rumors of each publisher in the order of
-    /// publication, the others in the order of arrival.
+    /// publication, the others in the order of arrival. Most also watch all keys, unless their queue of events is small.
     fn subscribe(&mut self, number: u32, host: HostId) {
         let (order, name) = if number % 2 == 0 { (Order::Arrival, "arrival") } else { (Order::Origin, "origin") };
         self.stage.world.subscribe(host, None, order).expect("a subscription to all topics needs no room");
         self.script.push_command(&format!("subscribe n{number} {name}"));
+        let has_room = |node: &Node| node.params().limits().events >= Limits::default().events;
+        if number % 3 != 1 && self.stage.world.node(host).is_some_and(has_room) {
+            self.stage.world.watch(host, b"").expect("there is room for one watch");
+            self.script.push_command(&format!("watch n{number}"));
+        }
     }
 
     /// Returns the numbers of the nodes through which a host joins: usually the seed nodes. A seed node that restarts
