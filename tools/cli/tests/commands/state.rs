@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Subscription, TIMEOUT, bruit, command, file_in, join_all, run, scratch, until};
+use crate::support::{Agent, Client, Subscription, TIMEOUT, bruit, command, file_in, join_all, run, scratch, until};
 
 /// Starts three agents, the last one in another zone, and waits until they see each other.
 fn three(dir: &Path) -> [Agent; 3] {
@@ -379,6 +379,42 @@ fn watchers_get_the_attributes_of_an_owner_that_was_gone_at_their_start() {
     done(&a, &["set", "lock", "x", "--mine"]);
     let seen = watcher.next();
     assert_eq!((&seen["event"], &seen["key"], &seen["owner"]), (&json!("changed"), &json!("load"), &json!("b")));
+}
+
+#[test]
+fn watchers_learn_that_attributes_have_ended_with_a_quick_restart() {
+    let dir = scratch("state-watch-restart");
+    let [a, mut b] = crate::support::cluster(&dir);
+    done(&b, &["set", "ready", "true", "--mine", "--wait", "100%"]);
+    let mut watcher = Subscription::start("watch", &a, &[]);
+    assert_eq!((&watcher.next()["key"], &watcher.next()["keys"]), (&json!("ready"), &json!(1)));
+    // A paused process refuses no datagram, so its successor is there before it counts as dead.
+    b.signal("STOP");
+    let _successor = Agent::start(&scratch("state-watch-successor"), "b", &[&a.addr]);
+    let seen = watcher.next();
+    assert!(seen["event"] == "removed" || seen["event"] == "owner_gone", "{seen}");
+    assert_eq!(seen["owner"], "b");
+    b.signal("KILL");
+    b.end();
+}
+
+#[test]
+fn watchers_learn_of_attributes_that_expire_during_the_listing() {
+    const KEYS: usize = 600;
+    let [a] = crate::support::cluster(&scratch("state-watch-expiry"));
+    let (mut writer, mut watcher) = (Client::new(&a), Client::new(&a));
+    for n in 0..KEYS {
+        writer.ask(&json!({"cmd": "set", "key": format!("k{n}"), "value": "x".repeat(900), "mine": true}).to_string());
+    }
+    done(&a, &["set", "lease", "1", "--mine", "--ttl", "3s"]);
+    // The listing does not fit into the socket, so it waits for the reader.
+    watcher.ask(r#"{"cmd": "watch"}"#);
+    until("the lease expires", || a.ask(&["get", "lease", "--mine"]).code == 1);
+    done(&a, &["set", "last", "1", "--mine"]);
+    let lines: Vec<_> = (0..2 * KEYS).map(|_| watcher.line()).take_while(|line| line["key"] != "last").collect();
+    let of_lease: Vec<_> = lines.iter().filter(|line| line["key"] == "lease").map(|line| &line["event"]).collect();
+    assert!(lines.len() > KEYS);
+    assert_eq!(of_lease, ["state", "removed"]);
 }
 
 #[test]

@@ -16,8 +16,8 @@ pub fn changes(shared: &Shared, monitor: &Monitor) {
     let watchers = &shared.replica.watchers;
     loop {
         match shared.cx.next_change(Duration::from_secs(60)) {
-            // Watchers learn of owners that go and come from the events about members.
-            Some(Change::Changed(changed)) if changed.follows_owner() => {}
+            // Watchers learn of owners that go from the events about members.
+            Some(Change::Changed(changed)) if changed.follows_owner() && changed.removed => {}
             Some(Change::Changed(changed)) => {
                 watchers.tell(Update::Changed(changed));
             }

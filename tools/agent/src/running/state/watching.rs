@@ -11,8 +11,7 @@ use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
-use bruit::net::Handle;
-use bruit::{NodeId, StateRef};
+use bruit::{NodeId, StateRef, net};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 use serde_json::Value;
@@ -47,27 +46,44 @@ pub struct Watcher<'a> {
     /// The number of lost changes, if changes were lost and the client therefore needs a new listing of all keys. This
     /// stays set until there is enough memory to begin the listing.
     behind: Option<u64>,
-    /// The writes that the client has already received. Each is named by its owner, the owner's generation (a restart
-    /// begins a new one) and its version. They are kept until all changes that arrived during the listing have been
-    /// compared with them, so that no write is sent twice.
-    told: BTreeSet<(NodeId, u32, u64)>,
+    attributes: Attributes,
     /// For each shared key, the hash of its name and the hash of the last value that was sent to the client.
     shared_keys: BTreeMap<u64, u64>,
-    /// The memory reserved for `shared_keys`.
+    /// The memory reserved for `attributes` and `shared_keys`.
     reservation: Reservation<'a>,
     gone: Gone,
 }
 
+/// The attributes that one client holds, by their owners and the hashes of their names. Each has the generation and the
+/// version of its write, and whether it is durable.
+#[derive(Debug, Default)]
+struct Attributes(BTreeMap<(NodeId, u64), (u32, u64, bool)>);
+
+impl Attributes {
+    /// Notes the present value of an attribute. Returns whether the client lacks it.
+    fn insert(&mut self, value: &net::Value) -> bool {
+        let write = (value.life, value.version, value.durable);
+        self.0.insert((value.owner, hash_of_name(&value.key)), write) != Some(write)
+    }
+
+    /// Notes that an attribute has no value. Returns whether the client holds one.
+    fn remove(&mut self, owner: NodeId, key: &[u8]) -> bool {
+        self.0.remove(&(owner, hash_of_name(key))).is_some()
+    }
+
+    fn remove_ephemeral(&mut self, owner: NodeId) {
+        let of_owner = self.0.range((owner, 0)..=(owner, u64::MAX));
+        let names: Vec<_> = of_owner.filter(|(_, (.., durable))| !durable).map(|(name, _)| *name).collect();
+        names.iter().for_each(|name| _ = self.0.remove(name));
+    }
+}
+
 /// The members that one client knows to be down. When such a member is back, its ephemeral attributes are sent again.
+/// The node reports them too, but that may overtake the report of the failure.
 #[derive(Debug, Default)]
 struct Gone(BTreeSet<NodeId>);
 
 impl Gone {
-    /// Returns the members whose ephemeral attributes a listing lacks.
-    fn now(handle: &Handle) -> Self {
-        Self(handle.members().iter().filter(|member| !member.state.is_up()).map(|member| member.id).collect())
-    }
-
     /// Adds a member, and removes the forgotten ones. Their attributes were dropped, and arrive as changes if they come
     /// back.
     fn add(&mut self, owner: NodeId, roster: &Roster) {
@@ -100,7 +116,7 @@ impl<'a> Watcher<'a> {
             listing: None,
             listed: 0,
             behind: None,
-            told: BTreeSet::new(),
+            attributes: Attributes::default(),
             shared_keys: BTreeMap::new(),
             reservation,
             gone: Gone::default(),
@@ -139,16 +155,7 @@ impl<'a> Watcher<'a> {
                     None => continue,
                 }
             }
-            let taken = match self.updates.take(if self.told.is_empty() { patience } else { Duration::ZERO }) {
-                // All changes that arrived during the listing have been compared with `told`. Later changes are about
-                // new writes, so `told` is no longer needed.
-                Err(RecvTimeoutError::Timeout) if !self.told.is_empty() => {
-                    self.told.clear();
-                    continue;
-                }
-                taken => taken?,
-            };
-            let lines = match taken {
+            let lines = match self.updates.take(patience)? {
                 Taken::One(Update::Changed(changed)) => self.changed(&changed).map(|line| line.into_iter().collect()),
                 Taken::One(Update::Gone(owner)) => self.gone(owner),
                 Taken::One(Update::Came(owner)) => self.came(owner),
@@ -169,12 +176,13 @@ impl<'a> Watcher<'a> {
     fn begin(&mut self, lost: Option<u64>) -> Result<(), Failure> {
         // Drop an unfinished listing first, to free its memory.
         self.listing = None;
-        self.told.clear();
+        self.attributes.0.clear();
         self.shared_keys.clear();
-        self.gone = Gone::now(&self.replica.handle);
-        let told = &mut self.told;
+        let attributes = &mut self.attributes;
         self.listing = Some(Listing::new(self.replica, &self.prefix, |value| {
-            told.insert((value.owner, value.life, value.version));
+            if !value.shared {
+                attributes.insert(value);
+            }
             true
         })?);
         self.listed = 0;
@@ -202,8 +210,8 @@ impl<'a> Watcher<'a> {
             }
             None => {
                 self.listing = None;
-                // Reserve 24 bytes per entry: 16 for the two hashes, and about 8 for the structure of the tree.
-                self.reservation.resize(self.shared_keys.len() * 24);
+                // Each entry takes about 8 more bytes for the structure of its tree.
+                self.reservation.resize(self.shared_keys.len() * 24 + self.attributes.0.len() * 40);
                 Some(line("current", [("keys", self.listed.into())]))
             }
         }
@@ -225,19 +233,15 @@ impl<'a> Watcher<'a> {
                 }
             });
         }
-        let write = (changed.owner, changed.life, changed.version);
-        if self.told.contains(&write) {
-            return Ok(None);
-        }
         let now = handle.value(changed.owner, key).map_err(convert::refused)?;
         Ok(match now {
             Some(now) if (now.life, now.version) == (changed.life, changed.version) => {
-                Some(key_line("changed", &reading::attribute(&roster, now)))
+                self.attributes.insert(&now).then(|| key_line("changed", &reading::attribute(&roster, now)))
             }
             // The key has been written again after this change. The new write has its own change, which will report the
             // present value.
             Some(_) => None,
-            None if changed.removed => {
+            None if self.attributes.remove(changed.owner, key) => {
                 let named = reading::named(&roster, key, Some(changed.owner));
                 let (generation, version) = (Some(changed.life), Some(changed.version));
                 Some(key_line("removed", &Key { life: generation, version, ..named }))
@@ -251,6 +255,7 @@ impl<'a> Watcher<'a> {
     fn gone(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
         let roster = Roster::now(&self.replica.handle);
         self.gone.add(owner, &roster);
+        self.attributes.remove_ephemeral(owner);
         let fields = [("owner", roster.name(owner).into()), ("owner_id", owner.to_string().into())];
         let mut lines = vec![line("owner_gone", fields)];
         if roster.member(owner).is_some_and(|member| member.state.is_up()) {
@@ -270,7 +275,7 @@ impl<'a> Watcher<'a> {
         let mut values = handle.values(&self.prefix).map_err(convert::refused)?;
         values.retain(|value| value.owner == owner && !value.durable && !value.shared);
         values.retain(|value| !is_hidden(&self.prefix, &value.key));
-        self.told.extend(values.iter().map(|value| (value.owner, value.life, value.version)));
+        values.retain(|value| self.attributes.insert(value));
         Ok(values.into_iter().map(|value| key_line("changed", &reading::attribute(&roster, value))).collect())
     }
 }
