@@ -20,7 +20,8 @@ pub struct StateRef {
     pub version: u64,
     /// The key. It is copied, because the entry of a removed key may be gone when the program learns of the change.
     pub key: Key,
-    /// Whether the key has no value any more, because it was removed, has expired, or its owner is no longer up.
+    /// Whether the key has no value any more, because it was removed, has expired, or its owner is no longer up. It may
+    /// be `false` for an emptied set, and if an unset has beaten a concurrent value with the rule *latest*.
     pub removed: bool,
     /// Whether all members may write the key, and not only one owner. `owner` is then the member that made this write.
     pub shared: bool,

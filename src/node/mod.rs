@@ -315,7 +315,18 @@ impl Node {
     /// Returns the next unread event.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
-        self.cx.events.pop().or_else(|| self.poll_waiting_delivery())
+        self.poll_queued_event().or_else(|| self.poll_waiting_delivery())
+    }
+
+    /// Returns the next event of the queue.
+    #[inline]
+    pub(crate) fn poll_queued_event(&mut self) -> Option<Event> {
+        let mut event = self.cx.events.pop();
+        if let Some(Event::Changed(changed @ crate::events::StateRef { shared: true, .. })) = &mut event {
+            // One write comes or goes, but all of them together decide whether a shared key has a value.
+            changed.removed = !self.states.reader().has_shared_value(changed.key.as_bytes());
+        }
+        event
     }
 
     /// Returns the next of the deliveries that wait in the store.

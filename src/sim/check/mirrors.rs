@@ -1,5 +1,6 @@
 //! Checks that no key changes in silence. For each node that watches all keys, it keeps a *mirror* as a program would: it
-//! reads a key only when an event names it. Once the cluster is quiet, the mirror must equal the node's keys.
+//! reads a key only when an event says that it has a new value.
+//! Once the cluster is quiet, the mirror must equal the node's keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +21,8 @@ pub(super) struct Mirrors(BTreeMap<HostId, Mirror>);
 #[derive(Debug)]
 struct Mirror {
     values: BTreeMap<Name, Value>,
-    /// The keys that events have named in this step.
-    named: BTreeSet<Name>,
+    /// The keys that events have named in this step, and whether the last one has called the key removed.
+    named: BTreeMap<Name, bool>,
 }
 
 impl Mirrors {
@@ -32,7 +33,9 @@ impl Mirrors {
 
     pub fn event(&mut self, host: HostId, event: &Event) {
         if let (Event::Changed(changed), Some(mirror)) = (event, self.0.get_mut(&host)) {
-            mirror.named.insert(((!changed.shared).then_some(changed.owner), changed.key.as_bytes().to_vec()));
+            mirror
+                .named
+                .insert(((!changed.shared).then_some(changed.owner), changed.key.as_bytes().to_vec()), changed.removed);
         } else if let Event::Resync { .. } = event {
             self.forget(host);
         }
@@ -42,9 +45,12 @@ impl Mirrors {
         if !node.watches_all_keys() {
             return self.forget(host);
         }
-        let mirror = self.0.entry(host).or_insert_with(|| Mirror { values: BTreeMap::new(), named: names(node) });
-        while let Some(name) = mirror.named.pop_first() {
-            let value = read(node, &name);
+        let mirror = self.0.entry(host).or_insert_with(|| Mirror {
+            values: BTreeMap::new(),
+            named: names(node).into_iter().map(|name| (name, false)).collect(),
+        });
+        while let Some((name, is_removed)) = mirror.named.pop_first() {
+            let value = if is_removed { Value::Absent } else { read(node, &name) };
             mirror.values.insert(name, value);
         }
     }

@@ -125,6 +125,9 @@ impl States {
                 self.sweep_logs(cx, budget);
                 while let Some(slot) = self.store.first_doomed_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
                     budget.spend_on(&self.store, slot);
+                    if !install.is_expected {
+                        self.listeners.report(cx, self.store.state_ref(slot, true));
+                    }
                     self.drop_obsolete(cx, slot);
                 }
                 if budget.left() == 0 {
@@ -219,6 +222,7 @@ impl States {
     fn switch_to(&mut self, cx: &Context, install: &mut Install) {
         let (new, former) = (install.new, self.installed.id());
         install.is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == former;
+        self.garbage.is_verified = install.is_expected;
         self.garbage.changed_checkpoint = if install.is_expected { None } else { former };
         if let (Some(former), true) = (former, install.is_rival) {
             self.folds.dropped.note_rival(cx.now(), former);

@@ -21,7 +21,7 @@ use crate::state::encoding::Contribution;
 use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal, ttl_ms};
 use crate::state::reader::Reader;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Budget, Full, LogId, Shape, Store, Used};
+use crate::state::store::{Budget, Full, LogId, Store, Used};
 use crate::types::{NodeId, Refusal, Span};
 use crate::wire::{Draft, Nature};
 
@@ -117,7 +117,7 @@ impl Reader<'_> {
         draft.nature.shared
             && Contribution::read(draft.value).is_some_and(|new| {
                 if new.head.absent {
-                    return new.head.retracts || self.first_counting(draft.key, Shape::has_value).next().is_some();
+                    return new.head.retracts || self.has_shared_value(draft.key);
                 }
                 let listed = new.named_stamps().filter_map(|named| self.contribution_in(named.log(), draft.key));
                 let mut freed = listed.filter(|held| new.supersedes(&held.stamp)).filter_map(|held| self.counted(held));

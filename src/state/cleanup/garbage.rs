@@ -14,12 +14,19 @@ pub(in crate::state) struct Garbage {
     unreported: Marks<LogSlot>,
     /// The former checkpoint, if the present one may have other totals.
     pub changed_checkpoint: Option<LogId>,
+    /// Whether this node has verified the input of the present checkpoint. Otherwise it may lack an unset that went into it.
+    pub is_verified: bool,
     next_ghost: EntrySlot,
 }
 
 impl Garbage {
     pub fn new(logs: usize) -> Self {
-        Self { unreported: Marks::new(logs), changed_checkpoint: None, next_ghost: EntrySlot::FIRST }
+        Self {
+            unreported: Marks::new(logs),
+            changed_checkpoint: None,
+            is_verified: false,
+            next_ghost: EntrySlot::FIRST,
+        }
     }
 
     pub const fn memory_bytes(logs: usize) -> usize {
@@ -39,7 +46,7 @@ impl Garbage {
             installed.is_some_and(|installed| stamp.version <= installed.version_of(keys.store, stamp.log()))
         };
         let has_counted = stamp.log().kind().is_of_writer() || self.changed_checkpoint == Some(stamp.log());
-        has_counted && keys.decoded(slot).is_some() && !is_folded()
+        has_counted && keys.decoded(slot).is_some() && !(self.is_verified && is_folded())
     }
 }
 

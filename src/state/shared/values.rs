@@ -327,6 +327,11 @@ impl<'a> Reader<'a> {
             .chain(together.filter(move |held| self.store.shape_of(held.slot).is_some_and(is_wanted)))
     }
 
+    /// Whether any value of a key counts.
+    pub(crate) fn has_shared_value(self, key: &'a [u8]) -> bool {
+        self.first_counting(key, Shape::has_value).next().is_some()
+    }
+
     /// Returns the rules of the values of a key that count.
     pub(super) fn counting_rules(self, key: &'a [u8]) -> impl Iterator<Item = MergeRule> + 'a {
         let held = self.store.rules_of(key);

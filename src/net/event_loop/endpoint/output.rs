@@ -39,13 +39,13 @@ impl Endpoint {
     }
 
     fn take_events(&mut self, now: Instant) {
-        let Some(first) = self.node.events().pop() else { return };
+        let Some(first) = self.node.poll_queued_event() else { return };
         // Update the handles' copy of the member table and the phase before queueing the event. The reader of an event
         // must find the member in that copy, and the reader of `Joined` may publish at once.
         self.publish_members();
         self.shared.vitals.store_phase(self.node.phase());
         self.queue_event(now, first);
-        while let Some(event) = self.node.events().pop() {
+        while let Some(event) = self.node.poll_queued_event() {
             self.queue_event(now, event);
         }
     }
