@@ -32,7 +32,7 @@ pub struct Args {
     /// Wait until the voters confirm that the member with this name holds no fence, so that its work can be taken over
     #[arg(long, value_name = "NAME")]
     released: Option<String>,
-    /// The state of the members to count: alive, suspect, dead or left
+    /// The state of the members to count: alive, suspect, dead or left. Those of an unreachable zone count as dead
     #[arg(long, default_value = "alive", value_parser = named(&State::ALL, State::name), hide_possible_values = true)]
     state: State,
     /// Wait for exactly this number, and not for at least this number
@@ -53,7 +53,11 @@ const LOOK_AGAIN: Duration = Duration::from_millis(500);
 /// `None` if the condition is met.
 fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<String>, Failure> {
     if let Some(wanted) = args.members {
-        let seen = doc.members.iter().filter(|m| m.state == args.state.name()).count();
+        let seen = doc
+            .members
+            .iter()
+            .filter(|m| args.state.name() == if m.unreachable { State::Dead.name() } else { &m.state })
+            .count();
         if if args.exactly { seen != wanted } else { seen < wanted } {
             let (seen, state) = (output::count(seen, "member"), args.state.name());
             return Ok(Some(format!("{} sees {seen} {state} and not {wanted}", doc.own)));

@@ -34,6 +34,8 @@ fn stopped_zones_are_unreachable_but_not_dead() {
     let table = a.ask(&["members", "--state", "unreachable"]).stdout;
     assert_eq!(table.lines().count(), 4, "{table}");
     a.wait(&["--standing", "minority"]); // Half of the voters cannot be reached.
+    a.wait(&["--members", "3", "--exactly"]);
+    a.wait(&["--members", "3", "--state", "dead"]);
     let counts = |zones: &Value| ["alive", "dead", "unreachable"].map(|key| zones["zones"][1][key].as_u64());
     assert_eq!(counts(&a.ask(&["zones", "--json"]).json()), [Some(0), Some(0), Some(3)]);
 
