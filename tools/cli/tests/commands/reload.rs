@@ -82,6 +82,18 @@ fn a_service_reloads_while_no_seed_has_an_address() {
 }
 
 #[test]
+fn a_reload_warns_of_a_seed_that_cannot_be_used() {
+    let dir = scratch("reload-seed");
+    let file = dir.join("a.toml");
+    fs::write(&file, "").expect("a file");
+    let mut a = Agent::start_with(&dir, "a", &[], &["--config", text(&file)]);
+    fs::write(&file, "join = [\"127.0.0.1:99999\"]").expect("a file");
+    assert_eq!(a.ask(&["reload"]).code, 0);
+    let mut before = (0..20).map(|_| a.log("message").to_string()).take_while(|line| !line.contains("reloaded"));
+    assert!(before.any(|line| line.contains("a port is a number up to 65535")));
+}
+
+#[test]
 fn an_earlier_agent_is_not_taken_for_reloaded() {
     let socket = scratch("reload-earlier").join("bruit.sock");
     let listener = UnixListener::bind(&socket).expect("a free path");

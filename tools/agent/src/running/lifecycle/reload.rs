@@ -56,7 +56,7 @@ pub fn reload(agent: &mut Agent) -> Result<Reloaded, Failure> {
 /// # Errors
 /// If the configuration is refused, which changes nothing.
 pub fn reload_seeds(args: &Args, settings: &mut Settings, gate: &Gate, log: &Log) -> Result<Reloaded, Failure> {
-    let new = args.resolve().map_err(|why| not_reloaded(log, why))?.settings;
+    let new = read(args, log).map_err(|why| not_reloaded(log, why))?;
     if has_keys(settings, &new) {
         key_file::sealing(&new).map_err(|why| not_reloaded(log, why))?;
     }
@@ -68,6 +68,13 @@ pub fn reload_seeds(args: &Args, settings: &mut Settings, gate: &Gate, log: &Log
     Ok(done)
 }
 
+/// Reads the configuration, and logs the same warnings as at the start.
+fn read(args: &Args, log: &Log) -> Result<Settings, Failure> {
+    let resolved = args.resolve()?;
+    resolved.warnings.iter().for_each(|why| log.say(Level::Warn, why));
+    Ok(resolved.settings)
+}
+
 /// Logs why a configuration is refused, and returns that for the client.
 fn not_reloaded(log: &Log, why: Failure) -> Failure {
     let failure = Failure { cause: format!("the configuration is not reloaded: {}", why.cause), ..why };
@@ -77,7 +84,7 @@ fn not_reloaded(log: &Log, why: Failure) -> Failure {
 
 /// Reads and checks the configuration, and then takes the keys of its key file. Also returns whether those have changed.
 fn accept(agent: &Agent) -> Result<(Settings, bool), Failure> {
-    let new = agent.args.resolve()?.settings;
+    let new = read(&agent.args, &agent.log)?;
     let invalid = |why| Failure::new(Code::Invalid, why);
     check_labels(agent, &new).map_err(invalid)?;
     let keys_changed = has_keys(&agent.settings, &new) && reload_keys(agent, &new).map_err(invalid)?;
