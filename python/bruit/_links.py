@@ -16,6 +16,8 @@ from ._client import Connection, Line, Refused
 
 # The seconds after which an agent counts as hanging, if the request does not wait for other members.
 PATIENCE = 60.0
+# The same beyond the timeout that a caller has given. It lets a busy agent finish its answer.
+GRACE = 5.0
 # The most requests at one time. An agent takes 160 connections from all of its clients.
 _REQUESTS_MAX = 16
 # The agent closes a connection after five idle minutes. An earlier limit here keeps a request from meeting that moment.
@@ -108,10 +110,10 @@ class Links:
                 link.used_at = time.monotonic()
                 self._idle.append(link)
 
-    def request_alone(self, cmd: str, fields: Line) -> Line:
-        """Sends a request that may take any time, on a connection of its own."""
+    def request_alone(self, cmd: str, fields: Line, patience: float | None = None) -> Line:
+        """Sends a request that may take long, on a connection of its own."""
         with self.open() as link:
-            link.timeout = None
+            link.timeout = patience
             return link.request(cmd, **fields)
 
     def request_bound(self, cmd: str, **fields: Any) -> Line:

@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 from . import _convert
 from ._client import encode, if_key_exists, value_of
-from ._links import Link, Links
+from ._links import GRACE, Link, Links
 from ._process import Process
 from ._results import Answer, Change, Event, Lost, Member, Owner, Question, Rumor, View
 from ._stream import Stream
@@ -75,6 +75,10 @@ def connect(path: str | os.PathLike[str]) -> Node:
     return Node(os.path.abspath(path), None)
 
 
+def _views(line: dict[str, Any]) -> list[View]:
+    return [_convert.view(line)]
+
+
 def _millis(seconds: float) -> int:
     if not isinstance(seconds, (int, float)):
         raise TypeError(f"a time must be a number of seconds, not {seconds!r}")
@@ -120,13 +124,16 @@ class Node:
 
     def views(self, prefix: str = "") -> Stream[View]:
         """Returns the present view and each next one. A slow reader skips views, and always gets the latest."""
-        return Stream(self._subscribe("view", prefix=prefix, follow=True), lambda line: [_convert.view(line)])
+        return Stream(self._subscribe("view", prefix=prefix, follow=True), _views, is_latest_only=True)
 
     def wait_until(self, condition: Callable[[View], object], timeout: float | None = 30.0) -> View:
         """Returns the first view that meets a condition, or raises `TimeoutError`."""
         end = None if timeout is None else time.monotonic() + timeout
-        with self.views() as views:
-            view = views.receive()
+        with self._links.open() as link:
+            link.timeout = None if timeout is None else max(timeout, GRACE)
+            link.request("view", follow=True)
+            views = Stream(link, _views)
+            view = views.receive(link.timeout)
             while not condition(view):
                 left = None if end is None else end - time.monotonic()
                 if left is not None and left <= 0:
@@ -226,7 +233,7 @@ class Node:
         folder. Raises `TimeoutError` if too few do. The writes are made even so, and go on spreading.
         """
         fields = {"wait": share, "stored": stored, "timeout_ms": _millis(timeout)}
-        held = self._links.request_alone("wait_held", fields)["held"]
+        held = self._links.request_alone("wait_held", fields, timeout + GRACE)["held"]
         if not held["met"]:
             causes = [f"{held['held']} of {held['of']} {'voters' if held['voters'] else 'members'} hold the writes"]
             causes += [] if held["ready"] else [f"{self.name} is not ready yet"]

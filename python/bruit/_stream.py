@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import selectors
 import socket
 import threading
@@ -17,6 +18,8 @@ from ._links import Link
 from ._results import Lost
 
 Item = TypeVar("Item")
+# More lines than a socket holds. The limit keeps a fast agent from starving the reader.
+_SKIPPED_MAX = 1024
 
 
 class _Ended(ConnectionError):
@@ -36,10 +39,14 @@ class Stream(Generic[Item]):
         link: Link,
         convert: Callable[[Line], Iterable[Item | Lost]],
         on_loss: Callable[[Lost], object] | None = None,
+        *,
+        is_latest_only: bool = False,
     ) -> None:
         self._link, self._convert, self._on_loss = link, convert, on_loss
         self._ready: deque[Item | Lost] = deque()
         self._lock = threading.RLock()
+        self._is_latest_only = is_latest_only
+        self._last_line: Line | None = None
 
     def receive(self, timeout: float | None = None) -> Item:
         """Returns the next item.
@@ -80,7 +87,7 @@ class Stream(Generic[Item]):
                 if self._ready:
                     return (self._ready.popleft(),)
                 try:
-                    line = self._link.poll()
+                    line = self._next_line()
                 except Refused:
                     self.close()
                     raise
@@ -96,6 +103,19 @@ class Stream(Generic[Item]):
                 else:
                     self._ready.extend(self._convert(line))
         raise _Ended("the stream has ended")
+
+    def _next_line(self) -> Line | None:
+        """Returns the next line that has arrived. If each replaces the one before, skips all but the latest."""
+        line = self._last_line or self._link.poll()
+        if self._is_latest_only and line is not None and line["event"] != "ended":
+            # The next poll reports a closed connection again.
+            with contextlib.suppress(ConnectionError):
+                for later in itertools.islice(iter(self._link.poll, None), _SKIPPED_MAX):
+                    if later["event"] == "ended":
+                        self._last_line = later
+                        break
+                    line = later
+        return line
 
     async def _readable(self) -> None:
         loop, ready = asyncio.get_running_loop(), asyncio.Event()

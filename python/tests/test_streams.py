@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
+import signal
 import socket
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -164,3 +167,23 @@ def test_cancellation_loses_no_item(a: bruit.Node, b: bruit.Node) -> None:
         payloads, cancelled = asyncio.run(main(rumors))
     assert payloads == [b"%d" % number for number in range(200)]
     assert cancelled >= 60
+
+
+def test_a_slow_reader_skips_the_views_in_its_socket(a: bruit.Node) -> None:
+    with a.views() as slow:
+        for value in (b"1", b"2", b"3", b"4", b"5"):
+            a.set("k", value)
+            time.sleep(0.05)  # The agent sends at most 50 views a second.
+        a.request("leave")
+        assert len(list(slow)) <= 2
+
+
+def test_timeouts_hold_while_the_agent_hangs(a: bruit.Node) -> None:
+    pid = a.request("info")["pid"]
+    os.kill(pid, signal.SIGSTOP)
+    with ThreadPoolExecutor() as pool:
+        try:
+            held, until = pool.submit(a.wait_held, timeout=0.1), pool.submit(a.wait_until, bool, 0.1)
+            assert [type(held.exception(40)), type(until.exception(40))] == [TimeoutError, TimeoutError]
+        finally:
+            os.kill(pid, signal.SIGCONT)
