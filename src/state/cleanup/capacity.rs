@@ -248,7 +248,7 @@ impl States {
     /// Forgets a tombstone early, and raises the [floor](crate::state) of its log, so that the removed entry is not
     /// accepted again.
     pub(in crate::state) fn forget_removal(&mut self, cx: &mut Context, slot: EntrySlot) {
-        self.drop_for_good(cx.now(), slot);
+        self.drop_for_good(cx, slot);
         cx.counters.state_removals_forgotten += 1;
     }
 }

@@ -178,7 +178,7 @@ impl States {
             self.emit_changed(cx, slot, true);
         }
         if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named {
-            self.drop_for_good(cx.now(), slot);
+            self.drop_for_good(cx, slot);
         } else {
             self.drop_entry(cx.now(), slot);
         }

@@ -153,7 +153,8 @@ impl States {
         let (now, store) = (cx.now(), &self.store);
         let (key, value) = store.key_value(settled);
         let Some(new) = Contribution::read(value) else { return };
-        if self.reader().held_at(settled).is_some_and(|held| self.reader().is_superseded(&held)) {
+        let keys = self.reader();
+        if keys.held_at(settled).is_some_and(|held| keys.is_superseded(&held)) {
             self.deadlines.set(now, settled, now);
         }
         let named = new.named_stamps().flat_map(|named| {
@@ -243,7 +244,7 @@ impl States {
         let entry = *self.store.get(slot);
         debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
         debug_assert!(!self.store.is_held_back(slot), "an entry that does not count yet cannot be obsolete");
-        self.drop_for_good(now, slot);
+        self.drop_for_good(cx, slot);
         let log = self.store.log_mut(entry.log());
         if log.is_empty() && !log.owner_is_up {
             // Keep the log for a while. Other members may drop the contribution a little later, and only the log shows

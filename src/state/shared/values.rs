@@ -327,6 +327,12 @@ impl<'a> Reader<'a> {
             .chain(together.filter(move |held| self.store.shape_of(held.slot).is_some_and(is_wanted)))
     }
 
+    /// Whether an entry is an unset that counts beside a value. A conflict may end when it goes.
+    pub(in crate::state) fn is_in_conflict_as_unset(self, slot: EntrySlot) -> bool {
+        let unset = self.held_at(slot).filter(|held| held.head.absent);
+        unset.and_then(|held| self.counted(held)).is_some_and(|held| self.has_shared_value(held.key))
+    }
+
     /// Whether any value of a key counts.
     pub(crate) fn has_shared_value(self, key: &'a [u8]) -> bool {
         self.first_counting(key, Shape::has_value).next().is_some()

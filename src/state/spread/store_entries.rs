@@ -214,8 +214,12 @@ impl States {
     /// An entry that is [held back](crate::state::store::Store::is_held_back) has not replaced its predecessor yet, and
     /// a floor above the gap would show the missing versions as removed. So its version counts as missing again
     /// instead.
-    pub(in crate::state) fn drop_for_good(&mut self, now: Instant, slot: EntrySlot) {
-        let entry = *self.store.get(slot);
+    pub(in crate::state) fn drop_for_good(&mut self, cx: &mut Context, slot: EntrySlot) {
+        let (now, entry) = (cx.now(), *self.store.get(slot));
+        let keys = self.reader();
+        if self.listeners.any(|watches| watches.matches(keys.store.key(slot))) && keys.is_in_conflict_as_unset(slot) {
+            self.listeners.report(cx, self.store.state_ref(slot, false));
+        }
         if self.store.is_held_back(slot) {
             self.gaps.forget_log(self.store.log(entry.log()).id());
         } else {
