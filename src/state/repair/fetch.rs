@@ -145,6 +145,14 @@ impl Fetching {
         }
     }
 
+    /// Widens the window, because all versions of a requested page were superseded. Their successors follow in the same
+    /// answer, and are superseded in turn unless it has room for all of them.
+    pub fn note_empty_page(&mut self, peer: Option<MemberSlot>) {
+        if let Some(request) = self.request.filter(|request| peer == Some(request.supplier)) {
+            self.adapt_window(request.requested, 0);
+        }
+    }
+
     /// Doubles the number of datagrams in the next request if at least three quarters of the last answer have arrived,
     /// and halves it if less than half has.
     fn adapt_window(&mut self, requested: u8, outstanding: u8) {

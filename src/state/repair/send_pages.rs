@@ -7,7 +7,7 @@ use crate::bounded::LogSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::messages::state_fetch::{StateFetch, StateRange};
-use crate::state::store::{STATE_PAGE_HEAD, Store};
+use crate::state::store::{EntryStage, STATE_PAGE_HEAD, Store};
 use crate::state::{States, push_answer};
 use crate::types::{NodeId, Phase};
 use crate::wire::{Kind, LogDigest, RawStateWant, Writer};
@@ -64,7 +64,7 @@ impl States {
     pub(crate) fn write_state_part(&mut self, cx: &mut Context, members: &Members, index: u8, writer: &mut Writer<'_>) {
         let index = usize::from(index);
         while let Some(cursor) = self.serving.cursor(index) {
-            let Some(sent) = self.write_range(cx, members, writer, cursor) else { break };
+            let Some(sent) = self.write_range(cx, members, writer, (index, cursor)) else { break };
             if !self.serving.advance(index, sent) {
                 break;
             }
@@ -79,7 +79,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         writer: &mut Writer<'_>,
-        at: Cursor,
+        (index, at): (usize, Cursor),
     ) -> Option<Sent> {
         let StateRange { owner, life, after, upto } = at.range;
         let Some(log) = self.store.find_log(owner, life) else { return Some(Sent::All) };
@@ -87,7 +87,13 @@ impl States {
         if upto <= after {
             return Some(Sent::All);
         }
-        match self.write_state_page(cx, members, writer, log, (after, upto), at.last_entry) {
+        let page = self.write_state_page(cx, members, writer, log, (after, upto), at.last_entry);
+        let complete = self.store.log(log).complete;
+        let is_young = |slot| self.store.get(slot).stage() == EntryStage::Settling;
+        if page.is_some_and(|page| page.has_holes) && self.store.last_up_to(log, complete).is_some_and(is_young) {
+            self.serving.extend(index, complete);
+        }
+        match page {
             Some(page) if page.upto < upto => Some(Sent::Page { upto: page.upto, last: page.last }),
             None if !writer.is_empty() => None,
             // The first entry of the range is too long for one datagram, so send it in pieces, and then continue after

@@ -253,6 +253,16 @@ impl Serving {
         Some(Cursor { range: *ranges.first()?, last_entry, chunks_sent })
     }
 
+    /// Adds the versions up to `end` that follow the requested ones of the present log, since they may have superseded
+    /// some. A key that is overwritten in each round trip would otherwise never be in the range that a member asks for.
+    pub(super) fn extend(&mut self, index: usize, end: u64) {
+        let ranges = &mut self.transfers[index].ranges;
+        let of_log = ranges.iter().filter(|range| (range.owner, range.life) == (ranges[0].owner, ranges[0].life));
+        if let Some(after) = of_log.map(|range| range.upto).max().filter(|last| *last < end) {
+            let _full = ranges.try_push(StateRange { after, upto: end, ..ranges[0] });
+        }
+    }
+
     /// Advances a transfer over a part that was written. Returns whether the datagram may have room for more.
     pub(super) fn advance(&mut self, index: usize, sent: Sent) -> bool {
         let transfer = &mut self.transfers[index];

@@ -16,11 +16,13 @@ const SKIPPED_LOG: u64 = 15;
 
 /// The point at which a written page ends.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct WrittenPage {
+pub(crate) struct WrittenPage {
     /// The last version that the page covers.
     pub upto: u64,
     /// The slot of the last entry in the page.
     pub last: Option<EntrySlot>,
+    /// Whether the page leaves out any of its versions.
+    pub has_holes: bool,
 }
 
 /// The reason for which changes are written into a datagram.
@@ -160,7 +162,7 @@ impl States {
     /// Returns how far the page reaches, or `None` if not even one entry fits. Checks once more that each entry is what
     /// its owner wrote (rule R20 in `docs/rules.md`). `at_base` is the slot of the entry with the version `base`, if
     /// the caller knows it.
-    pub(in crate::state) fn write_state_page(
+    pub(crate) fn write_state_page(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -200,13 +202,15 @@ impl States {
         }
         cx.counters.sent_one(Kind::StatePage);
         let (mut before, mut last, mut next) = (base, None, extent.first);
+        let mut omitted = upto - base;
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= upto) {
+            omitted = omitted.saturating_sub(1);
             let entry = self.store.wire_entry(now, slot);
             let written = entry.write(before, writer);
             debug_assert!(written, "room was counted");
             (before, last, next) = (entry.draft.version, Some(slot), self.store.next_in_log(slot));
         }
-        Some(WrittenPage { upto, last })
+        Some(WrittenPage { upto, last, has_holes: omitted > 0 })
     }
 
     /// Whether urgent changes, requested pages or writes for other zones may wait to be sent.

@@ -256,6 +256,9 @@ impl States {
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
         if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
             let floor = if head.partial { 0 } else { head.floor };
+            if page.len() == 0 {
+                self.fetching.note_empty_page(sender.slot);
+            }
             self.gaps.fill(index, (head.base, head.upto), floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);

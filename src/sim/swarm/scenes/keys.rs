@@ -129,6 +129,16 @@ impl Scenes<'_> {
             self.at = self.at + Span::millis(pause_ms);
             self.write(0);
         }
+        self.overwrite_quickly(0);
+    }
+
+    /// Lets a host overwrite more attributes than a datagram holds, faster than a request travels on a slow link.
+    fn overwrite_quickly(&mut self, host: u32) {
+        let count = (self.plan.limits.state_keys / 4).min(40) as u8;
+        for round in 0..8 {
+            self.add(Act::Write(host, Class::Normal, Deed::Durable(57_000 + round), 0, count));
+            self.at = self.at + Span::millis(20);
+        }
     }
 
     /// Lets some of these hosts write, and replaces their processes, again and again.
