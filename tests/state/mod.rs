@@ -11,6 +11,7 @@ mod fold_restarts;
 mod folds;
 mod full;
 mod gone;
+mod hot_keys;
 mod join;
 mod lives;
 mod long;

@@ -4,6 +4,7 @@ use crate::context::{Message, Outgoing};
 use crate::members::LOCAL_SLOT;
 use crate::members::probes::nonce;
 use crate::node::Node;
+use crate::state::messages::survey_of_logs::Question;
 use crate::wire::{Kind, RawAck, RawAverages, RawHello, RawLeave, RawNack, RawPageRequest, RawPing, RawWhois, Writer};
 
 impl Node {
@@ -130,7 +131,22 @@ impl Node {
             }
             Message::AveragesNotice => self.averaging.write_averages_notice(&mut self.cx, writer),
             Message::AveragesEnd => self.cx.put(writer, Kind::Averages, &RawAverages::end()),
-            Message::Extension(extension) => self.write_extension(&extension, writer),
+            Message::Extension(extension) => {
+                if extension.content().and_then(|question| self.write_overwrites(outgoing, question, writer)).is_none()
+                {
+                    self.write_extension(&extension, writer);
+                }
+            }
         }
+    }
+
+    /// Writes the next page that must precede the question of a survey, if there is one, and queues the question again.
+    fn write_overwrites(&mut self, outgoing: &Outgoing, mut question: Question, writer: &mut Writer<'_>) -> Option<()> {
+        let range = self.states.survey.overwrites.next_before(&mut question)?;
+        let log = self.states.store.find_log(range.owner, range.life)?;
+        let versions = (range.after, range.upto.min(self.states.store.log(log).complete));
+        let page = self.states.write_state_page(&mut self.cx, &self.members, writer, log, versions, None)?;
+        self.cx.push(Outgoing { message: Question { sent_upto: page.upto.into(), ..question }.into(), ..*outgoing });
+        Some(())
     }
 }

@@ -139,13 +139,16 @@ impl States {
         }
         self.make_room(cx, members, &draft, &replaced, room)?;
         debug_assert!(self.store.find_version(log, version).is_none(), "no version is used twice");
-        let born = Born::ago(now, Span::ZERO);
+        let (born, old) = (Born::ago(now, Span::ZERO), replaced.iter().map(|slot| self.store.stamp_of(*slot)).max());
         let slot = self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| full_refusal(cx, full))?;
         debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
         self.store.log_mut(log).complete = version;
         if id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer() {
             self.own_writes.count += 1;
             cx.counters.state_written += 1;
+        }
+        if let Some(old) = old {
+            self.survey.overwrites.note(old, id.at(version));
         }
         if self.store.is_hidden(log) {
             self.settle_or_schedule(cx, members, slot);

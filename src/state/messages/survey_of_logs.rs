@@ -146,6 +146,11 @@ pub struct Question {
     pub(crate) nonce: U32,
     /// The number up to which the receiver has confirmed the archived logs.
     pub(crate) after: U64,
+    /// The entries that have preceded the question: the number of their datagrams, the index of the last log, and the last
+    /// version in it.
+    pub(crate) pages: u8,
+    pub(crate) log: u8,
+    pub(crate) sent_upto: U64,
 }
 
 impl QueuedExtension for Question {

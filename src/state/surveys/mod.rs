@@ -1,6 +1,7 @@
 //! Finds out which members hold a write. [`Survey`](survey::Survey) has the rules, and this file connects it to the
 //! members, the store and the disk.
 
+mod overwrites;
 mod pages;
 pub(crate) mod survey;
 mod survey_answers;
@@ -40,6 +41,11 @@ impl States {
         let (logs, is_own) = logs_to_survey(self.reader(), &self.writers, cx, members, write);
         let archived = Archived { writer: cx.me.id, last: self.writers.archived };
         self.survey.begin(cx.rng.next_u32(), logs, is_own.then_some(archived), asks_for_disk);
+        // A later write may have superseded the first one already.
+        let first = self.survey.logs()[0];
+        if let Some(log) = self.store.find_log(first.owner, first.life).filter(|_| is_own && first.version > 0) {
+            self.survey.overwrites.begin_after(self.store.log(log).complete);
+        }
         if is_own && self.store.has_marks() {
             self.survey.postpone();
             cx.disarm(Timer::Survey);

@@ -9,6 +9,7 @@
 //! if they are many. A survey may also ask whether the writes are on disk. Both need the section `survey_of_logs`, which
 //! `disk::stored_surveys` answers.
 
+use super::overwrites::Overwrites;
 use super::pages::{Archived, Confirmed, Page};
 use super::survey_answers::Answers;
 use crate::bounded::MemberSlot;
@@ -23,6 +24,8 @@ use crate::wire::{Progress, RawSurvey, Writer};
 /// The maximum number of members that a survey asks per gossip interval. With the settings for a LAN, a thousand
 /// members are asked within half a second. A request has 70 bytes, and so has an answer.
 const ASKED_PER_INTERVAL: usize = 256;
+/// The same while [entries precede](super::overwrites) each question.
+const ASKED_WITH_ENTRIES: usize = 32;
 /// The maximum duration of a survey in gossip intervals. After that, no member is asked any more, even if some have not
 /// answered or do not hold the write.
 const INTERVALS_MAX: u32 = 600;
@@ -51,6 +54,7 @@ pub(crate) struct Survey {
     request: Option<SurveyRequest>,
     /// The logs that the members should hold. The first one is that of the request.
     logs: Logs,
+    pub overwrites: Overwrites,
     answers: Answers,
     /// Unlike the answers, this outlasts a survey.
     confirmed: Confirmed,
@@ -132,7 +136,13 @@ impl Reply {
 
 impl Survey {
     pub fn new(members: usize) -> Self {
-        Self { request: None, logs: Logs::new(), answers: Answers::new(members), confirmed: Confirmed::new(members) }
+        Self {
+            request: None,
+            logs: Logs::new(),
+            overwrites: Overwrites::default(),
+            answers: Answers::new(members),
+            confirmed: Confirmed::new(members),
+        }
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
@@ -142,7 +152,7 @@ impl Survey {
     /// Begins a survey about at least one log, in place of the previous survey.
     pub(super) fn begin(&mut self, nonce: u32, logs: Logs, archived: Option<Archived>, asks_for_disk: bool) {
         let (write, next_slot) = (logs[0], MemberSlot::FIRST);
-        self.logs = logs;
+        (self.overwrites, self.logs) = (Overwrites::new(&logs), logs);
         self.answers.begin(write.version);
         self.request = Some(SurveyRequest {
             nonce,
@@ -226,8 +236,9 @@ impl Survey {
         // Members that have joined since the last time may be in new slots.
         self.answers.extend_to(slots);
         let (end, mut asked) = (self.answers.slots() as u32, 0);
+        let most = if self.overwrites.begin_round() { ASKED_WITH_ENTRIES } else { ASKED_PER_INTERVAL };
         for _ in 0..end {
-            if asked == ASKED_PER_INTERVAL {
+            if asked == most {
                 break;
             }
             let slot = MemberSlot::new(request.next_slot.number() % end);
@@ -256,13 +267,16 @@ impl Survey {
 
     /// Returns the question for a member, or `None` if it has confirmed, or is known to be unable to store the writes.
     fn question_for(&self, slot: MemberSlot, knows_logs: bool) -> Option<Message> {
-        let (SurveyRequest { nonce, asks_for_disk, archived, .. }, after) = (self.request?, self.confirmed.get(slot));
-        let of_logs = || Question { nonce: nonce.into(), after: after.into() }.into();
+        let (SurveyRequest { nonce, asks_for_disk, archived, write, .. }, after) =
+            (self.request?, self.confirmed.get(slot));
+        let of_logs =
+            || Question { nonce: nonce.into(), after: after.into(), pages: 0, log: 0, sent_upto: 0.into() }.into();
+        let has_more = self.logs.len() > 1 || self.overwrites.exceed(write.version);
         if self.has_confirmed(slot) {
             None
         } else if asks_for_disk {
             (knows_logs && self.answers.mark(slot) != NO_FOLDER).then(of_logs)
-        } else if knows_logs && (self.logs.len() > 1 || archived.is_some_and(|archived| after < archived.last)) {
+        } else if knows_logs && (has_more || archived.is_some_and(|archived| after < archived.last)) {
             Some(of_logs())
         } else {
             Some(Message::Survey { nonce })
@@ -285,7 +299,7 @@ impl Survey {
         let Some(request) = self.request_with(question.nonce.get()) else { return };
         let written = match request.page_after(store, question.after.get()) {
             Some(page) => SurveyOfLogs::write(writer, page.nonce, false, &page.logs),
-            None => SurveyOfLogs::write(writer, request.nonce, request.asks_for_disk, &self.logs),
+            None => SurveyOfLogs::write(writer, request.nonce, request.asks_for_disk, &self.overwrites.ends()),
         };
         debug_assert!(written, "the datagram is still empty");
     }
