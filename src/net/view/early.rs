@@ -1,6 +1,6 @@
 //! Keeps the attributes that a program sets before its node has joined. Only a member can write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::is_reserved;
 use crate::config::Limits;
@@ -18,6 +18,8 @@ pub(crate) struct Early {
     /// The values by key, each with the number of its write.
     values: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
     bytes: usize,
+    /// The keys to remove. An earlier process may have left durable values under them.
+    pub(super) removals: BTreeSet<Vec<u8>>,
     /// The attributes of the builder that the node still has, with their present values.
     given: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Whether some of the values were set together.
@@ -60,7 +62,7 @@ impl Early {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.values.is_empty()
+        self.values.is_empty() && self.removals.is_empty()
     }
 
     /// Returns the attributes in the order in which they were set.
@@ -78,7 +80,8 @@ impl Early {
             keys = keys + usize::from(value.is_some()) - usize::from(former.is_some());
             bytes = bytes + value.map_or(0, |value| key.len() + value.len()) - former.unwrap_or(0);
         }
-        if keys > limits.state_keys as usize {
+        let removed = changes.iter().filter(|(key, value)| value.is_none() && !self.removals.contains(*key));
+        if keys.max(self.removals.len() + removed.count()) > limits.state_keys as usize {
             return Err(Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys });
         }
         if bytes > limits.state_bytes as usize {
@@ -86,6 +89,7 @@ impl Early {
         }
         for (key, value) in changes {
             self.forget(key);
+            self.removals.extend(value.is_none().then(|| key.to_vec()));
             self.values.extend(value.map(|value| (key.to_vec(), (self.revision, value.to_vec()))));
         }
         self.bytes = bytes;
@@ -95,6 +99,7 @@ impl Early {
 
     pub(super) fn forget(&mut self, key: &[u8]) {
         self.revision += 1;
+        self.removals.remove(key);
         self.bytes -= self.values.remove(key).map_or(0, |(_, value)| key.len() + value.len());
     }
 

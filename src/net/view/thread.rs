@@ -60,9 +60,10 @@ impl Common {
         if early.is_empty() {
             return Ok(());
         }
-        let all: Vec<_> = early.in_order().map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+        let values = early.in_order().map(|(key, value)| (key.to_vec(), Some(value.to_vec())));
+        let all: Vec<_> = early.removals.iter().map(|key| (key.clone(), None)).chain(values).collect();
         for some in all.chunks(if early.is_group { all.len() } else { EARLY_PER_CALL }) {
-            self.write_all(some.iter().map(|(key, value)| (&key[..], Some(&value[..]))), early.is_group)?;
+            self.write_all(some.iter().map(|(key, value)| (&key[..], value.as_deref())), early.is_group)?;
             some.iter().for_each(|(key, _)| early.forget(key));
         }
         early.clear();

@@ -249,6 +249,24 @@ fn attributes_wait_for_the_join() {
 }
 
 #[test]
+fn a_removal_waits_for_the_join_too() {
+    let network = Network::new();
+    let [a, b] = with_views(&network, ["a", "b"]);
+    b.write(&Write { key: b"draining", value: Some(b"yes"), class: Class::Urgent, durable: true, ttl: None })
+        .expect("room");
+    wait(&a, "it arrives", |view| attribute(view, "b", "draining").is_some());
+    network.crash("b");
+    let builder = network.builder("b");
+    network.cut("a", "b");
+    let b = builder.start().expect("it starts");
+    b.set_attributes([("draining", None), ("ready", Some("yes"))]).expect("it is kept");
+    assert_eq!(b.phase(), Phase::Joining);
+    network.heal();
+    let view = wait(&a, "b is ready", |view| attribute(view, "b", "ready").is_some());
+    assert_eq!(attribute(&view, "b", "draining"), None);
+}
+
+#[test]
 fn many_early_attributes_are_written_in_several_calls() {
     let network = Network::new();
     let [a] = with_views(&network, ["a"]);
