@@ -66,6 +66,16 @@ fn one_source_returns_every_kind() {
 }
 
 #[test]
+fn losses_are_reported_after_the_end_too() {
+    let [_speaker, listener] = two(Options { changes: 2, ..Options::default() });
+    (1..=8).for_each(|byte| write(&listener, &[byte]));
+    listener.stop();
+    assert!(listener.wait_stopped(PATIENCE));
+    let changes: Vec<_> = (0..8).map_while(|_| listener.next_change(PATIENCE)).collect();
+    assert!(matches!(changes[..], [Change::Changed(_), Change::Changed(_), Change::Resync { lost: 6 }]), "{changes:?}");
+}
+
+#[test]
 fn a_slow_reader_learns_what_it_missed() {
     let [speaker, listener] = two(Options { rumors: 2, changes: 2, ..Options::default() });
     for byte in 0..8 {

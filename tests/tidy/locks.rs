@@ -15,13 +15,14 @@ const OF_LOOPS: [&str; 7] = [
 ];
 const WAITS: [&str; 7] = ["Mutex", "RwLock", "Condvar", "mpsc", "crossbeam", "spin_loop", "seqlock::read"];
 /// The exceptions: a file, a word, and the reason why no loop waits there.
-const PERMITTED: [(&str, &str, &str); 14] = [
+const PERMITTED: [(&str, &str, &str); 15] = [
     ("advertised.rs", "seqlock::read", "only handles read"),
     ("atomic.rs", "spin_loop", "it is for seqlock.rs"),
     ("calls.rs", "Mutex", "the caller locks only after the answer"),
     ("doorbell.rs", "RwLock", "the locks are only tried"),
     ("ending.rs", "Mutex", "only handles lock"),
     ("lent.rs", "Mutex", "only callers lock"),
+    ("mailbox.rs", "Mutex", "a loop locks only when it drops the node, and readers after that"),
     ("member_snapshot.rs", "seqlock::read", "rumor loops call `try_read`"),
     ("on_demand.rs", "seqlock::read", "only handles read"),
     ("queue.rs", "Mutex", "only the thread whose turn it is locks"),

@@ -1,45 +1,88 @@
-//! The queue for changes of watched keys. It is apart from the events, so that a flood of changes displaces none.
+//! The event loop's end of the queues for events and for changes of keys. A full queue loses the newest items, and its
+//! reader learns how many.
 
+use std::sync::Arc;
+
+use crate::events::Event;
 use crate::net::values::keys::Change;
 use crate::net::wakeups::mailbox::{Receiver, Sender, from_loop};
 
-/// The event loop's end of the queue.
+/// An item that can stand for lost ones.
+pub(crate) trait Item {
+    fn marker(lost: u64) -> Self;
+    /// Returns the number of items for which this one stands.
+    fn count(&self) -> u64;
+}
+
+impl Item for Event {
+    fn marker(lost: u64) -> Self {
+        Self::Resync { lost }
+    }
+
+    fn count(&self) -> u64 {
+        if let Self::Resync { lost } = self { *lost } else { 1 }
+    }
+}
+
+impl Item for Change {
+    fn marker(lost: u64) -> Self {
+        Self::Resync { lost }
+    }
+
+    fn count(&self) -> u64 {
+        if let Self::Resync { lost } = self { *lost } else { 1 }
+    }
+}
+
+/// The end of a queue at one event loop.
 #[derive(Debug)]
-pub(crate) struct ChangeWriter {
-    changes: Sender<Change>,
-    /// The number of lost changes that the reader has not been told of yet.
+pub(crate) struct LossyWriter<T: Item> {
+    items: Arc<Sender<T>>,
+    /// The number of lost items that the reader has not been told of yet.
     lost: u64,
 }
 
-/// Allocates a queue with room for `capacity` changes.
-pub(crate) fn queue(capacity: usize) -> (ChangeWriter, Receiver<Change>) {
-    let (changes, reader) = from_loop(capacity);
-    (ChangeWriter { changes, lost: 0 }, reader)
+/// Allocates a queue with room for `capacity` items.
+pub(crate) fn queue<T: Item>(capacity: usize) -> (LossyWriter<T>, Receiver<T>) {
+    let (items, reader) = from_loop(capacity);
+    (LossyWriter { items: Arc::new(items), lost: 0 }, reader)
 }
 
-impl ChangeWriter {
-    /// Puts a change into the queue. If the queue is full, the change is lost and counted. As soon as there is room, a
-    /// marker with the number of lost changes comes before the next change. Returns the number of changes lost.
-    pub(crate) fn queue_change(&mut self, change: Change) -> u64 {
-        let lost = if let Change::Resync { lost } = change { lost } else { 1 };
-        if self.report_lost_items() && self.changes.put(change) {
+impl<T: Item> LossyWriter<T> {
+    /// Returns an end of the same queue for another event loop.
+    pub(crate) fn share(&self) -> Self {
+        Self { items: Arc::clone(&self.items), lost: 0 }
+    }
+
+    /// Puts an item into the queue. If the queue is full, the item is lost and counted. As soon as there is room, a marker
+    /// with the number of lost items comes before the next one. Returns the number of items lost.
+    pub(crate) fn put(&mut self, item: T) -> u64 {
+        let lost = item.count();
+        if self.report_lost_items() && self.items.put(item) {
             return 0;
         }
         self.lost += lost;
         lost
     }
 
-    /// Whether changes of watched keys wait for the reader.
-    pub(crate) fn has_changes(&self) -> bool {
-        !self.changes.is_empty()
+    pub(crate) fn is_empty(&self) -> bool {
+        self.items.is_empty()
     }
 
-    /// If the reader has lost changes of watched keys, queues a marker with their number. Returns `false` if the queue
-    /// has no room for the marker yet.
+    /// If the reader has lost items, queues a marker with their number. Returns `false` if the queue has no room for the
+    /// marker yet.
     pub(crate) fn report_lost_items(&mut self) -> bool {
-        if self.lost > 0 && self.changes.put(Change::Resync { lost: self.lost }) {
+        if self.lost > 0 && self.items.put(T::marker(self.lost)) {
             self.lost = 0;
         }
         self.lost == 0
+    }
+}
+
+impl<T: Item> Drop for LossyWriter<T> {
+    fn drop(&mut self) {
+        if self.lost > 0 {
+            self.items.end_with(|former| T::marker(self.lost + former.as_ref().map_or(0, T::count)));
+        }
     }
 }

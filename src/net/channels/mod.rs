@@ -13,7 +13,6 @@
 
 pub(crate) mod advertised;
 pub(crate) mod calls;
-pub(crate) mod changes;
 pub(crate) mod copies;
 pub(crate) mod counter_lead;
 pub(crate) mod deliveries;
@@ -21,6 +20,7 @@ pub(crate) mod departure;
 pub(crate) mod ending;
 pub(crate) mod lent;
 pub(crate) mod loop_group;
+pub(crate) mod lossy;
 pub(crate) mod member_snapshot;
 pub(crate) mod publications;
 pub(crate) mod questions;

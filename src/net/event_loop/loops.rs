@@ -279,7 +279,7 @@ impl Loop {
         let port = first.port.open_beside(&options)?;
         let handle = event_loop.add_at(port, params, identity, &[], &options)?;
         let endpoint = event_loop.first().expect("it has just been added");
-        endpoint.events = first.events.clone();
+        endpoint.events = first.events.share();
         endpoint.notices = first.notices.clone();
         Ok((event_loop, handle))
     }

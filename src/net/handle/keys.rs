@@ -98,7 +98,7 @@ impl Handle {
     }
 
     /// Returns the merged value of a shared key and the value that each writer has contributed to it. Returns `None`
-    /// when this node has no value for the key.
+    /// when this node holds no write of the key, and [`Merged::Absent`](crate::net::Merged::Absent) after a recent unset.
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.

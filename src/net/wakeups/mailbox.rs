@@ -3,7 +3,7 @@
 use core::ops::Deref;
 use core::sync::atomic::Ordering::{Acquire, Release};
 use core::time::Duration;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use super::doorbell::{Doorbell, Source, sleep_until};
 use crate::net::lock_free::atomic::AtomicBool;
@@ -24,11 +24,18 @@ pub(crate) struct Mailbox<T> {
     queue: Queue<T>,
     doorbell: Doorbell,
     has_ended: AtomicBool,
+    /// The item after all others. Readers lock it only after the end, so no loop waits for them.
+    last: Mutex<Option<T>>,
 }
 
 impl<T> Mailbox<T> {
     pub(crate) fn new(capacity: usize) -> Self {
-        Self { queue: Queue::new(capacity), doorbell: Doorbell::default(), has_ended: AtomicBool::new(false) }
+        Self {
+            queue: Queue::new(capacity),
+            doorbell: Doorbell::default(),
+            has_ended: AtomicBool::new(false),
+            last: Mutex::new(None),
+        }
     }
 
     /// Returns the number of bytes that [`Mailbox::new`] allocates.
@@ -59,7 +66,10 @@ impl<T> Mailbox<T> {
     pub(crate) fn try_take(&self) -> Result<T, NoItem> {
         // The sender may queue its last items just before it ends, so this is read first.
         let has_ended = self.has_ended.load(Acquire);
-        self.queue.pop_contended().ok_or(if has_ended { NoItem::Ended } else { NoItem::Empty })
+        match self.queue.pop_contended() {
+            None if has_ended => self.last.lock().unwrap_or_else(PoisonError::into_inner).take().ok_or(NoItem::Ended),
+            item => item.ok_or(NoItem::Empty),
+        }
     }
 
     /// Takes the next item. Sleeps up to `timeout` for it, and never yields.
@@ -91,6 +101,14 @@ pub(crate) fn sleep_for_item<T, const N: usize>(
 /// The event loop's end of a mailbox. Dropping it tells the readers that no further item will come.
 #[derive(Debug)]
 pub(crate) struct Sender<T>(Arc<Mailbox<T>>);
+
+impl<T> Sender<T> {
+    /// Replaces the item that readers get just before the end. It needs no room in the queue.
+    pub(crate) fn end_with(&self, replace: impl FnOnce(Option<T>) -> T) {
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = Some(replace(last.take()));
+    }
+}
 
 impl<T> Deref for Sender<T> {
     type Target = Mailbox<T>;

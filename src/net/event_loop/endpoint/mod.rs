@@ -22,9 +22,9 @@ use crate::config::{Identity, Limits, Params};
 use crate::events::{Event, Notice};
 use crate::folder::FolderError;
 use crate::net::channels::calls::{self, Call, CallQueue};
-use crate::net::channels::changes::{self, ChangeWriter};
 use crate::net::channels::deliveries::{self, Deliveries, Reread};
 use crate::net::channels::loop_group::LoopGroup;
+use crate::net::channels::lossy::{self, LossyWriter};
 use crate::net::channels::member_snapshot::{self, Snapshot};
 use crate::net::channels::publications::{self, Publications};
 use crate::net::channels::questions::{self, LoopEnds};
@@ -68,14 +68,12 @@ pub(crate) struct Endpoint {
     pub long_rounds: LongRounds,
     pub members: member_snapshot::Writer,
     pub commands: CallQueue,
-    pub events: Arc<Sender<Event>>,
+    pub events: LossyWriter<Event>,
     pub notices: Arc<Sender<Notice>>,
-    /// The number of lost events that the program has not been told of yet.
-    pub events_lost: u64,
     pub publications: Publications,
     pub deliveries: Deliveries,
     pub state: CallQueue,
-    pub changes: ChangeWriter,
+    pub changes: LossyWriter<Change>,
     pub questions: LoopEnds,
     pub views: FeedWriter,
     pub tap: TapWriter,
@@ -201,12 +199,12 @@ fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> C
 /// The event loop's ends of the queues between a node and its handles.
 struct Queues {
     commands: CallQueue,
-    events: Arc<Sender<Event>>,
+    events: LossyWriter<Event>,
     notices: Arc<Sender<Notice>>,
     publications: Publications,
     deliveries: Deliveries,
     state: CallQueue,
-    changes: ChangeWriter,
+    changes: LossyWriter<Change>,
     questions: LoopEnds,
     views: FeedWriter,
 }
@@ -215,21 +213,21 @@ struct Queues {
 fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
     let (command_caller, commands) = calls::queue(shared, options.commands);
     let (state_caller, state) = calls::queue(shared, STATE_CALLS);
-    let (events, event_receiver) = from_loop(options.events);
+    let (events, event_receiver) = lossy::queue(options.events);
     let (notices, notice_receiver) = from_loop(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
     let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
     deliveries.set_signal(&shared.signal);
     reader.loop_spins = options.spin > Duration::ZERO;
-    let (changes, change_receiver) = changes::queue(options.changes);
+    let (changes, change_receiver) = lossy::queue(options.changes);
     let (feed, views) = view_feed::feed(limits);
     let viewer = Viewer::new(shared, state_caller.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
     let callers = (command_caller, state_caller);
     let receivers = (event_receiver, notice_receiver, change_receiver);
     let handle = Handle::new(Arc::clone(shared), callers, receivers, (publisher, reader), viewer, handle_ends);
-    let (events, notices) = (Arc::new(events), Arc::new(notices));
+    let (events, notices) = (events, Arc::new(notices));
     (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
 }
 
@@ -278,7 +276,6 @@ impl Endpoint {
             commands: queues.commands,
             events: queues.events,
             notices: queues.notices,
-            events_lost: 0,
             publications: queues.publications,
             deliveries: queues.deliveries,
             state: queues.state,

@@ -110,7 +110,7 @@ impl Endpoint {
     /// notices or changes wait.
     pub(super) fn wake_readers(&mut self) {
         self.deliveries.wake_readers();
-        if !self.events.is_empty() || !self.notices.is_empty() || self.changes.has_changes() {
+        if !self.events.is_empty() || !self.notices.is_empty() || !self.changes.is_empty() {
             // The file descriptor belongs to the first event loop.
             self.grouped.as_deref().and_then(GroupedLoop::first).unwrap_or(&self.shared).signal.raise();
         }
@@ -136,20 +136,20 @@ impl Endpoint {
                 self.deliveries.marker(Marker::Lost { origin, boot, from, to })
             }
             Event::Changed(changed) => {
-                self.io.changes_unread += self.changes.queue_change(Change::Changed(changed));
+                self.io.changes_unread += self.changes.put(Change::Changed(changed));
                 return;
             }
             Event::Conflict(conflict) => {
                 if let Some(tap) = self.shared.open_tap() {
                     self.tap.copy_change(tap, Change::Conflict(conflict));
                 }
-                self.io.changes_unread += self.changes.queue_change(Change::Conflict(conflict));
+                self.io.changes_unread += self.changes.put(Change::Conflict(conflict));
                 return;
             }
             Event::Resync { lost } => {
                 // The lost events may have been of any kind, so each queue reports the loss.
                 self.deliver(event);
-                self.io.changes_unread += self.changes.queue_change(Change::Resync { lost });
+                self.io.changes_unread += self.changes.put(Change::Resync { lost });
                 self.deliveries.marker(Marker::Resync { lost })
             }
             Event::LeaveDone { .. } => {
@@ -181,19 +181,6 @@ impl Endpoint {
         if let Some(tap) = self.shared.open_tap() {
             self.tap.copy_event(tap, event);
         }
-        let lost = if let Event::Resync { lost } = event { lost } else { 1 };
-        if !self.report_lost_items() || !self.events.put(event) {
-            self.events_lost += lost;
-            self.io.events_lost += lost;
-        }
-    }
-
-    /// Queues a marker with the number of lost events, if there were any. Returns `false` if the queue has no room for
-    /// the marker yet.
-    pub(super) fn report_lost_items(&mut self) -> bool {
-        if self.events_lost > 0 && self.events.put(Event::Resync { lost: self.events_lost }) {
-            self.events_lost = 0;
-        }
-        self.events_lost == 0
+        self.io.events_lost += self.events.put(event);
     }
 }

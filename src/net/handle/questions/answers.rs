@@ -13,7 +13,8 @@ use crate::questions::{Question, QuestionError, is_reserved};
 /// The answers to a question as they arrive. [`Handle::ask`](crate::net::Handle::ask) returns it.
 ///
 /// It yields one [`Answer`] for each member that was asked, and ends with the last one: at the latest after the timeout of
-/// the question. Dropping it cancels the question. It does not keep the node alive, and ends early if the node does.
+/// the question, unless the node's own event loop hangs. Dropping it cancels the question.
+/// It does not keep the node alive, and ends early if the node does.
 #[derive(Debug)]
 #[must_use = "dropping the answers cancels the question"]
 pub struct Answers {
