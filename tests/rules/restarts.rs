@@ -211,6 +211,18 @@ fn a_stopping_node_hands_its_keys_to_an_empty_seed() {
 }
 
 #[test]
+fn a_handover_asks_suspected_members() {
+    let (mut world, hosts, _) = with_one_seed(1, 3, (true, false));
+    world.network.partition(&[&hosts[..1], &hosts[1..]]);
+    write(&mut world, hosts[0], [0], 10);
+    let suspects = |node: &bruit::Node| node.members().filter(|it| it.state == bruit::wire::State::Suspect).count();
+    assert!(world.run_until(Span::secs(30), |world| world.node(hosts[0]).map(suspects) == Some(2)).is_some());
+    world.network.heal();
+    assert_eq!(hand_over(&mut world, hosts[0]).0, Some(Handover::Done));
+    assert!(held(&world, hosts[1], 1) + held(&world, hosts[2], 1) > 0);
+}
+
+#[test]
 fn a_handover_reaches_a_seed_that_has_restarted_within_milliseconds() {
     let params = params_with(&Config::new(Profile::Local), &limits());
     for seed in 0..120 {

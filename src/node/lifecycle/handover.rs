@@ -99,12 +99,23 @@ impl Node {
             return false;
         }
         if peer.is_none() && !keys.has_holder() {
-            peer = self.states.peer_to_check(&mut self.cx, &self.members, prior);
+            peer = self.states.peer_to_check(&mut self.cx, &self.members, prior).or_else(|| self.suspected_peer());
         }
         if let Some(slot) = peer {
             self.states.check_peer(&mut self.cx, &self.members, slot, Scope::AlsoYoung);
         }
         peer.is_some() || keys.awaits(now, prior, ceiling, answers)
+    }
+
+    /// Returns a member to ask if none is held as alive. Suspicions outlast a short cut.
+    fn suspected_peer(&mut self) -> Option<MemberSlot> {
+        let Self { cx, members, states, .. } = self;
+        let is_up = |slot: &MemberSlot| members.table.at(*slot).is_some() && members.roster.is_up(*slot);
+        let is_silent = states.peer_check.is_silent(cx.now(), cx.params.ack_ceiling);
+        states.peer_check.peer().filter(|slot| is_up(slot) && !is_silent).or_else(|| {
+            let mut found = [MemberSlot::NONE];
+            (members.roster.sample(&mut cx.rng, &mut found, |_| true) == 1).then_some(found[0])
+        })
     }
 
     /// Returns how the addresses that got a hello have answered since the handover of the keys began, and a member among
