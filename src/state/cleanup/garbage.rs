@@ -46,7 +46,9 @@ impl Garbage {
             installed.is_some_and(|installed| stamp.version <= installed.version_of(keys.store, stamp.log()))
         };
         let has_counted = stamp.log().kind().is_of_writer() || self.changed_checkpoint == Some(stamp.log());
-        has_counted && keys.decoded(slot).is_some() && !(self.is_verified && is_folded())
+        has_counted
+            && keys.decoded(slot).is_some()
+            && (!(self.is_verified && is_folded()) || keys.is_unset_beside_value(slot))
     }
 }
 

@@ -327,10 +327,14 @@ impl<'a> Reader<'a> {
             .chain(together.filter(move |held| self.store.shape_of(held.slot).is_some_and(is_wanted)))
     }
 
-    /// Whether an entry is an unset that counts beside a value. A conflict may end when it goes.
-    pub(in crate::state) fn is_in_conflict_as_unset(self, slot: EntrySlot) -> bool {
-        let unset = self.held_at(slot).filter(|held| held.head.absent);
-        unset.and_then(|held| self.counted(held)).is_some_and(|held| self.has_shared_value(held.key))
+    /// Whether an entry unsets a plain value, and its key has one. A conflict may end when it goes, even if it is hidden.
+    pub(in crate::state) fn is_unset_beside_value(self, slot: EntrySlot) -> bool {
+        let (key, value) = self.store.key_value(slot);
+        let is_unset = |it: Contribution<'_>| it.head.absent && !it.head.retracts;
+        self.store.get(slot).is_shared()
+            && self.store.stamp_of(slot).log().kind() != LogKind::Totals
+            && Contribution::read(value).is_some_and(is_unset)
+            && self.has_shared_value(key)
     }
 
     /// Whether any value of a key counts.

@@ -217,7 +217,7 @@ impl States {
     pub(in crate::state) fn drop_for_good(&mut self, cx: &mut Context, slot: EntrySlot) {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let keys = self.reader();
-        if self.listeners.any(|watches| watches.matches(keys.store.key(slot))) && keys.is_in_conflict_as_unset(slot) {
+        if self.listeners.any(|watches| watches.matches(keys.store.key(slot))) && keys.is_unset_beside_value(slot) {
             self.listeners.report(cx, self.store.state_ref(slot, false));
         }
         if self.store.is_held_back(slot) {
