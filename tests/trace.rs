@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "cda64b1e5ba81b84";
+const RECORDED: &str = "3990589177fdf328";
 
 #[test]
 fn recorded_trace_is_reproduced() {

@@ -404,7 +404,8 @@ fn watchers_learn_of_attributes_that_expire_during_the_listing() {
     let [a] = crate::support::cluster(&scratch("state-watch-expiry"));
     let (mut writer, mut watcher) = (Client::new(&a), Client::new(&a));
     for n in 0..KEYS {
-        writer.ask(&json!({"cmd": "set", "key": format!("k{n}"), "value": "x".repeat(900), "mine": true}).to_string());
+        let request = json!({"cmd": "set", "key": format!("k{n}"), "value": "x".repeat(300), "mine": true});
+        assert_eq!(writer.ask(&request.to_string())["error"], Value::Null);
     }
     done(&a, &["set", "lease", "1", "--mine", "--ttl", "3s"]);
     // The listing does not fit into the socket, so it waits for the reader.
@@ -413,7 +414,7 @@ fn watchers_learn_of_attributes_that_expire_during_the_listing() {
     done(&a, &["set", "last", "1", "--mine"]);
     let lines: Vec<_> = (0..2 * KEYS).map(|_| watcher.line()).take_while(|line| line["key"] != "last").collect();
     let of_lease: Vec<_> = lines.iter().filter(|line| line["key"] == "lease").map(|line| &line["event"]).collect();
-    assert!(lines.len() > KEYS);
+    assert!(lines.len() > KEYS, "{:?}", lines.last());
     assert_eq!(of_lease, ["state", "removed"]);
 }
 
