@@ -65,7 +65,15 @@ impl Rumors {
             }
             // An older end is only passed on. All members of that time may restart before an absent one is back.
             let is_unknown = self.origins.find(last.origin, last.boot).is_none();
-            if is_unknown && last.sequence <= PLAUSIBLE_AHEAD && self.forgotten.adopt(last, published_at) {
+            // A newcomer's end can be too old by the retention time. Adopting it would hide a loss at this node.
+            let was_member = members.past_instances.contains(last.boot)
+                || members.table.find(last.origin).is_some_and(|slot| members.table.get(slot).boot.tag() == last.boot);
+            let may_be_owed = was_member && joined_at < published_at + cx.params.rumor_retention;
+            if is_unknown
+                && !may_be_owed
+                && last.sequence <= PLAUSIBLE_AHEAD
+                && self.forgotten.adopt(last, published_at)
+            {
                 self.end_rounds.schedule_by(cx.now() + cx.params.rumor_retention);
                 self.hasten_ends(cx, members);
             }
