@@ -130,7 +130,7 @@ pub enum Event {
         to: u64,
     },
     /// The value of a watched key has changed, or the key has been removed. Keys that are not durable also disappear
-    /// and appear with their owner: see [`StateRef::follows_owner`].
+    /// and appear with their owner: see [`StateRef::follows_owner`]. A fold reports its keys, even if their values stay.
     Changed(StateRef),
     /// A shared key with the rule [`MergeRule::Conflict`](crate::MergeRule::Conflict) has been written concurrently.
     /// The key has several values until a member overwrites them. This event is emitted whether the key is watched or

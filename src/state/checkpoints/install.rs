@@ -222,7 +222,6 @@ impl States {
     fn switch_to(&mut self, cx: &Context, install: &mut Install) {
         let (new, former) = (install.new, self.installed.id());
         install.is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == former;
-        self.garbage.is_verified = install.is_expected;
         self.garbage.changed_checkpoint = if install.is_expected { None } else { former };
         if let (Some(former), true) = (former, install.is_rival) {
             self.folds.dropped.note_rival(cx.now(), former);

@@ -14,19 +14,12 @@ pub(in crate::state) struct Garbage {
     unreported: Marks<LogSlot>,
     /// The former checkpoint, if the present one may have other totals.
     pub changed_checkpoint: Option<LogId>,
-    /// Whether this node has verified the input of the present checkpoint. Otherwise it may lack an unset that went into it.
-    pub is_verified: bool,
     next_ghost: EntrySlot,
 }
 
 impl Garbage {
     pub fn new(logs: usize) -> Self {
-        Self {
-            unreported: Marks::new(logs),
-            changed_checkpoint: None,
-            is_verified: false,
-            next_ghost: EntrySlot::FIRST,
-        }
+        Self { unreported: Marks::new(logs), changed_checkpoint: None, next_ghost: EntrySlot::FIRST }
     }
 
     pub const fn memory_bytes(logs: usize) -> usize {
@@ -38,17 +31,12 @@ impl Garbage {
         self.unreported.insert(log);
     }
 
-    /// Whether the value of a key may have changed when the log of this entry was hidden.
+    /// Whether the value of a key may have changed when the log of this entry was hidden. That is so even if the checkpoint
+    /// includes the entry: its leader may have had other unsets than this node.
     fn changes_value(&self, keys: Reader<'_>, slot: EntrySlot) -> bool {
         let stamp = keys.store.stamp_of(slot);
-        let is_folded = || {
-            let installed = keys.installed.get().filter(|_| !keys.store.is_discarded(keys.store.get(slot).log()));
-            installed.is_some_and(|installed| stamp.version <= installed.version_of(keys.store, stamp.log()))
-        };
         let has_counted = stamp.log().kind().is_of_writer() || self.changed_checkpoint == Some(stamp.log());
-        has_counted
-            && keys.decoded(slot).is_some()
-            && (!(self.is_verified && is_folded()) || keys.is_unset_beside_value(slot))
+        has_counted && keys.decoded(slot).is_some()
     }
 }
 
