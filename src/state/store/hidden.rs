@@ -101,10 +101,6 @@ impl Store {
         self.mark_all_changed();
     }
 
-    pub fn is_discarded(&self, log: LogSlot) -> bool {
-        self.hidden.discarded.contains(log)
-    }
-
     /// Returns a hidden log that waits for its removal.
     pub fn first_garbage(&self) -> Option<LogSlot> {
         let Hidden { discarded, hides_doomed, doomed_logs, .. } = &self.hidden;
