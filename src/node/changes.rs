@@ -1,6 +1,7 @@
 //! Passes membership changes from `Members` to the other components, as soon as a call into `Members` returns.
 
 use super::Node;
+use crate::context::FingerprintKind;
 use crate::members::LOCAL_SLOT;
 use crate::members::table::MembershipChange;
 use crate::members::updates::queue::Form;
@@ -27,7 +28,11 @@ impl Node {
             if let Some(fences) = &mut self.fences {
                 fences.on_change(&mut self.cx, &self.members, change);
             }
-            if let MembershipChange::Up { was_up: false, .. } = change {
+            if let MembershipChange::Up { slot, was_up: false } = change {
+                // Walks that failed while the member was away say nothing about what it has.
+                if let Some(member) = self.members.table.at(slot) {
+                    self.cx.differences.forget(FingerprintKind::Rumors, || (slot, member.boot));
+                }
                 self.rumors.hasten_ends(&mut self.cx, &self.members);
             }
             if self.cx.division.only_rumors {
