@@ -178,6 +178,8 @@ excuses! {
     CRASH_AMONG_OLDER = "crash_among_older" for "crash_noticed" in "mixed-versions.md": "Its crash is then noticed only by a random probe",
     /// The member is alone in its zone, and was cut off from members of two others.
     TWO_BAD_ROUTES = "two_bad_routes" for "bad_route" in "partitions.md": "If it loses links to two zones at once",
+    /// Three quarters of the member's zone have just crashed. They are ten or more, or links have lost datagrams.
+    SURVIVOR_OF_ZONE = "survivor_of_zone" for "bad_route" in "partitions.md": "can seem unreachable until a ping finds a survivor",
 
     /// A ring has older members, and fewer than two others of the present version, or more older ones than a node looks past.
     OLDER_WATCHERS = "older_watchers" for "watchers" in "protocol.md": "past up to eight members of versions below 4",

@@ -6,7 +6,7 @@ use crate::config::Params;
 use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
-use crate::sim::check::Excuse;
+use crate::sim::check::excuses::{Excuse, first_of};
 use crate::sim::check::quiet::spreading_time;
 use crate::types::{Instant, Span};
 use crate::wire::ZONES_VERSION;
@@ -43,8 +43,22 @@ pub(super) fn judge_death(
     let mut lost =
         others().filter(|other| conditions.was_cut(*other, subject.host, calm_at)).map(|other| world.zone(other));
     let has_lost_two = lost.next().is_some_and(|first| lost.any(|zone| zone != first));
-    let excuse = (is_alone && has_lost_two).then_some(Excuse::TWO_BAD_ROUTES);
+    let is_hard_to_find =
+        world.zone(host) != world.zone(subject.host) && is_rare_survivor(world, conditions, subject, calm_at);
+    let excuse =
+        first_of([(Excuse::TWO_BAD_ROUTES, is_alone && has_lost_two), (Excuse::SURVIVOR_OF_ZONE, is_hard_to_find)]);
     verdicts.judge_unless(Promise::BadRoute, host, is_wrong.then(what), excuse);
+}
+
+/// Returns whether three quarters of the zone of a process have just crashed, so that ten pings may all miss it: they
+/// are ten or more, or links lose datagrams.
+fn is_rare_survivor(world: &CheckedWorld, conditions: &Conditions, subject: &Instance, calm_at: Instant) -> bool {
+    let Some(node) = world.node(subject.host) else { return false };
+    let since = calm_at.max(world.now() - zone_noticed_within(node.params(), conditions.instances.len() as u32, 1));
+    let in_zone = || conditions.instances.iter().filter(|one| world.zone(one.host) == world.zone(subject.host));
+    let crashed = in_zone().filter(|one| one.has_crashed && one.ended_at >= Some(since)).count();
+    let running = in_zone().filter(|one| one.ended_at.is_none()).count();
+    crashed >= 3 * running && (crashed >= 10 || conditions.lossy.since(since))
 }
 
 /// Checks that all members have noticed the only fault since the cluster was calm, if that is a crash or a lost zone.
