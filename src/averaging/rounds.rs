@@ -47,6 +47,8 @@ const ANNOUNCED_ROUNDS: u32 = 12;
 /// After the first [`ANNOUNCED_ROUNDS`] rounds, a node informs a random member in only one of this many rounds. So
 /// members that join later learn of the numbers too.
 const THEN_ONE_ROUND_IN: u32 = 16;
+/// Requests take about this node's share of a limited link, divided by this number. Answers take as much again.
+const LINK_PART: u32 = 8;
 
 const _: () = {
     assert!(TRIES_IN_A_ROW as u32 % TRIES_PER_ROUND == 0, "a round has one neighbour");
@@ -189,7 +191,9 @@ impl Averaging {
             return;
         }
         let mut drawn = [MemberSlot::NONE];
-        if members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_reachable(slot)) > 0 {
+        if members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_reachable(slot)) > 0
+            && self.may_send(cx, members, drawn[0])
+        {
             cx.push(members.table.outgoing(drawn[0], Message::AveragesNotice));
         }
     }
@@ -281,6 +285,9 @@ impl Averaging {
     /// round begins.
     fn ask_neighbour(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
+        if self.averages.link(self.current_link).is_some_and(|link| !self.may_send(cx, members, link.slot)) {
+            return self.end_round(cx);
+        }
         self.tries += 1;
         debug_assert!(self.tries <= TRIES_PER_ROUND);
         let interval = cx.params.gossip_interval;
@@ -297,6 +304,15 @@ impl Averaging {
             // This node has no neighbour.
             None => self.end_round(cx),
         }
+    }
+
+    /// Draws lots for a message to a member behind a link of limited bandwidth. Averaging never ends, so it would
+    /// otherwise leave nothing for keys, rumors and questions.
+    fn may_send(&self, cx: &mut Context, members: &Members, slot: MemberSlot) -> bool {
+        let bytes = OVERHEAD_INTRO + self.averages.len() as usize * size_of::<RawFlow>();
+        let pause = members.zones.time_to(slot, bytes as u64) * LINK_PART;
+        let interval = cx.params.gossip_interval;
+        pause <= interval || cx.rng.next_u64() % pause.as_nanos() < interval.as_nanos()
     }
 
     /// Ends the round, and schedules the next one.

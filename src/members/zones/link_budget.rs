@@ -45,6 +45,12 @@ impl Zones {
         self.get(slot).is_none_or(|zone| zone.busy_until <= now)
     }
 
+    /// Returns how long `bytes` bytes occupy this node's share of the link to a member; zero if that has no limit.
+    #[must_use]
+    pub fn time_to(&self, slot: MemberSlot, bytes: u64) -> Span {
+        self.get(slot).filter(|_| self.is_far(slot)).map_or(Span::ZERO, |zone| self.time_on_link(zone, bytes))
+    }
+
     /// Returns the minimum time between pings to an unresponsive zone; zero if the link has no limit. Without it, the
     /// pings of many nodes could congest a slow link for ever, and no ack would arrive in time.
     #[must_use]

@@ -80,6 +80,21 @@ fn questions_do_not_flood_slow_links() {
 }
 
 #[test]
+fn averages_leave_room_on_slow_links() {
+    let (mut world, hosts, begin) = slow_cluster(3);
+    (0..8).for_each(|nth| world.contribute(hosts[0], &[b'a' + nth], Some(100.0)).expect("there is room"));
+    world.run_for(Span::secs(20));
+    write(&mut world, hosts[2], b"key", b"x", Class::Normal);
+    assert!(world.run_until(Span::secs(10), |world| all_have(world, b"key", b"x")).is_some());
+    world.run_for(Span::secs(100));
+    assert!(most_in(&world, begin, 60) < u64::from(BYTES_PER_SECOND) / 2);
+    for host in &hosts {
+        let estimate = world.node(*host).and_then(|node| node.estimate(b"a")).expect("it takes part");
+        assert!((estimate.sum - 100.0).abs() < 1.0, "{estimate:?}");
+    }
+}
+
+#[test]
 fn slow_links_are_not_flooded() {
     let (mut world, hosts, begin) = slow_cluster(3);
     let minutes = if cfg!(debug_assertions) { 1 } else { 60 };
