@@ -18,7 +18,7 @@ pub(super) enum Chore {
     Purge,
     /// Drop the entries with the mark [`MAYBE_REMOVED`], since no later write has replaced them.
     DropOmitted,
-    /// Check whether the contributions are obsolete, because their owner has gone.
+    /// The owner has gone: check whether its contributions are obsolete, and forget which attributes were omitted.
     CheckContributions,
     /// Check the contributions that these have overwritten, which had to stay while the log had gaps.
     CheckTargets,

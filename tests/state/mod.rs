@@ -18,6 +18,7 @@ mod long;
 mod long_work;
 mod merge;
 mod modes;
+mod overwrites;
 mod ready;
 mod repair;
 mod returns;

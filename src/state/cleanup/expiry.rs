@@ -7,7 +7,7 @@ use crate::state::States;
 use crate::state::chores::Chore;
 use crate::state::reader::Reader;
 use crate::state::repair::missing_versions::Gaps;
-use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store, SumCheck};
+use crate::state::store::{Budget, Entry, EntryStage, LogKind, OMITTED, Store, SumCheck};
 use crate::types::{Instant, Span};
 use crate::wire::STATE_BUCKETS;
 
@@ -86,8 +86,8 @@ impl States {
             EntryStage::Free | EntryStage::Superseded => return,
         };
         let end = self.reader().ends_at(cx, slot, &entry);
-        let stranded_check = self.store.is_after_gap(cx.me.id, slot).then(|| now + settle);
-        match settling.into_iter().chain(end).chain(stranded_check).min() {
+        let next_check = (entry.sends == OMITTED || self.store.is_after_gap(cx.me.id, slot)).then(|| now + settle);
+        match settling.into_iter().chain(end).chain(next_check).min() {
             Some(due) => {
                 debug_assert!(now <= due, "a step that is due was taken before");
                 self.deadlines.set(now, slot, due);
@@ -147,6 +147,7 @@ impl States {
                     self.drop_entry(now, slot);
                 }
                 EntryStage::Settling | EntryStage::Settled => {
+                    self.store.get_mut(slot).note_deadline();
                     if !self.clean_up_contribution(cx, members, slot) {
                         self.settle_or_schedule(cx, members, slot);
                     }

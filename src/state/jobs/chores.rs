@@ -67,7 +67,7 @@ impl States {
         } else if todo.has(Chore::Forget) && self.store.key(slot) != RESET_KEY {
             budget.spend(Budget::CHANGE);
             // The key has no value until its owner sends it again.
-            if !entry.is_tombstone() {
+            if !entry.is_tombstone() && !self.store.is_waiting(slot) {
                 self.listeners.report(cx, self.store.state_ref(slot, true));
             }
             self.drop_entry(now, slot);
@@ -88,6 +88,8 @@ impl States {
                 budget.spend_on(&self.store, slot);
                 self.schedule_obsolete_checks(cx, slot);
             }
+        } else if todo.has(Chore::CheckContributions) {
+            self.store.get_mut(slot).forget_omission();
         }
     }
 }

@@ -34,7 +34,7 @@ impl<'a> Reader<'a> {
     /// Returns the content of a slot.
     pub(crate) fn slot_content(self, slot: EntrySlot) -> SlotContent<'a> {
         let (store, entry) = (self.store, self.store.get(slot));
-        if !entry.is_held() || store.is_in_hidden_log(slot) {
+        if !entry.is_held() || store.is_in_hidden_log(slot) || store.is_waiting(slot) {
             return SlotContent::Vacant;
         }
         let ((key, value), log) = (store.key_value(slot), store.log(entry.log()));

@@ -14,7 +14,7 @@ use crate::bounded::{MemberSlot, TRANSMISSIONS_MAX};
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::messages::state_fetch::{FETCH_SINCE, MissingState, StateFetch};
-use crate::state::store::{MAYBE_REMOVED, Store};
+use crate::state::store::{AHEAD, Store};
 use crate::types::{BootId, Instant, Phase, Rng, Span};
 use crate::wire::{Kind, RawStateWant, StateWant, Writer};
 
@@ -31,7 +31,7 @@ const FRUITLESS_MAX: u8 = 12;
 const WAIT_FACTOR: u32 = 4;
 
 const _: () = {
-    assert!(TRANSMISSIONS_MAX < MAYBE_REMOVED as u32, "a count must not look like the mark");
+    assert!(TRANSMISSIONS_MAX < AHEAD as u32, "a count must not look like the mark");
     assert!(WINDOW_MIN <= WINDOW_FIRST && WINDOW_FIRST <= WINDOW_MAX);
     assert!(FRUITLESS_PER_SUPPLIER < FRUITLESS_MAX, "several members are asked");
 };

@@ -7,7 +7,7 @@
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Sender;
 use crate::state::messages::state_fetch::StateRange;
-use crate::state::store::{Log, LogId, Store};
+use crate::state::store::{Log, LogId, LogKind, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED};
 
@@ -38,6 +38,7 @@ pub(in crate::state) struct IncompleteLog {
     /// Whether a peer no longer has some entries of the log, which stay here until all missing versions have arrived.
     pub has_maybe_removed: bool,
     fallback: Fallback,
+    has_changed_supplier: bool,
 }
 
 /// Whether to ask the owner of a log as soon as one request to the supplier times out.
@@ -148,6 +149,7 @@ impl Gaps {
                 floor: u64::MAX,
                 has_maybe_removed: false,
                 fallback: Fallback::None,
+                has_changed_supplier: false,
             };
             self.logs.push(log);
             return self.add_gap(self.logs.len() - 1, after, upto);
@@ -177,7 +179,11 @@ impl Gaps {
     /// for an entry lately. The versions that a listing shows are requested even then. These requests stay few, because
     /// comparisons that repair nothing become more and more rare.
     pub fn add_before_page(&mut self, now: Instant, sender: Sender, log: (NodeId, u32), versions: (u64, u64)) -> bool {
-        now >= self.paused_until && self.add_missing(log, versions, sender.slot.unwrap_or(MemberSlot::NONE))
+        if now < self.paused_until {
+            let covers = |log: &IncompleteLog| log.held_upto <= versions.0 && versions.1 < log.known_upto;
+            return self.find(log.0, log.1).is_some_and(|index| covers(&self.logs[index]));
+        }
+        self.add_missing(log, versions, sender.slot.unwrap_or(MemberSlot::NONE))
     }
 
     /// Records the gap of a log that has entries above its watermark, unless the log is recorded already. Returns
@@ -232,6 +238,43 @@ impl Gaps {
             self.gaps.push(Gap { log, after, upto });
         }
         fits
+    }
+
+    /// Whether a whole log is being fetched from this member. Parts from several members may each lack a key, although
+    /// all have it under some version.
+    pub fn comes_whole_from(&self, index: usize, sender: Option<MemberSlot>) -> bool {
+        let log = &self.logs[index];
+        log.held_upto == 0 && sender == Some(log.supplier) && !log.has_changed_supplier
+    }
+
+    /// Whether writes of a later generation of a log's owner may be missing.
+    pub fn lacks_later_writes(&self, store: &Store, id: LogId) -> bool {
+        self.logs.iter().any(|log| {
+            // A log that is being written is compared all the time.
+            let is_followed = |slot| store.log(slot).owner_is_up && log.known_upto <= store.log(slot).complete;
+            log.owner == id.owner
+                && log.generation > id.generation
+                && !store.find_log(log.owner, log.generation).is_some_and(is_followed)
+        })
+    }
+
+    /// Like [`Self::fill`], for a page of `sender`. In a comparison of a whole log of attributes, only the supplier's pages
+    /// count: see [`Self::comes_whole_from`].
+    pub fn fill_from(
+        &mut self,
+        index: usize,
+        (sender, log): (Option<MemberSlot>, &Log),
+        (mut base, upto): (u64, u64),
+        floor: u64,
+    ) {
+        let is_compared = self.logs[index].held_upto == 0 && log.id().kind() == LogKind::Named && base < log.complete;
+        let is_other = sender.unwrap_or(MemberSlot::NONE) != self.logs[index].supplier;
+        if is_compared && is_other && self.is_any_missing(index, (base, upto.min(log.complete))) {
+            base = log.complete;
+        }
+        if base < upto {
+            self.fill(index, (base, upto), floor);
+        }
     }
 
     /// Records that a page with the versions after `base` and up to `upto` has arrived. `floor` is the version up to
@@ -311,7 +354,9 @@ impl Gaps {
     /// Requests all logs from the member `to` that were to be requested from the member `from`.
     pub fn change_supplier(&mut self, from: MemberSlot, to: MemberSlot) {
         debug_assert_ne!(from, to, "another member is asked");
-        self.logs.iter_mut().filter(|log| log.supplier == from).for_each(|log| log.supplier = to);
+        for log in self.logs.iter_mut().filter(|log| log.supplier == from) {
+            (log.supplier, log.has_changed_supplier) = (to, true);
+        }
     }
 
     /// Notes that an urgent write has arrived after a gap. Members forward such a write even if they lack earlier ones.

@@ -90,7 +90,8 @@ impl States {
         let page = self.write_state_page(cx, members, writer, log, (after, upto), at.last_entry);
         let complete = self.store.log(log).complete;
         let is_young = |slot| self.store.get(slot).stage() == EntryStage::Settling;
-        if page.is_some_and(|page| page.has_holes) && self.store.last_up_to(log, complete).is_some_and(is_young) {
+        let has_holes = page.map_or_else(|| self.store.find_version(log, after + 1).is_none(), |page| page.has_holes);
+        if has_holes && self.store.last_up_to(log, complete).is_some_and(is_young) {
             self.serving.extend(index, complete);
         }
         match page {

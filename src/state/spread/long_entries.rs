@@ -141,7 +141,12 @@ impl States {
             self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
             return PageResult::NoRoom;
         }
-        let is_other = self.assembly.page_id.is_some_and(|id| id != (piece.log(), versions));
+        // Nobody sends the rest of an entry that was overwritten meanwhile.
+        let is_needed = |((owner, generation), (_, upto)): PageId| {
+            let log = self.store.find_log(owner, generation);
+            log.is_some_and(|log| self.gaps.needs_long_page(self.store.log(log), (upto - 1, upto)))
+        };
+        let is_other = self.assembly.page_id.filter(|id| *id != (piece.log(), versions)).is_some_and(is_needed);
         if is_other
             && now.since(self.assembly.active_at)
                 < answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
@@ -164,7 +169,8 @@ impl States {
         let result = whole.map_or(PageResult::Damaged, |whole| self.on_state_page(cx, members, sender, &whole));
         (self.assembly.page, self.assembly.page_id) = (page, None);
         let gaps = &mut self.gaps;
-        if gaps.find(owner, generation).is_some_and(|index| gaps.is_any_missing(index, versions)) {
+        let requested = gaps.find(owner, generation).filter(|index| sender.slot == Some(gaps.get(*index).supplier));
+        if requested.is_some_and(|index| gaps.is_any_missing(index, versions)) {
             // The page has not filled its gap, for instance because its sender has dropped ephemeral entries. Each new
             // chunk counts as progress, so the limit on fruitless requests would never be reached.
             self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());

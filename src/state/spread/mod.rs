@@ -3,6 +3,7 @@
 mod filled_gaps;
 pub(crate) mod gossip;
 pub(crate) mod long_entries;
+mod omissions;
 mod own_pages;
 pub(crate) mod pending;
 pub(crate) mod receive_pages;

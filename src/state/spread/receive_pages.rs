@@ -1,6 +1,7 @@
 //! Applies the pages that other members send. A page has *all* entries of one log in a range of versions, so it also
 //! shows what was removed, and pages can be applied in any order. A stored entry in the range that the page omits was
-//! superseded or removed, or has expired, unless the flags of the page say that entries may be missing.
+//! superseded or removed, or has expired, unless the flags of the page say that entries may be missing. An
+//! attribute [waits for its successor](crate::state::store::Store::may_have_successor) before it is dropped.
 //!
 //! If a version at or below both the [watermark](crate::state) and the floor of its log is not stored here, it is not
 //! accepted again.
@@ -11,28 +12,21 @@
 //! earlier additions to a counter. For the same reason, entries after a gap are [held
 //! back](crate::state::store::Store::is_held_back).
 
-use arrayvec::ArrayVec;
-
 use super::gossip::schedule_round_within;
-use super::store_entries::replaced_by;
+use super::omissions::{ReusedVersions, part_to_apply};
+use super::store_entries::{ended_by, replaced_by};
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::encoding::Contribution;
-use crate::state::store::{Born, Log, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
+use crate::state::store::{Born, Log, LogId, LogKind, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{Class, NodeId, Span};
-use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, StateWant, WholePage};
+use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, StateWant, WholePage};
 
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
-
-/// The maximum number of entries that one page removes, besides one for each entry that it has.
-const OMITTED_MAX: usize = 64;
-
-/// The versions for which a page's entry replaces the stored one, because two processes with one name have used them.
-type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
 
 /// Whether applying a page raises the version up to which its log has no gap (the watermark).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,13 +188,14 @@ impl States {
         }
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
-        self.apply_removals(cx, log, page, &mut reused_versions);
+        self.apply_removals(cx, members, sender, log, page, &mut reused_versions);
         let has_later_versions = head.upto > complete;
         if has_later_versions && head.partial {
             // The sender may have dropped ephemeral entries. If the owner is up, this node gets everything from members
             // that have dropped none. Otherwise it records that entries may be missing, and requests the log again if
             // the owner turns out to be up.
             if owner_is_up {
+                self.first_copy.note_refusal();
                 return PageResult::Done;
             }
             self.store.log_mut(log).partial = true;
@@ -236,6 +231,7 @@ impl States {
         if head.partial && owner_is_up {
             // The sender may have dropped ephemeral entries. So ignore its page: members that have dropped none can
             // supply everything.
+            self.first_copy.note_refusal();
             return PageResult::Done;
         }
         cx.counters.state_gaps += u64::from(head.base > needed);
@@ -252,14 +248,14 @@ impl States {
             return stop.unwrap_or(PageResult::Done);
         }
         self.store.log_mut(log).partial |= head.partial;
-        self.apply_removals(cx, log, page, &mut reused_versions);
+        self.apply_removals(cx, members, sender, log, page, &mut reused_versions);
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
         if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
             let floor = if head.partial { 0 } else { head.floor };
             if page.len() == 0 {
                 self.fetching.note_empty_page(sender.slot);
             }
-            self.gaps.fill(index, (head.base, head.upto), floor);
+            self.gaps.fill_from(index, (sender.slot, self.store.log(log)), (head.base, head.upto), floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);
             }
@@ -267,54 +263,6 @@ impl States {
         }
         self.note_root_change(now, root);
         stop.unwrap_or(PageResult::Done)
-    }
-
-    /// Drops entries that are held here and missing from the page. The sender has everything up to the end of the page,
-    /// so these entries were superseded or removed, or have expired (rules R13 and R14 in `docs/rules.md`). If the log
-    /// has gaps, only marks these entries, because a gap may have a later write of the same key. Adds to
-    /// `reused_versions` each version under which the page has a different entry that has to replace the held one.
-    fn apply_removals(
-        &mut self,
-        cx: &mut Context,
-        log: LogSlot,
-        page: &WholePage<'_>,
-        reused_versions: &mut ReusedVersions,
-    ) {
-        let head = page.head();
-        let gaps = self.gaps.find(head.owner, head.life);
-        let mut drafts = page.entries().map(|entry| entry.draft).peekable();
-        let mut next = self.store.first_after(log, head.base);
-        while let Some(slot) = next {
-            next = self.store.next_in_log(slot);
-            let entry = *self.store.get(slot);
-            let version = entry.version();
-            if version > head.upto {
-                break;
-            }
-            while drafts.next_if(|draft| draft.version < version).is_some() {}
-            match drafts.peek() {
-                Some(draft) if draft.version == version => {
-                    if entry.sends == MAYBE_REMOVED {
-                        self.store.get_mut(slot).sends = SENDS_DONE;
-                    }
-                    (entry.check < draft.check).then(|| reused_versions.push(version));
-                    continue;
-                }
-                Some(_) | None if head.lost || entry.is_ephemeral() && head.partial => continue,
-                Some(_) | None if version > head.floor && self.store.log(log).id().kind() != LogKind::Named => continue,
-                // The key is not gone: the page has a later write of it.
-                Some(_) | None if self.store.is_replaced_by(slot, log, page) => continue,
-                Some(_) | None => {}
-            }
-            if let Some(index) = gaps {
-                // A later write of the key may be in a gap. Keep the entry until the gap is filled, so that the key
-                // does not seem to be removed in the meantime.
-                self.store.get_mut(slot).sends = MAYBE_REMOVED;
-                self.gaps.get_mut(index).has_maybe_removed = true;
-                continue;
-            }
-            self.drop_omitted(cx, slot);
-        }
     }
 
     /// Applies the entries of a page that are above the [watermark](crate::state) or in `reused_versions`. If an
@@ -394,6 +342,7 @@ impl States {
         let is_estimate =
             is_timed && draft.nature.durable && self.may_be_estimate(cx, members, source.sender.boot, age);
         if is_expired && !is_estimate {
+            ended_by(&mut self.store, log, draft).into_iter().for_each(|slot| self.drop_omitted(cx, slot));
             return EntryResult::Old;
         }
         let id = self.store.log(log).id();
@@ -435,9 +384,18 @@ impl States {
             return EntryResult::Old;
         }
         if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
+            // Waiting entries must not keep the room of the versions that they wait for.
+            self.store.some_waiting().into_iter().for_each(|slot| self.drop_for_good(cx, slot));
             return EntryResult::NoRoom;
         }
+        let overwrites_durable = draft.nature.durable && !draft.nature.shared && !replaced.is_empty();
+        let waits = !draft.nature.shared
+            && draft.version > self.store.log(log).complete + 1
+            && self.store.find(id.owner, draft.key).is_some_and(|present| !replaced.contains(&present));
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
+        if waits {
+            self.store.begin_waiting(slot);
+        }
         if is_estimate {
             self.estimates.mark(now, slot);
             self.estimates.set_lapsed(&mut self.store, slot, is_expired);
@@ -448,7 +406,8 @@ impl States {
         if age >= settle {
             self.sync.note_repair(now);
         }
-        if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
+        // An entry that has not been held back must not be dropped with those after a gap.
+        if (id.kind().is_of_writer() || overwrites_durable) && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;
         }
         // Measure how long the change took to arrive. Leave out entries that were written before this node joined, its
@@ -472,15 +431,6 @@ pub(super) fn wake_for(sender: Sender, store: &mut Store, cx: &mut Context, log:
         let want = StateWant { owner: store.log(log).owner, life: store.log(log).generation, after: 0 };
         answer(cx, sender, Message::StateReply { want });
     }
-}
-
-/// Returns the beginning of a page that omits at most [`OMITTED_MAX`] of the entries that are held here. Any beginning
-/// of a page is a page, and the rest is requested again.
-fn part_to_apply<'a>(store: &Store, log: LogSlot, page: &WholePage<'a>) -> WholePage<'a> {
-    let StateHead { base, upto, .. } = page.head();
-    let held = store.entries_after(log, base).map(|slot| store.get(slot).version());
-    let too_many = held.take_while(|version| *version <= upto).nth(page.len() + OMITTED_MAX);
-    too_many.filter(|version| *version > base + 1).map_or(*page, |version| page.up_to(version - 1))
 }
 
 /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.

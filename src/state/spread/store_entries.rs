@@ -11,7 +11,7 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
-use crate::state::store::{Aside, Born, EntryStage, Full, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
+use crate::state::store::{AHEAD, Aside, Born, EntryStage, Full, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
@@ -19,11 +19,8 @@ use crate::wire::Draft;
 /// The number of times that this node forwards an entry that is already [settled](crate::state) on arrival. It is a
 /// compromise: this node does not know whether half of the cluster lacks the entry, or hardly any member.
 const SENDS_OF_OLD_ENTRIES: u32 = 2;
-const _: () =
-    assert!(SENDS_DONE as u32 - SENDS_OF_OLD_ENTRIES < MAYBE_REMOVED as u32, "a count must not look like the mark");
-
-/// The slots of the entries that a new entry replaces. There is at most one, unless the new entry is a contribution to
-/// a shared key: it can replace several contributions from earlier generations of its writer.
+/// The slots of the entries that a new entry replaces. An attribute has at most a visible and a waiting one. A contribution
+/// to a shared key can replace several contributions from earlier generations of its writer.
 pub(in crate::state) type Replaced = ArrayVec<EntrySlot, 16>;
 
 impl States {
@@ -48,7 +45,7 @@ impl States {
         let old = entry.born.age(now) >= settle;
         let sends_before = match from {
             Some(_) if !cx.is_member() => u32::from(SENDS_DONE),
-            Some(_) if old => sends.saturating_sub(SENDS_OF_OLD_ENTRIES),
+            Some(_) if old => sends.min(AHEAD.into()).saturating_sub(SENDS_OF_OLD_ENTRIES),
             Some(_) | None => 0,
         };
         self.store.get_mut(slot).sends = sends_before.min(u32::from(SENDS_DONE)) as u8;
@@ -101,14 +98,20 @@ impl States {
             let entry = *self.store.get(slot);
             self.store.log_mut(log).complete = entry.version();
             self.store.mark_changed(slot);
-            if !entry.is_shared() || !id.kind().is_of_writer() {
+            if !(entry.is_shared() && id.kind().is_of_writer() || self.store.is_waiting(slot)) {
                 continue;
             }
             self.store.set_aside(slot, Aside::HeldBack, false);
             let is_former = |other: &EntrySlot| {
                 self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version()
             };
-            let former = self.store.contributions_by(id.owner, self.store.key(slot)).find(is_former);
+            let key = self.store.key(slot);
+            let former = if entry.is_shared() {
+                self.store.contributions_by(id.owner, key).find(is_former)
+            } else {
+                self.store.find(id.owner, key)
+            };
+            self.store.end_waiting(slot);
             if let Some(former) = former {
                 self.drop_targets(cx, &[former], None);
                 let old = self.store.get(former).write_id();
@@ -120,6 +123,9 @@ impl States {
                 continue;
             }
             self.emit_changed(cx, slot, entry.is_tombstone());
+            if !entry.is_shared() {
+                continue;
+            }
             self.on_contribution_counts(cx, members, slot, true);
             if entry.stage() == EntryStage::Settled {
                 self.schedule_obsolete_checks(cx, slot);
@@ -203,7 +209,9 @@ impl States {
 
     /// Removes an entry that a page of its log shows to be gone, and reports that.
     pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
-        self.emit_changed(cx, slot, true);
+        if self.store.get(slot).is_shared() || !self.store.get(slot).is_tombstone() {
+            self.emit_changed(cx, slot, true);
+        }
         self.drop_targets(cx, &[slot], None);
         self.drop_entry(cx.now(), slot);
     }
@@ -239,6 +247,20 @@ impl States {
     }
 }
 
+/// Returns the earlier writes of an attribute whose entry has expired on its way here. Raises the floor above those that
+/// are durable, so that their log is kept to show the removal.
+pub(super) fn ended_by(store: &mut Store, log: LogSlot, draft: &Draft<'_>) -> Replaced {
+    let ended = if draft.nature.shared { None } else { replaced_by(store, log, draft) }.unwrap_or_default();
+    for slot in &ended {
+        let entry = *store.get(*slot);
+        if !entry.is_ephemeral() && !store.is_waiting(*slot) {
+            let record = store.log_mut(entry.log());
+            record.floor = record.floor.max(entry.version());
+        }
+    }
+    ended
+}
+
 /// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
 /// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
 /// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
@@ -247,11 +269,14 @@ pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'
     let (owner, generation) = (record.owner, record.generation);
     let mut replaced = Replaced::new();
     if !draft.nature.shared {
-        if let Some(slot) = store.find(owner, draft.key) {
-            let other = store.get(slot);
-            let is_newer = (generation, draft.version) > (store.log(other.log()).generation, other.version());
-            is_newer.then(|| replaced.push(slot))?;
+        let is_earlier = |slot: &EntrySlot| store.stamp_of(*slot) < record.id().at(draft.version);
+        let (present, waiting) = (store.find(owner, draft.key), store.find_waiting(owner, draft.key));
+        let waits = present.is_some_and(|slot| store.must_wait(log, draft, slot));
+        if !present.iter().all(is_earlier) || waits && !waiting.iter().all(is_earlier) {
+            return None;
         }
+        replaced.extend(waiting.filter(is_earlier));
+        replaced.extend(if waits { None } else { present });
         return Some(replaced);
     }
     let new = Contribution::read(draft.value);

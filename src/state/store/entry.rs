@@ -45,8 +45,8 @@ pub struct Entry {
     /// The slot of the entry's log.
     log: [u8; 3],
     /// The number of times that gossip rounds have sent the entry, or have skipped it because the receiver had it.
-    /// Answers to requests are not counted. Two values are sentinels: [`SENDS_DONE`], and `MAYBE_REMOVED` in
-    /// `src/state/spread/gossip.rs`.
+    /// Answers to requests are not counted. The highest values are sentinels: [`SENDS_DONE`], and the marks of
+    /// [omitted entries](super::omitted).
     pub sends: u8,
     version: RawSequence,
     pub(in crate::state) key_len: u8,

@@ -4,7 +4,8 @@
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
-//! with the highest version. A shared key has one entry for each contribution.
+//! with the highest version. Its successor may be `waiting` beside it, and `omitted` keeps it until that arrives. A
+//! shared key has one entry for each contribution.
 //!
 //! The fingerprint includes an entry once it has [settled](crate::state). The age of the entry decides, not the time of
 //! its arrival, so all nodes change their fingerprints at nearly the same time, and healthy nodes agree while others
@@ -25,6 +26,7 @@ mod logs;
 mod memory_errors;
 mod mentions;
 mod names;
+mod omitted;
 mod order;
 mod overwritten;
 mod pages;
@@ -38,6 +40,7 @@ mod tests;
 mod times;
 mod tracking;
 mod unset_marks;
+mod waiting;
 mod writers;
 
 pub use super::encoding::Stamp;
@@ -51,7 +54,8 @@ pub(crate) use log::Log;
 #[cfg(feature = "sim")]
 pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
-pub(crate) use pages::{ENTRIES_MAX, MAYBE_REMOVED, PageExtent, STATE_PAGE_HEAD};
+pub(crate) use omitted::{AHEAD, MAYBE_REMOVED, OMITTED};
+pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, Used};
 pub(crate) use siblings::{Aside, FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
@@ -158,6 +162,7 @@ pub struct Store {
     /// For each slot of a log: the number under which it was [archived](Store::archive), or 0.
     archived_as: Vec<u64>,
     hidden: Hidden,
+    waiting: waiting::Waiting,
     dormant: SlotSet<LogSlot>,
     /// The first entry of each list that [is marked as unset](unset_marks).
     unset: SlotSet<EntrySlot>,
@@ -217,6 +222,7 @@ impl Store {
             logs_by_id: Tree::new(logs),
             logs_by_writer: Tree::new(logs),
             archived_as: Vec::with_capacity(logs),
+            waiting: waiting::Waiting::new(slots),
             hidden: Hidden::new(slots, logs),
             owner_index: Index::dense(logs),
             free_entry: 0,
@@ -262,7 +268,7 @@ impl Store {
         slots * (size_of::<Entry>() + size_of::<Sibling>())
             + logs * (size_of::<Log>() + size_of::<u64>())
             + Arena::<PACE>::memory_bytes(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits))
-            + 4 * SlotSet::memory_bytes(slots)
+            + 5 * SlotSet::memory_bytes(slots)
             + 2 * Index::dense_memory_bytes(slots)
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
@@ -392,6 +398,7 @@ impl Store {
                 && self.records.owner(entry.log()) == owner
                 && self.key(slot) == key
                 && is_wanted(entry.log())
+                && !self.is_waiting(slot)
         })
     }
 
@@ -402,8 +409,9 @@ impl Store {
     pub fn insert(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
         self.check_room(draft.text_len())?;
         debug_assert!(
-            draft.nature.shared || self.find(self.records.owner(log), draft.key).is_none(),
-            "a key that only its owner writes has one entry"
+            draft.nature.shared
+                || self.find(self.records.owner(log), draft.key).is_none_or(|it| self.must_wait(log, draft, it)),
+            "a key that only its owner writes has one visible entry"
         );
         let slot = self.store(log, draft, born, None);
         let (shared, extra) = self.counts_of(slot, |other| other != slot);
@@ -540,6 +548,7 @@ impl Store {
     fn take_out(&mut self, slot: EntrySlot) {
         let entry = *self.get(slot);
         self.touch(1);
+        self.end_waiting(slot);
         self.unlink(slot);
         self.unindex_contribution(slot);
         self.count_arriving(slot, usize::saturating_sub);

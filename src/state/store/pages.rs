@@ -1,6 +1,6 @@
 //! Measures how much of a log fits into a [page](crate::state), and counts how often its entries were sent.
 
-use super::{EntryStage, Log, SENDS_DONE, Store};
+use super::{AHEAD, EntryStage, Log, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::Instant;
 use crate::wire::{RawStatePage, SECTION_HEADER, StateEntry, Writer};
@@ -22,11 +22,6 @@ pub struct PageExtent {
     /// The slot of an entry that a memory error has damaged. The page ends before it.
     pub corrupt: Option<EntrySlot>,
 }
-
-/// A sentinel in [`Entry::sends`](crate::state::store::Entry::sends) for an entry that a peer no longer has, while this
-/// node lacks some versions of the log. Either the key was removed, or one of the missing writes has replaced it. So
-/// the entry stays until all missing versions have arrived.
-pub const MAYBE_REMOVED: u8 = SENDS_DONE - 1;
 
 impl Store {
     /// Returns an entry in its wire form. The age is left out if the entry has [settled](crate::state) and never
@@ -122,7 +117,7 @@ impl Store {
             if entry.version() > upto || entries == ENTRIES_MAX as u64 {
                 break;
             }
-            if entry.sends < MAYBE_REMOVED - 1 {
+            if entry.sends < AHEAD - 1 {
                 entry.sends += 1;
             }
             entries += 1;

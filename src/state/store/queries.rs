@@ -13,10 +13,11 @@ impl Store {
         Stamp { owner: log.owner, life: log.generation, version: entry.version() }
     }
 
-    /// Whether an entry is *held back*: it follows a gap in a writer log, and has no effect until the gap is filled.
+    /// Whether an entry is *held back*: it follows a gap, and has no effect until that is filled. This applies to
+    /// writer logs, and to [waiting](super::waiting) attributes.
     pub fn is_held_back(&self, slot: EntrySlot) -> bool {
         let (entry, log) = (self.get(slot), self.log(self.get(slot).log()));
-        entry.version() > log.complete && log.id().kind().is_of_writer()
+        entry.version() > log.complete && (log.id().kind().is_of_writer() || self.is_waiting(slot))
     }
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
@@ -51,8 +52,9 @@ impl Store {
     /// Whether a page has a later write of the same key that will be applied.
     pub fn is_replaced_by(&self, slot: EntrySlot, log: LogSlot, page: &WholePage<'_>) -> bool {
         let (held, shared, complete) = (self.key(slot), self.get(slot).is_shared(), self.log(log).complete);
+        let after = if shared { complete } else { self.get(slot).version() };
         page.entries()
             .map(|entry| entry.draft)
-            .any(|draft| draft.version > complete && draft.key == held && draft.nature.shared == shared)
+            .any(|draft| draft.version > after && draft.key == held && draft.nature.shared == shared)
     }
 }

@@ -31,7 +31,11 @@ impl Store {
     #[must_use]
     pub fn used_by_writes(&self) -> Used {
         let arriving = self.arriving.map_or(Used::default(), |(_, used)| used);
-        Used { entries: self.held_count as usize - arriving.entries, bytes: self.bytes_used() - arriving.bytes }
+        let waiting = self.waiting.used;
+        Used {
+            entries: self.held_count as usize - arriving.entries - waiting.entries,
+            bytes: self.bytes_used() - arriving.bytes - waiting.bytes,
+        }
     }
 
     /// Notes that the checkpoint in a log counts from now on.
@@ -50,7 +54,7 @@ impl Store {
     /// Returns the number of keys and tombstones. A shared key counts once, however many writers it has.
     #[must_use]
     pub const fn key_count(&self) -> u32 {
-        self.held_count.saturating_sub(self.extra_count)
+        self.held_count.saturating_sub(self.extra_count + self.waiting.used.entries as u32)
     }
 
     /// Whether any entry belongs to a shared key.
