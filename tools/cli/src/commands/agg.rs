@@ -18,7 +18,7 @@ const ROUNDS: u32 = 20;
 /// Prints count, sum, mean, extremes and quantiles. Values are decimal numbers, or sketches of many numbers. Other
 /// values are counted separately. Members that are down do not count. The figures are computed from the agent's copies
 /// of the values. If all copies are up to date, the figures are exact, except for quantiles, which are accurate to
-/// within 1.6 %. Exit code 1 if no member has the attribute.
+/// within 1.6 % for magnitudes from 6e-8 to 1.1e12. Exit code 1 if no member has the attribute.
 ///
 /// With --estimate, --contribute or --withdraw, the command uses a number that the members average by gossip instead.
 /// No member then needs a copy of all values. The estimate is right to within 1 % some 20 gossip rounds after the last
