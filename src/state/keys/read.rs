@@ -46,6 +46,7 @@ impl<'a> Reader<'a> {
             && !self.installed.is_pending(self.store.stamp_of(slot).log())
             && !self.store.is_entry_hidden(slot)
             && !self.store.is_held_back(slot)
+            && !self.store.is_waiting(slot)
             && !self.estimates.has_lapsed(slot)
     }
 

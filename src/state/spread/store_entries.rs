@@ -228,7 +228,7 @@ impl States {
         if self.listeners.any(|watches| watches.matches(keys.store.key(slot))) && keys.is_unset_beside_value(slot) {
             self.listeners.report(cx, self.store.state_ref(slot, false));
         }
-        if self.store.is_held_back(slot) {
+        if self.store.is_held_back(slot) || self.store.is_waiting(slot) {
             self.gaps.forget_log(self.store.log(entry.log()).id());
         } else {
             let log = self.store.log_mut(entry.log());

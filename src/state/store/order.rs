@@ -58,7 +58,15 @@ impl Store {
             if self.linked(record.first).is_some_and(|first| first.version() > version) {
                 return (None, slot_of(record.first));
             }
-            if let Some(signpost) = self.signpost_after(log, version) {
+            // The entries of a page that fills a gap follow each other.
+            let precedes = |entry: &&Entry| {
+                entry.log() == log
+                    && entry.version() <= version
+                    && self.linked(entry.next).is_some_and(|next| next.version() > version)
+            };
+            if let Some(entry) = self.linked(self.last_linked).filter(precedes) {
+                (last_up_to, first_after) = (self.last_linked, entry.next);
+            } else if let Some(signpost) = self.signpost_after(log, version) {
                 (last_up_to, first_after) = (self.get(signpost).previous, link_to(signpost));
             }
         }
@@ -196,12 +204,16 @@ impl Store {
         }
         let entry = &mut self.records.entries[slot.index()];
         (entry.previous, entry.next) = (before, after);
+        self.last_linked = link_to(slot);
     }
 
     /// Takes an entry out of its log.
     pub(super) fn unlink(&mut self, slot: EntrySlot) {
         let entry = self.records.entries[slot.index()];
         let (before, after) = (entry.previous, entry.next);
+        if self.last_linked == link_to(slot) {
+            self.last_linked = 0;
+        }
         if let Some(signpost) = signpost_in(slot) {
             self.signposts.remove(signpost);
         }

@@ -13,11 +13,10 @@ impl Store {
         Stamp { owner: log.owner, life: log.generation, version: entry.version() }
     }
 
-    /// Whether an entry is *held back*: it follows a gap, and has no effect until that is filled. This applies to
-    /// writer logs, and to [waiting](super::waiting) attributes.
+    /// Whether an entry is *held back*: it follows a gap in a writer log, and has no effect until the gap is filled.
     pub fn is_held_back(&self, slot: EntrySlot) -> bool {
         let (entry, log) = (self.get(slot), self.log(self.get(slot).log()));
-        entry.version() > log.complete && (log.id().kind().is_of_writer() || self.is_waiting(slot))
+        entry.version() > log.complete && log.id().kind().is_of_writer()
     }
 
     /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
