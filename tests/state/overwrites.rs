@@ -3,7 +3,7 @@
 use bruit::sim::{Death, HostId, Latency, Link, Spec};
 use bruit::{Config, Instant, Limits, Span, Write};
 
-use super::support::{Cluster, converged, durable, value_at, write};
+use super::support::{Cluster, converged, durable, removed, replicas, value_at, write};
 use crate::common::clusters::{busy, formed, short_link};
 use crate::common::params::params_with;
 
@@ -117,4 +117,24 @@ fn durable_attributes_survive_a_crash_after_a_change_of_tags() {
         assert_eq!(missing, 0, "seed {seed}");
         assert!(converged(&cluster.world, &cluster.hosts[1..]), "seed {seed}");
     }
+}
+
+#[test]
+fn a_missed_removal_takes_effect_with_the_next_write() {
+    let config = Config { tombstone_retention: core::time::Duration::from_secs(5), ..Config::default() };
+    let (mut world, hosts) = replicas(1, 3, &config, 0);
+    let owner = hosts[0];
+    write(&mut world, owner, durable("old", "x")).expect("there is room");
+    world.run_for(Span::secs(5));
+    world.network.set_all(short_link(1_000));
+    write(&mut world, owner, removed("old")).expect("it has a value");
+    write(&mut world, owner, durable("next", "x")).expect("there is room");
+    world.run_for(Span::secs(10));
+    world.network.set_all(short_link(0));
+    let has_next = |world: &Cluster| value_at(world, hosts[1], owner, "next").is_some();
+    assert!(world.run_until(Span::secs(60), has_next).is_some());
+    world.run_for(Span::millis(100));
+    world.crash(owner, Death::Silent);
+    world.run_for(Span::secs(30));
+    assert!(hosts[1..].iter().all(|host| value_at(&world, *host, owner, "old").is_none()));
 }

@@ -66,7 +66,12 @@ impl States {
             }
             // A wrong estimate of its age may have kept an entry that has expired.
             let may_be_expired = entry.has_ttl() && self.estimates.is_in_doubt();
-            let may_have_successor = !may_be_expired && self.store.may_have_successor(slot, &head);
+            let is_former = || {
+                let is_later = |owner| members.table.get(owner).incarnation.generation() > head.life;
+                members.table.find(head.owner).is_some_and(is_later)
+                    || self.store.next_log_of(head.owner, Some(log)).is_some()
+            };
+            let may_have_successor = !may_be_expired && self.store.may_have_successor(slot, &head, is_former);
             let is_whole = may_have_successor
                 && *shows_all.get_or_insert_with(|| {
                     shows_all_keys(&self.store, (&self.gaps, gaps), members, sender, log, &head)

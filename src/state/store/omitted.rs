@@ -51,18 +51,24 @@ impl Entry {
 }
 
 impl Store {
-    /// Whether an entry that a page omits is an attribute that was probably overwritten.
-    pub fn may_have_successor(&self, slot: EntrySlot, head: &StateHead) -> bool {
+    /// Whether an entry that a page omits is an attribute that may have been overwritten. `is_former` says that its owner
+    /// is known in a later generation.
+    pub fn may_have_successor(&self, slot: EntrySlot, head: &StateHead, is_former: impl FnOnce() -> bool) -> bool {
         let (entry, log) = (self.get(slot), self.log(self.get(slot).log()));
-        // A floor at a version that is held here is not that of a missed tombstone.
-        let has_missed_removals = log.floor < head.floor
-            && entry.version() <= head.floor
-            && self.find_version(entry.log(), head.floor).is_none_or(|last| last == slot);
-        // The floor also rises if a later generation overwrites a durable value. Only a crowded store cannot wait for that.
-        let is_lasting = !entry.is_ephemeral() && !entry.is_tombstone();
-        let may_wait = is_lasting && self.has_room_for(self.len() as usize, self.bytes_used());
-        let is_attribute = log.id().kind() == LogKind::Named && !entry.is_shared();
-        is_attribute && (may_wait || !has_missed_removals)
+        if log.id().kind() != LogKind::Named || entry.is_shared() {
+            return false;
+        }
+        if head.floor <= log.floor || head.floor < entry.version() {
+            return true;
+        }
+        // A higher floor usually shows a missed tombstone. But it also rises when a later generation overwrites a value.
+        // A crowded store forgets tombstones early, and has no room for doubt.
+        let is_crowded = !self.has_room_for(self.len() as usize, self.bytes_used());
+        let has_followed = self
+            .last_up_to(entry.log(), head.floor)
+            .map(|last| self.get(last))
+            .is_some_and(|last| last.version() == head.floor || last.stage() == EntryStage::Settling);
+        !entry.is_tombstone() && !is_crowded && (has_followed || is_former())
     }
 
     /// Compares a peer's entry, which is not held here, with the held one of its attribute. Returns whether it is later.
