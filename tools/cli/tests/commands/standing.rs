@@ -75,6 +75,7 @@ fn spare_voters_confirm_nothing_in_a_minority() {
     let spares = ["c", "d"].map(|name| Agent::start_with(&dir, name, &[&a.addr], &voters));
     spares.iter().for_each(|spare| spare.wait(&["--members", "4"]));
     let (lost, c) = ([a, b], &spares[0]);
+    assert_eq!(c.ask(&["set", "color", "blue", "--wait", "100%", "--timeout", "30s"]).code, 0, "the agent is ready");
     Agent::signal_all(&lost, "KILL");
     c.wait(&["--members", "2", "--state", "dead", "--standing", "minority"]);
     let out = c.ask(&["set", "color", "red", "--wait", "51%", "--timeout", "1s"]);
