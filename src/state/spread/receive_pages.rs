@@ -19,6 +19,7 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::encoding::Contribution;
+use crate::state::installed::Installed;
 use crate::state::store::{Born, Log, LogId, LogKind, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{Class, NodeId, Span};
@@ -346,20 +347,8 @@ impl States {
             return EntryResult::Old;
         }
         let id = self.store.log(log).id();
-        if let Some(new) =
-            (draft.nature.shared && id.kind() != LogKind::Values).then(|| Contribution::read(draft.value)).flatten()
-        {
-            let is_total = !new.head.absent && LogKind::for_rule(new.head.rule) == LogKind::Totals;
-            if id.kind() == LogKind::Named
-                && is_total
-                && self.installed.will_have_folded(&self.store, &id.at(draft.version))
-            {
-                return EntryResult::Old;
-            }
-            let is_early = |named: Stamp| named.version < RawSequence::MAX && self.installed.awaits(named.log());
-            if id.kind() == LogKind::Totals && cx.is_member() && new.named_stamps().any(is_early) {
-                return EntryResult::Early;
-            }
+        if let Some(result) = refused_by_checkpoint(&self.store, &self.installed, cx, id, draft) {
+            return result;
         }
         let born = Born::ago(now, age);
         let same_version = self.store.find_version(log, draft.version);
@@ -373,14 +362,7 @@ impl States {
             self.drop_entry(now, slot);
         }
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
-        let record = self.store.log(log);
-        // A version at or below the floor that is not stored was superseded or removed. This is true only up to the
-        // watermark, because later versions may not have arrived yet.
-        let is_gone = draft.version <= record.floor.min(record.complete);
-        // An entry of this node's own may also be missing here because a memory error has destroyed it. If the sender
-        // has forgotten the same tombstones and still holds the entry, the entry was not removed.
-        let may_be_lost = record.lost && source.floor >= record.floor;
-        if replaced.is_empty() && same_version.is_none() && is_gone && !may_be_lost {
+        if replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft.version, source) {
             return EntryResult::Old;
         }
         if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
@@ -422,6 +404,35 @@ impl States {
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
     }
+}
+
+/// Refuses a contribution that a checkpoint covers, or that names a checkpoint for which this node still waits.
+fn refused_by_checkpoint(
+    store: &Store,
+    installed: &Installed,
+    cx: &Context,
+    id: LogId,
+    draft: &Draft<'_>,
+) -> Option<EntryResult> {
+    if !draft.nature.shared || id.kind() == LogKind::Values {
+        return None;
+    }
+    let new = Contribution::read(draft.value)?;
+    let is_total = !new.head.absent && LogKind::for_rule(new.head.rule) == LogKind::Totals;
+    if id.kind() == LogKind::Named && is_total && installed.will_have_folded(store, &id.at(draft.version)) {
+        return Some(EntryResult::Old);
+    }
+    let is_early = |named: Stamp| named.version < RawSequence::MAX && installed.awaits(named.log());
+    (id.kind() == LogKind::Totals && cx.is_member() && new.named_stamps().any(is_early)).then_some(EntryResult::Early)
+}
+
+/// Whether a version that is not stored was superseded or removed. The floor shows this only up to the watermark, because
+/// later versions may not have arrived yet.
+fn is_gone(log: &Log, version: u64, source: &PageSource) -> bool {
+    // An entry of this node's own may also be missing here because a memory error has destroyed it. If the sender has
+    // forgotten the same tombstones and still holds the entry, the entry was not removed.
+    let may_be_lost = log.lost && source.floor >= log.floor;
+    version <= log.floor.min(log.complete) && !may_be_lost
 }
 
 /// Wakes a dormant log of which a page has arrived, and sends it back. No listing has shown the sender that it is empty, and

@@ -1,0 +1,207 @@
+//! Puts entries into slots and takes them out, and keeps all indexes and counts of the store in step with that.
+
+use super::siblings::Sibling;
+use super::{Born, Entry, EntryStage, Full, HEADER_KEY, Records, Store, Used};
+use crate::bounded::{EntrySlot, LogSlot};
+use crate::wire::Draft;
+
+impl Store {
+    /// Stores an entry that replaces no other one, and returns its slot.
+    ///
+    /// # Errors
+    /// If there is no room. Nothing has changed then.
+    pub fn insert(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
+        self.check_room(draft.text_len())?;
+        debug_assert!(
+            draft.nature.shared
+                || self.find(self.records.owner(log), draft.key).is_none_or(|it| self.must_wait(log, draft, it)),
+            "a key that only its owner writes has one visible entry"
+        );
+        let slot = self.store(log, draft, born, None);
+        let (shared, extra) = self.counts_of(slot, |other| other != slot);
+        (self.shared_count, self.extra_count) = (self.shared_count + shared, self.extra_count + extra);
+        self.key_index.insert(self.records.entry_hash(slot), slot);
+        if draft.key == HEADER_KEY {
+            self.note_header(log);
+        }
+        Ok(slot)
+    }
+
+    /// Replaces an entry by a later write to the same key, and returns the slot of the new entry. If the old entry has
+    /// settled, it stays in its slot as a [ghost](EntryStage::Superseded). If no slot is free, a ghost is evicted.
+    ///
+    /// # Errors
+    /// If there is no room. Nothing has changed then.
+    pub fn replace(&mut self, slot: EntrySlot, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
+        let hash = self.records.entry_hash(slot);
+        self.check_room_replacing(1, self.stored_len(slot), draft.text_len())?;
+        let (_, text) = self.retire(slot);
+        let by = self.store(log, draft, born, Some(text));
+        debug_assert_eq!(self.records.entry_hash(by), hash, "both entries have the same key");
+        self.key_index.replace_slot(hash, slot, by);
+        Ok(by)
+    }
+
+    /// Stores an entry for which there is room. The caller must update the index of keys. `old_text` is the offset of a
+    /// key and a value that are no longer needed. They are overwritten if the new ones have the same length, and
+    /// removed otherwise.
+    fn store(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born, old_text: Option<u32>) -> EntrySlot {
+        self.wake_log(log);
+        let slot = self.take_slot();
+        let Records { entries, arena, .. } = &mut self.records;
+        let ttl = draft.ttl_ms.to_le_bytes();
+        let ttl = if draft.ttl_ms > 0 { &ttl[..] } else { &[] };
+        let text = [ttl, draft.key, draft.value];
+        let overwritten = old_text.filter(|offset| arena.overwrite(*offset, slot.number(), &text));
+        let offset = overwritten.unwrap_or_else(|| {
+            old_text.into_iter().for_each(|offset| arena.remove(offset));
+            let moved = |owner: u32, to: u32| entries[owner as usize].text_offset = to;
+            arena.insert(slot.number(), &text, moved).expect("there is room for it")
+        });
+        entries[slot.index()] = Entry::new(log, offset, draft, born);
+        self.set_born(slot, born);
+        self.link(slot);
+        if draft.nature.shared {
+            self.index_contribution(slot, draft, draft.key_hash(self.records.owner(log)));
+        }
+        if draft.nature.removed {
+            self.removals.insert(slot);
+        }
+        self.held.insert(slot);
+        self.count_arriving(slot, usize::saturating_add);
+        self.durable_count += u32::from(draft.nature.durable);
+        self.track_stored(slot);
+        self.note_stored(slot);
+        self.held_count += 1;
+        self.settling_count += 1;
+        debug_assert!(
+            self.held_count <= self.entries_max && self.settling_count <= self.held_count,
+            "the caller has checked the room"
+        );
+        slot
+    }
+
+    /// Returns a free slot for an entry. If there is none, frees the slot of a superseded entry early.
+    fn take_slot(&mut self) -> EntrySlot {
+        match self.free_entry {
+            0 if self.records.entries.len() < self.records.entries.capacity() => {
+                self.records.entries.push(Entry::NONE);
+                self.records.siblings.push(Sibling::default());
+                EntrySlot::new(self.records.entries.len() as u32 - 1)
+            }
+            0 => {
+                // No slot is free. There are more slots than entries, so some slot keeps only the hash of a replaced
+                // entry.
+                let ghost = self.ghosts.pop().expect("there are more slots than entries that may be held");
+                self.release_ghost(ghost);
+                self.take_slot()
+            }
+            free => {
+                let entry = &self.records.entries[free as usize - 1];
+                debug_assert_eq!(entry.stage(), EntryStage::Free);
+                self.free_entry = entry.next;
+                EntrySlot::new(free - 1)
+            }
+        }
+    }
+
+    /// Makes the slot of an entry free for another one.
+    pub(super) fn free_slot(&mut self, slot: EntrySlot) {
+        self.records.entries[slot.index()] = Entry::free(self.free_entry);
+        self.free_entry = slot.number() + 1;
+    }
+
+    /// Removes the key and the value of an entry. A settled entry stays in its slot as a
+    /// [ghost](EntryStage::Superseded). Returns whether it does.
+    pub fn supersede(&mut self, slot: EntrySlot) -> bool {
+        let (shared, extra) = self.counts_of(slot, |other| other != slot);
+        self.shared_count = self.shared_count.saturating_sub(shared);
+        self.extra_count = self.extra_count.saturating_sub(extra);
+        if !self.get(slot).is_shared() && self.key(slot) == HEADER_KEY {
+            self.logs_by_writer.remove(self.get(slot).log());
+        }
+        let records = &self.records;
+        self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
+        let (is_ghost, text) = self.retire(slot);
+        self.records.arena.remove(text);
+        is_ghost
+    }
+
+    /// Unlinks an entry that is removed or replaced. The caller must update the key index and free the bytes in the
+    /// arena. Returns whether a [ghost](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
+    fn retire(&mut self, slot: EntrySlot) -> (bool, u32) {
+        debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
+        self.release_targets(slot);
+        self.track_removed(slot);
+        self.note_removed(slot);
+        self.take_out(slot);
+        let entry = &mut self.records.entries[slot.index()];
+        let (stage, log, text) = (entry.stage(), entry.log(), entry.text_offset);
+        let is_ghost = stage == EntryStage::Settled;
+        if is_ghost {
+            entry.set_stage(EntryStage::Superseded);
+            self.records.logs[log.index()].ghosts += 1;
+            self.ghosts.insert(slot);
+        } else {
+            self.free_slot(slot);
+        }
+        (is_ghost, text)
+    }
+
+    /// Takes an entry out of its log, the lists of its shared key, and all sets and counts of held entries.
+    fn take_out(&mut self, slot: EntrySlot) {
+        let entry = *self.get(slot);
+        self.touch(1);
+        self.end_waiting(slot);
+        self.unlink(slot);
+        self.unindex_contribution(slot);
+        self.count_arriving(slot, usize::saturating_sub);
+        for set in [&mut self.held, &mut self.removals, &mut self.hidden.doomed_entries] {
+            set.remove(slot);
+        }
+        self.checked.take_if(|log| *log == entry.log());
+        self.held_count -= 1;
+        self.durable_count = self.durable_count.saturating_sub((!entry.is_ephemeral()).into());
+        self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
+        debug_assert!(self.settling_count <= self.held_count);
+    }
+
+    /// Removes an entry, and its hash from the state fingerprint at once.
+    pub fn remove(&mut self, slot: EntrySlot) {
+        if self.reserved_by.is_some_and(|me| self.stamp_of(slot).owner == me) {
+            self.reserved =
+                Used { entries: self.reserved.entries + 1, bytes: self.reserved.bytes + self.stored_len(slot) };
+        }
+        if self.supersede(slot) {
+            self.release_ghost(slot);
+        }
+    }
+
+    /// Removes an entry that a memory error has damaged. Neither its key nor its hash can be trusted, so the whole
+    /// index is searched for its slot, and the sum of its log is computed anew.
+    pub fn remove_corrupt(&mut self, slot: EntrySlot) {
+        let records = &self.records;
+        debug_assert!(self.get(slot).is_held());
+        self.key_index.remove_anywhere(slot, |other| records.entry_hash(other));
+        self.take_out(slot);
+        let entry = self.records.entries[slot.index()];
+        self.records.arena.remove(entry.text_offset);
+        let log = entry.log();
+        self.free_slot(slot);
+        self.track_loss(log);
+        self.note_damage();
+        self.release_all();
+        let mut record = self.records.logs[log.index()];
+        let before = record.sum();
+        (record.sum, record.ephemeral_sum) = (0, 0);
+        let counts = |entry: &&Entry| {
+            entry.log() == log && matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded)
+        };
+        self.records.entries.iter().filter(counts).for_each(|entry| record.update_sums(entry, u64::wrapping_add));
+        self.records.logs[log.index()] = record;
+        self.apply_sum_change(log, before);
+        let counts = self.held_slots().map(|slot| self.counts_of(slot, |other| other < slot));
+        (self.shared_count, self.extra_count) = counts.fold((0, 0), |sums, one| (sums.0 + one.0, sums.1 + one.1));
+        self.durable_count = self.held_slots().filter(|slot| !self.get(*slot).is_ephemeral()).count() as u32;
+    }
+}
