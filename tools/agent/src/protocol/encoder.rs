@@ -110,7 +110,7 @@ impl Encoder {
         let Self { origin, topic, time, head, .. } = self;
         // Writing into memory cannot fail.
         if time.is_empty() {
-            let _ = write!(time, "{}", humantime::format_rfc3339_millis(SystemTime::now()));
+            let _ = write!(time, "{}", event::printable(SystemTime::now()));
         }
         let _ = write!(head, r#"{{"schema":1,"time":"{time}","event":"rumor","origin":"#);
         append_json(head, origin.as_str());

@@ -1,5 +1,7 @@
 //! Formats events: as JSON objects for scripts, and as sentences for people.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use bruit::{Event, JoinRefusal, MemberRef};
 use bruit_terminal::shell;
 use serde_json::Value;
@@ -15,7 +17,13 @@ pub use bruit::Severity as Level;
 
 /// Returns the current wall-clock time, for people and logs. No decision depends on it.
 pub fn timestamp() -> String {
-    humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string()
+    printable(SystemTime::now()).to_string()
+}
+
+/// Formats a time as RFC 3339 does. A time before 1970 or after 9999 is shown as the nearest one in these years.
+pub(crate) fn printable(time: SystemTime) -> humantime::Rfc3339Timestamp {
+    const LATEST: Duration = Duration::from_millis(253_402_300_799_999);
+    humantime::format_rfc3339_millis(time.clamp(UNIX_EPOCH, UNIX_EPOCH + LATEST))
 }
 
 /// Returns one line of a subscription: the schema version, the time, the name of the event, and then `fields`.
@@ -131,4 +139,15 @@ pub fn sentence(event: &Event) -> (Level, String) {
         other => other.to_string(),
     };
     (event.severity(), sentence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_wall_clock_can_be_printed() {
+        assert_eq!(printable(UNIX_EPOCH - Duration::from_secs(1)).to_string(), "1970-01-01T00:00:00.000Z");
+        assert_eq!(printable(UNIX_EPOCH + Duration::from_secs(1 << 38)).to_string(), "9999-12-31T23:59:59.999Z");
+    }
 }

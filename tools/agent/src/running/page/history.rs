@@ -71,7 +71,7 @@ impl History {
                 Change::Up(boot, addr) => ("up", up(boot, addr, &entries[..at])),
                 Change::Other(event, text) => (event, text.to_owned()),
             };
-            Happening { time: humantime::format_rfc3339_millis(entry.time).to_string(), event, text }
+            Happening { time: crate::protocol::event::printable(entry.time).to_string(), event, text }
         };
         entries.iter().enumerate().rev().take(SHOWN).map(happening).collect()
     }
