@@ -125,8 +125,19 @@ fn text(aggregate: &Aggregate, paint: Paint) -> String {
     text
 }
 
-/// Formats a number with as many digits as it needs, but at most six after the point.
+/// Formats a number with as many digits as it needs, but at most six after the point. A tiny one gets an exponent.
 fn shown(figure: f64) -> String {
+    if figure != 0.0 && figure.abs() < 1e-4 {
+        return format!("{figure:.2e}");
+    }
     let text = format!("{figure:.6}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_zero_is_shown_as_zero() {
+        assert_eq!([0.0, 10.0, 0.000_25, -1.5e-9].map(super::shown), ["0", "10", "0.00025", "-1.50e-9"]);
+    }
 }
