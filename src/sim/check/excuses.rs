@@ -94,7 +94,7 @@ excuses! {
     VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md": "While the store of some member is full, a view may keep showing older attributes",
     /// Two processes of one name have had the same generation. Members must still agree.
     REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
-    /// The owner has gone before its last write of the key reached a survivor.
+    /// The owner has gone before its last write of the key reached a survivor. A lasting attribute that all members have held must keep some value.
     LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md": "the values that this write has replaced may be lost with it",
     /// A write has expired that had replaced a durable one of an earlier generation.
     EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",

@@ -32,6 +32,8 @@ const ATTRIBUTES_SALT: u64 = 0x7669_6577;
 const MISSED_WRITE_ONE_IN: u32 = 4;
 /// One in so many of the others ends with an owner that takes many generations.
 const MANY_GENERATIONS_ONE_IN: u32 = 6;
+/// One in so many of the rest ends with an owner that crashes amid overwrites.
+const OVERWRITES_ONE_IN: u32 = 5;
 /// Gives the pace of long work random numbers of its own.
 const STEPS_SALT: u64 = 0x7374_6570;
 /// Gives the unsets that take several entries random numbers of their own.
@@ -130,7 +132,7 @@ impl History {
             history.draw_single_writes(&mut Rng::from_seed(seed ^ SINGLE_WRITES_SALT));
             history.draw_tiny_limits();
             history.features.draw_steps(&mut Rng::from_seed(seed ^ STEPS_SALT << 32));
-            history.draw_missed_write(Rng::from_seed(seed ^ ATTRIBUTES_SALT << 32));
+            history.draw_attributes(Rng::from_seed(seed ^ ATTRIBUTES_SALT << 32));
             history.draw_read_errors(&mut Rng::from_seed(seed ^ READ_SALT << 32));
         }
         if is_about_keys {
@@ -153,13 +155,15 @@ impl History {
         }
     }
 
-    /// Sometimes ends the history with a scene in which a member misses the write of an attribute.
-    fn draw_missed_write(&mut self, mut rng: Rng) {
+    /// Sometimes ends the history with a scene about attributes.
+    fn draw_attributes(&mut self, mut rng: Rng) {
         let end = self.steps.iter().map(|(at, _)| *at).max().unwrap_or(Span::ZERO);
         if rng.below(MISSED_WRITE_ONE_IN) == 0 {
             self.steps.extend(Scenes::new(rng, &self.setting, &self.features).missed_write(end));
         } else if rng.below(MANY_GENERATIONS_ONE_IN) == 0 {
             self.steps.extend(Scenes::new(rng, &self.setting, &self.features).many_generations(end));
+        } else if rng.below(OVERWRITES_ONE_IN) == 0 {
+            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).crash_amid_overwrites(end));
         }
     }
 

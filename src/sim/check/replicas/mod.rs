@@ -7,7 +7,8 @@
 //! - If an owner has died or restarted, its last writes may have reached no other member. Each member says up to which
 //!   version it has received all writes. Only writes up to the highest of these versions are required. If the last
 //!   write of a key reached no other member, the earlier ones may be missing too, because the last one replaced them.
-//!   This includes the last write of a process that has lost its name.
+//!   This includes the last write of a process that has lost its name. Some attributes must keep a value even then
+//!   (see `lasting`).
 //! - If two processes of one name had the same generation (the number that counts the starts of a name), the model does
 //!   not know which of their writes remain. Members must only agree with each other. The check compares the entries
 //!   themselves, because an error in a node could leave entries out of its fingerprint (rule R12 in `docs/rules.md`).
@@ -16,6 +17,7 @@
 //! - A durable key of an earlier generation may come back from a member or a data folder that has missed its removal for
 //!   longer than `tombstone_retention` (see `removals`).
 
+mod lasting;
 mod owned;
 mod removals;
 
@@ -117,6 +119,7 @@ impl Replicas {
             return;
         }
         self.own.removals.stepped(at, node);
+        self.own.lasting.stepped(at, node);
         self.own.note_renewed(log, node);
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {

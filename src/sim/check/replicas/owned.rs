@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::lasting::Lasting;
 use super::removals::Removals;
 use super::{LogId, ReceivedWrites};
 use crate::node::Node;
@@ -56,6 +57,7 @@ impl OwnWrite {
 pub(super) struct OwnKeys {
     logs: BTreeMap<LogId, Vec<OwnWrite>>,
     pub removals: Removals,
+    pub lasting: Lasting,
     /// The log and the index of each write that its owner has yet to repeat there. Its version is still the former one.
     renewing: Vec<(LogId, usize)>,
 }
@@ -86,6 +88,11 @@ impl OwnKeys {
                     self.removals.add(&write.key, log, (*later, removal.version), removal.at + tombstone_retention);
                 }
             }
+        }
+        if write.durable && write.value.is_some() && write.ttl.is_none() {
+            self.lasting.add(write.at, log, write.version, &write.key);
+        } else {
+            self.lasting.remove(log.owner, &write.key);
         }
         self.logs.entry(log).or_default().push(write);
     }
@@ -133,6 +140,8 @@ impl OwnKeys {
         keys.into_iter().find_map(|key| {
             let ((expected, excuse), got) = (self.expected(now, received, &key), held.value(&key));
             let wrong = (got != expected).then(|| wrong_value(&key, got, expected));
+            let has_vanished = got.is_none() && self.lasting.was_held_by_all(key.owner, &key.key);
+            let excuse = excuse.filter(|excuse| !has_vanished || *excuse != Excuse::LAST_WRITE_DIED_WITH_OWNER);
             judgements.judge("attribute", wrong, excuse.or(is_full.then_some(Excuse::ATTRIBUTE_IN_FULL_STORE)))
         })
     }

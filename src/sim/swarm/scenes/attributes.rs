@@ -1,6 +1,7 @@
 //! Draws scenes about attributes, which views must follow.
 
 use super::Scenes;
+use crate::sim::Death;
 use crate::sim::swarm::act::{Act, Deed};
 use crate::sim::swarm::step::Step;
 use crate::types::{Class, Span};
@@ -57,6 +58,29 @@ impl Scenes<'_> {
                 self.add(Act::Heal);
             }
         }
+        self.steps
+    }
+
+    /// Lets an owner crash while it overwrites durable attributes under loss, sometimes after a change of its tags.
+    pub fn crash_amid_overwrites(mut self, end: Span) -> Vec<(Span, Step)> {
+        let (owner, count, loss) = (self.member(), self.one_of(&[4, 12, 30]), self.one_of(&[100, 300]));
+        self.at = end;
+        self.wait(2);
+        self.add(Act::Write(owner, Class::Normal, Deed::Durable(7), 0, count));
+        self.wait(6);
+        self.add(Act::Loss(loss));
+        if self.rng.below(4) == 0 {
+            self.add(Step::Retag(owner, 0));
+        }
+        for _ in 0..=self.rng.below(4) {
+            let (class, value) = (self.one_of(&[Class::Urgent, Class::Normal]), self.rng.below(1_000) as u16);
+            self.add(Act::Write(owner, class, Deed::Durable(value), 0, count));
+            self.at = self.at + self.part_of(self.plan.config.gossip_interval.into());
+        }
+        self.add(Act::Crash(owner, Death::Silent));
+        self.add(Act::Loss(self.plan.within.loss_permille));
+        self.wait(16);
+        self.add(Act::Restart(owner, None));
         self.steps
     }
 
