@@ -324,9 +324,9 @@ pub struct Config {
     /// should be the same at all nodes. If the store is full, the older half of the tombstones is forgotten earlier.
     ///
     /// A member that was away for longer receives all remaining keys of each owner (the member that wrote them), and
-    /// drops all others that it holds. So removed keys do not come back. With a higher value, tombstones use up
-    /// [`Limits::state_keys`] for longer, and fewer owners are compared in full after a
-    /// partition.
+    /// drops all others that it holds. So a removed attribute stays removed, unless its owner has ended or restarted
+    /// since: `docs/keys.md` lists these cases. With a higher value, tombstones use up [`Limits::state_keys`] for
+    /// longer, and fewer owners are compared in full after a partition.
     ///
     /// A shared key has no single owner. If it was unset while a member was away for longer than this, its value may
     /// come back. "Unsetting a key" in `docs/protocol.md` lists the cases.
