@@ -22,7 +22,7 @@ use gungraun::{
     Callgrind, EntryPoint, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };
 
-use long_work::{Entries, HISTORIES, History, Meter};
+use long_work::{Call, Entries, HISTORIES, History, Meter};
 use support::cluster::{Batch, CLAIMS_BESIDE_ACK, CLAIMS_IN_FULL, Cluster, DATAGRAM, RUMORS_IN_FULL};
 use support::read::read;
 use support::state::key_of;
@@ -64,6 +64,8 @@ mod counts {
     pub const LONGEST_IN_REMOVALS: u64 = 165_924;
     pub const LONGEST_IN_SETS: u64 = 45_390;
     pub const LONGEST_IN_VALUES: u64 = 52_407;
+    /// The datagram that touches the most entries in the history `attributes`.
+    pub const LONGEST_PAGE: u64 = 154_741;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
@@ -394,8 +396,17 @@ fn near_call(measured: u64) -> LibraryBenchmarkConfig {
 
 /// Plays a history to find the call that touches the most entries.
 fn busiest(name: &str) -> (History, OneCall) {
+    busiest_of(name, |_| true)
+}
+
+/// Does the same among the calls that receive a datagram. They touch fewer entries than a job, but do more with each.
+fn busiest_datagram(name: &str) -> (History, OneCall) {
+    busiest_of(name, |call| call.method == "receive")
+}
+
+fn busiest_of(name: &str, is_wanted: fn(&Call) -> bool) -> (History, OneCall) {
     let (_, history) = HISTORIES.into_iter().find(|(other, _)| *other == name).expect("there is such a history");
-    let calls = history(&mut Entries, KEYS).calls.into_iter().enumerate();
+    let calls = history(&mut Entries, KEYS).calls.into_iter().enumerate().filter(|(_, call)| is_wanted(call));
     let busiest = calls.max_by_key(|(_, call)| call.cost);
     (history, OneCall { calls_before: busiest.expect("there are calls").0 })
 }
@@ -406,6 +417,7 @@ fn busiest(name: &str) -> (History, OneCall) {
 #[bench::removals(args = ("removals"), setup = busiest, config = near_call(counts::LONGEST_IN_REMOVALS))]
 #[bench::sets(args = ("sets"), setup = busiest, config = near_call(counts::LONGEST_IN_SETS))]
 #[bench::values(args = ("values"), setup = busiest, config = near_call(counts::LONGEST_IN_VALUES))]
+#[bench::page(args = ("attributes"), setup = busiest_datagram, config = near_call(counts::LONGEST_PAGE))]
 fn longest_call((history, mut meter): (History, OneCall)) {
     assert_eq!(history(&mut meter, KEYS).calls.iter().map(|call| call.cost).sum::<u64>(), 1, "one call is counted");
 }
