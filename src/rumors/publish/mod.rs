@@ -46,7 +46,7 @@ impl Rumors {
         }
         let origin = match self.origins.find(cx.me.id, cx.me.boot.tag()) {
             Some(slot) => slot,
-            None => self.add_own_origin(cx)?,
+            None => self.add_own_origin(cx, members, publication)?,
         };
         let sequence = self.origins.get(origin).window.complete() + 1;
         // Sequence numbers have 48 bits. Once they are used up, this instance of the node cannot publish any more.
@@ -83,7 +83,17 @@ impl Rumors {
     }
 
     /// Adds this node to the table of origins, which holds the nodes that publish rumors. Returns its slot.
-    fn add_own_origin(&mut self, cx: &Context) -> Result<OriginSlot, Refusal> {
+    #[cold]
+    fn add_own_origin(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        first: &Publication<'_>,
+    ) -> Result<OriginSlot, Refusal> {
+        // A refused publication must not take the place of another origin.
+        if self.origins.len() < cx.params.limits.origins {
+            self.make_room(cx, members, first.payload.len(), first.class)?;
+        }
         // After a lost name conflict, this node may have removed itself from the table of origins. The sequence numbers
         // of its rumors must continue all the same.
         let window = SequenceWindow::starting_after(self.published.map_or(0, |last| last.sequence));
