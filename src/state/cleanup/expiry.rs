@@ -143,7 +143,7 @@ impl States {
                 EntryStage::Settling | EntryStage::Settled
                     if is_stranded(&self.store, &mut self.gaps, cx, members, slot) =>
                 {
-                    self.emit_changed(cx, slot, entry.is_tombstone());
+                    self.emit_changed(cx, slot, true);
                     self.drop_entry(now, slot);
                 }
                 EntryStage::Settling | EntryStage::Settled => {

@@ -371,6 +371,7 @@ impl States {
             return EntryResult::NoRoom;
         }
         let overwrites_durable = draft.nature.durable && !draft.nature.shared && !replaced.is_empty();
+        let may_overwrite = draft.nature.shared || !replaced.is_empty();
         let waits = !draft.nature.shared
             && draft.version > self.store.log(log).complete + 1
             && self.store.find(id.owner, draft.key).is_some_and(|present| !replaced.contains(&present));
@@ -379,6 +380,10 @@ impl States {
             self.store.begin_waiting(slot);
         }
         if is_estimate {
+            // A lapsed entry is never reported, but the values that it has overwritten are gone.
+            if is_expired && may_overwrite {
+                self.emit_changed(cx, slot, true);
+            }
             self.estimates.mark(now, slot);
             self.estimates.set_lapsed(&mut self.store, slot, is_expired);
         }

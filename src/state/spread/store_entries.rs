@@ -122,7 +122,12 @@ impl States {
             if !self.store.still_holds(slot, &entry) {
                 continue;
             }
-            self.emit_changed(cx, slot, entry.is_tombstone());
+            if self.estimates.has_lapsed(slot) {
+                // It is not shown itself, but the values that it has overwritten are gone.
+                self.listeners.report(cx, self.store.state_ref(slot, true));
+            } else {
+                self.emit_changed(cx, slot, entry.is_tombstone());
+            }
             if !entry.is_shared() {
                 continue;
             }
