@@ -28,6 +28,8 @@ pub(crate) struct Names {
     /// The last reported name conflict: the other instance's boot id, and whether this node keeps the name.
     reported: Option<(BootId, bool)>,
     contest: Option<Contest>,
+    /// The generation in which this process first became a member.
+    first_generation: Option<u32>,
     pub predecessors: Predecessors,
     pub seniority: Seniority,
 }
@@ -66,7 +68,15 @@ pub(crate) enum Next {
 impl Names {
     pub fn new(params: &Params, now: Instant) -> Self {
         let (predecessors, seniority) = (Predecessors::default(), Seniority::new(params, now));
-        Self { highest_held: None, namesake: None, reported: None, contest: None, predecessors, seniority }
+        Self {
+            highest_held: None,
+            namesake: None,
+            reported: None,
+            contest: None,
+            first_generation: None,
+            predecessors,
+            seniority,
+        }
     }
 
     pub const fn highest_held(&self) -> Option<Incarnation> {
@@ -90,6 +100,12 @@ impl Names {
     /// Returns the number that this node compares with the uptime in a hello of the namesake `boot`.
     pub fn rank_against(&self, cx: &Context, boot: BootId) -> u64 {
         if cx.is_member() { self.seniority.rank(cx.now(), boot.short()) } else { cx.uptime().as_millis() }
+    }
+
+    /// Whether a namesake's rank is that against an earlier process at this address. A hello does not name its receiver,
+    /// but the rank of a successor has the replaced generation, or 0 if that is unknown.
+    pub fn is_rank_against_predecessor(&self, rank: u64) -> bool {
+        rank > SUCCESSOR_RANK && self.first_generation.is_some_and(|first| rank - SUCCESSOR_RANK < first.into())
     }
 
     /// Notes an incarnation that this node, or an earlier instance that has written its snapshot, has had.
@@ -124,6 +140,7 @@ impl Names {
     /// Notes that this node becomes a member with this incarnation, although a namesake may have been silent.
     pub(super) fn take_name(&mut self, now: Instant, incarnation: Incarnation) {
         debug_assert!(self.highest_held < Some(incarnation), "no other instance of this name may seem newer");
+        self.first_generation.get_or_insert(incarnation.generation());
         if let Some(silent) = self.namesake.take() {
             self.seniority.replace_silent(now, silent.boot.short(), incarnation.generation() - 1);
         }

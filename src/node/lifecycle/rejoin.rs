@@ -30,7 +30,8 @@ impl Node {
             Phase::Joined | Phase::Joining => SeedStatus::Joining,
             Phase::Idle | Phase::Leaving | Phase::Left => return None,
         };
-        if !keeps_name && self.appeal(sender) {
+        let is_mistaken = own.joined && self.members.join.names.is_rank_against_predecessor(hello.uptime_ms);
+        if !keeps_name && (self.appeal(sender) || is_mistaken) {
             return None;
         }
         let is_newer = hello.uptime_ms >= SUCCESSOR_RANK || self.is_clearly_older(hello.uptime_ms);
