@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::act::SharedDeed;
 use crate::node::Node;
 use crate::sim::check::oracle::Value;
-use crate::types::MergeRule;
+use crate::types::{Instant, MergeRule};
 
 /// The value that each shared key must have at every member.
 #[derive(Debug, Default)]
@@ -16,6 +16,8 @@ pub(super) struct OrderlyValues {
     values: BTreeMap<String, Value>,
     /// The numbers of the hosts that have written each key.
     writers: BTreeMap<String, BTreeSet<u32>>,
+    /// The keys of which a data folder has missed a removal while an older member was up, and when that is forgotten.
+    missed_removals: BTreeMap<String, Instant>,
 }
 
 impl OrderlyValues {
@@ -39,14 +41,24 @@ impl OrderlyValues {
         };
     }
 
-    /// Describes each key that has a wrong value at this node, and returns the numbers of its writers.
-    pub(super) fn wrong_at(&self, node: &Node) -> impl Iterator<Item = (String, &BTreeSet<u32>)> {
+    /// Notes that a host with a data folder is down during a removal, and that a member of an older version is up.
+    pub(super) fn note_missed_removal(&mut self, key: &str, forgotten_at: Instant) {
+        self.missed_removals.entry(key.to_owned()).or_insert(forgotten_at);
+    }
+
+    /// Whether such a folder may have brought a removed value of this key back.
+    pub(super) fn may_have_returned(&self, now: Instant, key: &str) -> bool {
+        self.missed_removals.get(key).is_some_and(|forgotten_at| now >= *forgotten_at)
+    }
+
+    /// Returns each key that has a wrong value at this node, with a description and the numbers of its writers.
+    pub(super) fn wrong_at(&self, node: &Node) -> impl Iterator<Item = (&str, String, &BTreeSet<u32>)> {
         self.values.iter().filter_map(|(key, expected)| {
             let got = Value::at(node, key.as_bytes());
             let is_empty = |value: &Value| *value == Value::Absent || *value == Value::Set(BTreeSet::new());
             let is_right = got == *expected || is_empty(&got) && is_empty(expected);
             let describe = || format!("holds {got:?} as {key}, but the writes in their order give {expected:?}");
-            (!is_right).then(|| (describe(), &self.writers[key]))
+            (!is_right).then(|| (key.as_str(), describe(), &self.writers[key]))
         })
     }
 }

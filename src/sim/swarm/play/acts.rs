@@ -187,9 +187,10 @@ impl Player<'_> {
                     .is_ok()
             })
             .count();
-        (accepted > 0).then_some(())?;
-        self.script.push_command(&format!("publish n{number} {} {accepted}", class.name()));
-        Some(())
+        // A refused publication may have evicted rumors, so the script repeats it too.
+        let tried = (accepted + 1).min(count.into());
+        self.script.push_command(&format!("publish n{number} {} {tried}", class.name()));
+        (accepted > 0).then_some(())
     }
 
     /// Writes `count` keys, beginning with the key with the number `first`. The node may refuse some of the writes.
@@ -248,6 +249,15 @@ impl Player<'_> {
         accepted.ok()?;
         if let Some(values) = &mut self.orderly {
             values.note_write(number, &key, rule, deed);
+            let builds = |state| {
+                self.hosts.iter().filter(move |(_, it)| it.state == state).map(|(n, _)| self.features.build_of(*n))
+            };
+            if matches!(deed, SharedDeed::Unset | SharedDeed::Remove(_))
+                && builds(ProcessState::Down).any(|build| build.has_folder())
+                && builds(ProcessState::Up).any(|build| build.protocol() < crate::wire::FOLDS_SINCE)
+            {
+                values.note_missed_removal(&key, self.stage.world.now() + self.plan.config.tombstone_retention.into());
+            }
         }
         Some(())
     }
