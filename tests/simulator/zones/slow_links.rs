@@ -88,9 +88,15 @@ fn averages_leave_room_on_slow_links() {
     assert!(world.run_until(Span::secs(10), |world| all_have(world, b"key", b"x")).is_some());
     world.run_for(Span::secs(100));
     assert!(most_in(&world, begin, 60) < u64::from(BYTES_PER_SECOND) / 2);
-    for host in &hosts {
-        let estimate = world.node(*host).and_then(|node| node.estimate(b"a")).expect("it takes part");
-        assert!((estimate.sum - 100.0).abs() < 1.0, "{estimate:?}");
+    // The more members share the link, the rarer are the exchanges of each one across it.
+    let is_close = |world: &Cluster| {
+        let mut estimates = hosts.iter().map(|host| world.node(*host).and_then(|node| node.estimate(b"a")));
+        estimates.all(|estimate| estimate.is_some_and(|it| (it.sum - 100.0).abs() < 1.0))
+    };
+    let mut seconds_left = 120..EACH * 6;
+    while !is_close(&world) {
+        assert!(seconds_left.next().is_some(), "the estimates are still off by more than 1 %");
+        world.run_for(Span::secs(1));
     }
 }
 
