@@ -13,6 +13,9 @@ use crate::types::{Instant, Span};
 pub(crate) const SUCCESSOR_RANK: u64 = 1 << 63;
 /// The number of replaced instances that a node remembers.
 const REPLACED_MAX: usize = 6;
+/// After a silence, the rank at first grows this many times more slowly. A rival's rank is as old as its hello, so a
+/// process that wakes up would otherwise beat one that has started just before.
+const SLOW_START: u64 = 8;
 
 /// An instance from which this node has taken its name.
 #[derive(Clone, Copy, Debug)]
@@ -32,9 +35,8 @@ pub(crate) struct Seniority {
     patience: Span,
     /// A rival that was silent, but not known to be down, counts as replaced if it claims nothing for this long.
     grace: Span,
-    /// The end of the last silence. Before the first one, it lies `patience` before the start: ranks grow while a hello
-    /// travels, so a process that wakes up would otherwise beat one that has started just before.
     in_touch_since: Instant,
+    was_out_of_touch: bool,
     /// The time of the last datagram from a member, or of the start.
     heard_at: Instant,
     /// The oldest comes first.
@@ -45,7 +47,7 @@ impl Seniority {
     pub(crate) fn new(params: &Params, now: Instant) -> Self {
         let patience = params.pause_to_forgive.max(params.probe_interval * 2);
         let grace = (params.conflict_wait + patience) * 2;
-        Self { patience, grace, in_touch_since: now - patience, heard_at: now, replaced: ArrayVec::new() }
+        Self { patience, grace, in_touch_since: now, was_out_of_touch: false, heard_at: now, replaced: ArrayVec::new() }
     }
 
     fn is_out_of_touch(&self, now: Instant) -> bool {
@@ -55,7 +57,7 @@ impl Seniority {
     /// Notes a datagram from a member.
     pub(crate) fn note_heard(&mut self, now: Instant) {
         if self.is_out_of_touch(now) {
-            self.in_touch_since = now;
+            (self.in_touch_since, self.was_out_of_touch) = (now, true);
         }
         self.heard_at = now;
     }
@@ -89,6 +91,10 @@ impl Seniority {
         match self.replaced.iter().find(|replaced| replaced.boot == rival && replaced.from <= now) {
             Some(replaced) => SUCCESSOR_RANK + u64::from(replaced.generation),
             None if self.is_out_of_touch(now) => 0,
+            None if self.was_out_of_touch => {
+                let millis = now.since(self.in_touch_since).as_millis();
+                millis.saturating_sub(self.patience.as_millis()).max(millis.div_ceil(SLOW_START))
+            }
             None => now.since(self.in_touch_since).as_millis(),
         }
     }
@@ -112,9 +118,11 @@ mod tests {
         let mut own = seniority();
         assert_eq!(own.rank(at(2_001), 1), 0, "a node that has always been alone may have started behind a partition");
         own.note_heard(at(1_000));
-        assert_eq!([3_000, 3_001].map(|ms| own.rank(at(ms), 1)), [5_000, 0]);
+        assert_eq!([3_000, 3_001].map(|ms| own.rank(at(ms), 1)), [3_000, 0]);
         own.note_heard(at(20_000));
-        assert_eq!(own.rank(at(20_005), 1), 5);
+        assert_eq!(own.rank(at(20_040), 1), 5);
+        own.note_heard(at(22_000));
+        assert_eq!(own.rank(at(23_000), 1), 1_000);
     }
 
     #[test]
@@ -123,9 +131,9 @@ mod tests {
         [2_000, 4_000].into_iter().for_each(|ms| own.note_heard(at(ms)));
         own.replace_gone(at(0), 1, 7);
         own.replace_silent(at(0), 2, 8);
-        assert_eq!([1, 2, 3].map(|rival| own.rank(at(4_999), rival)), [SUCCESSOR_RANK + 7, 6_999, 6_999]);
+        assert_eq!([1, 2, 3].map(|rival| own.rank(at(4_999), rival)), [SUCCESSOR_RANK + 7, 4_999, 4_999]);
         assert_eq!(own.rank(at(5_000), 2), SUCCESSOR_RANK + 8);
         own.resign();
-        assert_eq!(own.rank(at(5_000), 1), 7_000);
+        assert_eq!(own.rank(at(5_000), 1), 5_000);
     }
 }
