@@ -56,7 +56,7 @@ excuses! {
     /// Two processes of an older protocol version have had the same name and generation, and their host has written the key.
     OLDER_WRITER_REUSES_GENERATION = "older_writer_reuses_generation" for "orderly_value" in "mixed-versions.md":
         "can lose its next writes to those of its former process",
-    /// A host with a data folder was down during a removal, while a member of an older version was up. The removal is forgotten by now.
+    /// A host with a data folder was down during a removal, while a member of an older version was up. It has returned after `tombstone_retention`.
     OLD_FOLDER_AMONG_OLDER = "old_folder_among_older" for "orderly_value" in "mixed-versions.md":
         "an old data folder can make a counter too high or bring a removed value back",
     /// Like [`Self::OLDER_MEMBER_UP`], for a counter after an accident.

@@ -16,8 +16,11 @@ pub(super) struct OrderlyValues {
     values: BTreeMap<String, Value>,
     /// The numbers of the hosts that have written each key.
     writers: BTreeMap<String, BTreeSet<u32>>,
-    /// The keys of which a data folder has missed a removal while an older member was up, and when that is forgotten.
-    missed_removals: BTreeMap<String, Instant>,
+    /// By host, the removals that its data folder has missed while an older member was up: each key, and the time at which
+    /// its removal is forgotten.
+    missed_removals: BTreeMap<u32, Vec<(String, Instant)>>,
+    /// The keys for which such a folder was opened after that time.
+    revived: BTreeSet<String>,
 }
 
 impl OrderlyValues {
@@ -42,13 +45,21 @@ impl OrderlyValues {
     }
 
     /// Notes that a host with a data folder is down during a removal, and that a member of an older version is up.
-    pub(super) fn note_missed_removal(&mut self, key: &str, forgotten_at: Instant) {
-        self.missed_removals.entry(key.to_owned()).or_insert(forgotten_at);
+    pub(super) fn note_missed_removal(&mut self, host: u32, key: &str, forgotten_at: Instant) {
+        self.missed_removals.entry(host).or_default().push((key.to_owned(), forgotten_at));
     }
 
-    /// Whether such a folder may have brought a removed value of this key back.
-    pub(super) fn may_have_returned(&self, now: Instant, key: &str) -> bool {
-        self.missed_removals.get(key).is_some_and(|forgotten_at| now >= *forgotten_at)
+    pub(super) fn note_restart(&mut self, now: Instant, host: u32) {
+        let missed = self.missed_removals.remove(&host).into_iter().flatten();
+        self.revived.extend(missed.filter(|(_, forgotten_at)| now >= *forgotten_at).map(|(key, _)| key));
+    }
+
+    /// Whether a node may show a value of this key that such a folder has brought back. Nothing may be missing.
+    pub(super) fn may_have_returned(&self, node: &Node, key: &str) -> bool {
+        let got = Value::at(node, key.as_bytes());
+        self.revived.contains(key)
+            && got != Value::Absent
+            && elements_of(got).is_superset(&elements_of(self.values[key].clone()))
     }
 
     /// Returns each key that has a wrong value at this node, with a description and the numbers of its writers.

@@ -230,10 +230,10 @@ impl<'a> Player<'a> {
         };
         let mut found = Vec::new();
         for host in self.hosts.values().filter(|host| host.state == ProcessState::Up) {
-            for (key, what, writers) in world.node(host.id).into_iter().flat_map(|node| values.wrong_at(node)) {
+            let Some(node) = world.node(host.id) else { continue };
+            for (key, what, writers) in values.wrong_at(node) {
                 let excuse = writers.iter().any(has_reused).then_some(Excuse::OLDER_WRITER_REUSES_GENERATION);
-                let excuse =
-                    excuse.or(values.may_have_returned(world.now(), key).then_some(Excuse::OLD_FOLDER_AMONG_OLDER));
+                let excuse = excuse.or(values.may_have_returned(node, key).then_some(Excuse::OLD_FOLDER_AMONG_OLDER));
                 found.push((Violation { check: Check::Replicas, at: world.now(), host: Some(host.id), what }, excuse));
             }
         }
