@@ -380,10 +380,6 @@ impl States {
             self.store.begin_waiting(slot);
         }
         if is_estimate {
-            // A lapsed entry is never reported, but the values that it has overwritten are gone.
-            if is_expired && may_overwrite {
-                self.emit_changed(cx, slot, true);
-            }
             self.estimates.mark(now, slot);
             self.estimates.set_lapsed(&mut self.store, slot, is_expired);
         }
@@ -396,6 +392,10 @@ impl States {
         // An entry that has not been held back must not be dropped with those after a gap.
         if (id.kind().is_of_writer() || overwrites_durable) && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;
+        }
+        // A lapsed entry is not shown, but the values that it has overwritten are gone.
+        if is_expired && may_overwrite && !self.store.is_held_back(slot) {
+            self.listeners.report(cx, self.store.state_ref(slot, true));
         }
         // Measure how long the change took to arrive. Leave out entries that were written before this node joined, its
         // own ones that it gets back, and reserved ones such as the header of a log.
