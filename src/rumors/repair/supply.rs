@@ -166,7 +166,8 @@ impl Rumors {
                 self.origins.get(origin).window.complete()
             }
             Some(origin) => self.last_stored_before(origin, at),
-            None if self.skipped_at < at => self.forgotten.watermark_before(id, boot, at),
+            // The time of an end may be another member's guess, and too early by the retention time.
+            None if self.skipped_at < at => self.forgotten.watermark_before(id, boot, at - cx.params.rumor_retention),
             None => 0,
         };
         if let Err(reason) = cx.answer(sender, request.answer(received.max(remembered)).into()) {
