@@ -159,8 +159,12 @@ fn printed_histories_replay_exactly() {
         let played = History::draw(seed, Size { nodes: 7, acts: 20 }).play(None);
         let mut interpreter = Interpreter::default();
         let commands: Vec<&str> = played.script.lines().filter_map(|line| line.strip_prefix("> ")).collect();
-        let printed: Vec<String> = commands.iter().flat_map(|command| interpreter.run(command)).collect();
-        assert_eq!(printed, [""; 0], "seed {seed}: nothing is wrong, and nothing else is printed");
+        for command in commands {
+            let mut printed = interpreter.run(command);
+            // A script also repeats the publications that were refused.
+            printed.retain(|line| !(command.starts_with("publish ") && line.starts_with("refused: ")));
+            assert_eq!(printed, [""; 0], "seed {seed}: nothing is wrong, and nothing else is printed");
+        }
         assert_eq!(interpreter.run("trace"), [format!("{:016x}", played.trace)], "seed {seed}\n{}", played.script);
     }
 }
