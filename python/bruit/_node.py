@@ -36,8 +36,9 @@ def start(
     """Runs a private agent, which ends when the node is closed or the program ends.
 
     `name` must be unique in the cluster. `seeds` are the `HOST` or `HOST:PORT` of members. With seeds, the call returns
-    when the agent has joined and holds the shared keys. Without any, the agent founds a cluster. With seeds on other
-    hosts, it waits for one of them, so start the first node without seeds, or several at once.
+    when the agent has joined and holds the shared keys. Without any, it founds a cluster and returns at once, so a
+    restarted node is alone and lacks the shared keys until its former cluster finds it. To avoid that, give all nodes
+    the same two or more seeds. Each then waits for another node, so start the first ones at the same time.
 
     The other options are the flags of `bruit agent`. `bind` is `IP:PORT`, by default port 4100 of all addresses; with
     port 0, `Node.addr` has the one that the system chose. All further settings come from the TOML file `config` and

@@ -126,7 +126,7 @@ class Process:
                         _log.log(level, "%s", text)
 
     def wait_started(self, seeds: Sequence[str], timeout: float | None) -> None:
-        """Waits until the agent is a member and holds the keys of its cluster. A founder has none to wait for."""
+        """Waits until the agent is a member and holds the keys of its cluster. A lone founder does not wait."""
         began, pause = time.monotonic(), 0.002
         while self._agent.poll() is None:
             goal = f"joined its cluster through {', '.join(seeds) or 'its seeds'}"

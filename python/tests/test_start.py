@@ -5,11 +5,12 @@ from __future__ import annotations
 import logging
 import signal
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
-from helpers import Service, address, command, eventually
+from helpers import LONG, Service, address, command, eventually, names
 
 import bruit
 
@@ -36,6 +37,22 @@ def test_a_newcomer_has_the_keys(a: bruit.Node) -> None:
         a.set(f"k{number}", "v")
     with bruit.start("b", bind=address(), seeds=a.addr) as b:
         assert len(b.view().keys) == 200
+
+
+def test_a_restarted_seed_has_the_keys() -> None:
+    seeds = {"a": address(), "b": address()}
+
+    def start(name: str) -> bruit.Node:
+        return bruit.start(name, bind=seeds[name], seeds=seeds.values())
+
+    with ThreadPoolExecutor() as pool:
+        a, b = pool.map(start, seeds)
+    with b:
+        with a:
+            b.set("k", "v")
+            b.wait_held(timeout=LONG)
+        with start("a") as a:
+            assert (names(a.view()), a.get("k")) == (["a", "b"], b"v")
 
 
 @pytest.mark.parametrize(
