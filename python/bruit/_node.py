@@ -220,7 +220,7 @@ class Node:
         self._write(key, **encode("insert", element))
 
     def remove(self, key: str, element: str | bytes) -> None:
-        """Removes an element from a set, if it is there."""
+        """Removes an element from a set, if it is there. If the key does not exist, it becomes an empty set."""
         self._write(key, **encode("remove", element))
 
     def unset(self, key: str) -> None:
