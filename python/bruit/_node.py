@@ -282,6 +282,7 @@ class Node:
         """Returns the rumors that other members publish from now on. With the order `origin`, those of each in order.
 
         In the place of lost rumors, the stream raises `Lost`, or calls `on_loss` with it. It then goes on.
+        `on_loss` is never awaited: an `async def` raises `TypeError`, as does an awaitable result that is no future.
         """
         return Stream(self._subscribe("subscribe", topic=topic, order=order), _convert.rumors, on_loss)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import itertools
 import selectors
 import socket
@@ -20,6 +21,7 @@ from ._results import Lost
 Item = TypeVar("Item")
 # More lines than a socket holds. The limit keeps a fast agent from starving the reader.
 _SKIPPED_MAX = 1024
+_NOT_AWAITED = "on_loss is never awaited; give a plain function, such as lambda lost: asyncio.create_task(handle(lost))"
 
 
 class _Ended(ConnectionError):
@@ -42,6 +44,9 @@ class Stream(Generic[Item]):
         *,
         is_latest_only: bool = False,
     ) -> None:
+        if inspect.iscoroutinefunction(on_loss):
+            link.close()
+            raise TypeError(_NOT_AWAITED)
         self._link, self._convert, self._on_loss = link, convert, on_loss
         self._ready: deque[Item | Lost] = deque()
         self._lock = threading.RLock()
@@ -78,7 +83,12 @@ class Stream(Generic[Item]):
                 return (item,)
             if self._on_loss is None:
                 raise item
-            self._on_loss(item)
+            result = self._on_loss(item)
+            # A task or future runs without being awaited.
+            if inspect.isawaitable(result) and not asyncio.isfuture(result):
+                if inspect.iscoroutine(result):
+                    result.close()
+                raise TypeError(_NOT_AWAITED) from item
         return None
 
     def _take(self) -> tuple[Item | Lost] | None:

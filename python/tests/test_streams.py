@@ -187,3 +187,27 @@ def test_timeouts_hold_while_the_agent_hangs(a: bruit.Node) -> None:
             assert [type(held.exception(40)), type(until.exception(40))] == [TimeoutError, TimeoutError]
         finally:
             os.kill(pid, signal.SIGCONT)
+
+
+def test_on_loss_runs_or_is_refused(a: bruit.Node, b: bruit.Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    counts = []
+
+    async def handle(lost: bruit.Lost) -> None:
+        counts.append(lost.count)
+
+    async def main() -> None:
+        dropping = b.subscribe("t", on_loss=lambda lost: handle(lost))
+        starting = b.subscribe("t", on_loss=lambda lost: asyncio.create_task(handle(lost)))
+        a.publish("t", "x")
+        with pytest.raises(TypeError, match="plain function") as refused:
+            await dropping.__anext__()
+        assert isinstance(refused.value.__cause__, bruit.Lost)
+        assert await dropping.__anext__() == await starting.__anext__()
+        await asyncio.sleep(0)
+
+    with pytest.raises(TypeError, match="plain function"):
+        b.events(on_loss=handle)
+    rumors = _convert.rumors
+    monkeypatch.setattr(_convert, "rumors", lambda line: [bruit.Lost(3, None), *rumors(line)])
+    asyncio.run(main())
+    assert counts == [3]
