@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import socket
 import stat
 import threading
@@ -22,6 +23,8 @@ GRACE = 5.0
 _REQUESTS_MAX = 16
 # The agent closes a connection after five idle minutes. An earlier limit here keeps a request from meeting that moment.
 _IDLE_MAX = 240.0
+# The longest timeout that `poll` takes, almost 25 days. A longer one counts as no limit.
+_WAIT_MAX = 2**31 // 1000
 
 
 class Link(Connection):
@@ -38,9 +41,18 @@ class Link(Connection):
             raise ConnectionError(f"cannot reach an agent at {path}: {error.strerror or error}; {advice}") from error
         self.timeout = PATIENCE
 
-    def receive(self) -> Line:
+    def poll(self) -> Line | None:
         try:
-            return super().receive()
+            return super().poll()
+        except Refused as refused:
+            # The agent's advice is for clients that write JSON. Ours is well-formed, so an argument is at fault.
+            if match := re.match(r"not a request: (.*); send one JSON", str(refused), re.DOTALL):
+                refused.args = (f"an argument is not valid: {match[1]}; see help(bruit.Node) for the types",)
+            raise
+
+    def wait(self, event: int, timeout: float | None) -> None:
+        try:
+            super().wait(event, None if timeout is None or timeout > _WAIT_MAX else timeout)
         except socket.timeout as error:
             # The two classes differ before Python 3.10.
             raise TimeoutError(*error.args) from None

@@ -80,11 +80,17 @@ def _views(line: dict[str, Any]) -> list[View]:
     return [_convert.view(line)]
 
 
+def _key(key: str) -> bytes:
+    if key == "":
+        raise ValueError("the key is empty; give it a name")
+    return _convert.key_bytes(key)
+
+
 def _millis(seconds: float) -> int:
     if not isinstance(seconds, (int, float)):
         raise TypeError(f"a time must be a number of seconds, not {seconds!r}")
     if not 0 <= seconds < math.inf:
-        raise ValueError(f"a time must be a number of seconds from 0 on, not {seconds!r}")
+        raise ValueError(f"a time must be a finite number of seconds from 0 on, not {seconds!r}")
     return math.ceil(seconds * 1000)
 
 
@@ -233,6 +239,8 @@ class Node:
         If voters are declared, only they count. With `stored`, only members count that have the writes in their data
         folder. Raises `TimeoutError` if too few do. The writes are made even so, and go on spreading.
         """
+        if timeout is None or timeout == math.inf:
+            raise ValueError(f"wait_held needs a finite timeout, not {timeout}; give a long one, such as 3600")
         fields = {"wait": share, "stored": stored, "timeout_ms": _millis(timeout)}
         held = self._links.request_alone("wait_held", fields, timeout + GRACE)["held"]
         if not held["met"]:
@@ -251,7 +259,7 @@ class Node:
         return Stream(self._subscribe("watch", prefix_hex=_convert.key_bytes(prefix).hex()), _convert.Changes())
 
     def _read(self, key: str) -> bytes | frozenset[bytes] | None:
-        found = if_key_exists(self._links.request, "get", _convert.key_bytes(key))
+        found = if_key_exists(self._links.request, "get", _key(key))
         return None if found is None else value_of(found)
 
     def _write(self, key: str, **fields: Any) -> None:
@@ -259,7 +267,7 @@ class Node:
 
     @staticmethod
     def _writable(key: str) -> bytes:
-        name = _convert.key_bytes(key)
+        name = _key(key)
         if name.startswith(b"bruit."):
             raise ValueError(f"keys that begin with `bruit.` belong to bruit; give {key!r} another name")
         return name

@@ -7,7 +7,6 @@ import contextlib
 import inspect
 import itertools
 import selectors
-import socket
 import threading
 import time
 from collections import deque
@@ -65,7 +64,7 @@ class Stream(Generic[Item]):
                 # The next poll reports a closed connection.
                 with contextlib.suppress(ConnectionError):
                     self._link.wait(selectors.EVENT_READ, None if end is None else end - time.monotonic())
-            except socket.timeout:
+            except TimeoutError:
                 raise TimeoutError(f"nothing has arrived within {timeout} s") from None
         return found[0]
 

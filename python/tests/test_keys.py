@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import pickle
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import pytest
 from helpers import LONG, names
@@ -87,6 +90,27 @@ def test_mistakes_are_explained(a: bruit.Node) -> None:
         a.add("value")
     copy = pickle.loads(pickle.dumps(refused.value))
     assert (str(copy), copy.code, a.get("value")) == (str(refused.value), 1, b"x")
+
+
+def test_wrong_arguments_are_explained(a: Any) -> None:
+    cases: list[tuple[Callable[[], object], type[Exception], str]] = [
+        (lambda: a.owners("x", tags={"n": 1}), bruit.Refused, "^an argument .*`1`, expected a string; see help"),
+        (lambda: a.owners("x", -1), bruit.Refused, "^an argument .*`-1`"),
+        (lambda: a.publish(None, "x"), bruit.Refused, "^an argument .*`topic`"),
+        (lambda: list(a.ask("t", to=1)), bruit.Refused, "^an argument .*`1`"),
+        (lambda: a.set("", "x"), ValueError, "key is empty"),
+        (lambda: a.get(""), ValueError, "key is empty"),
+        (lambda: a.wait_held(timeout=None), ValueError, "finite timeout"),
+    ]
+    for call, kind, message in cases:
+        with pytest.raises(kind, match=message):
+            call()
+
+
+def test_a_wait_can_be_endless(a: bruit.Node) -> None:
+    for timeout in (2_147_483, 2_147_484, math.inf):
+        a.set("k", "v", ttl=0.1)
+        assert a.wait_until(lambda view: not view.keys, timeout).keys == {}
 
 
 def test_threads_share_a_node(a: bruit.Node) -> None:
