@@ -307,12 +307,15 @@ class Node:
         """Asks the member `to`, or all members with these tags and in this zone. By default it asks all, this one too.
 
         The stream has one answer for each, as they arrive, and then ends. It raises `Refused` if no member matches.
-        Closing or dropping it cancels the question.
+        Closing or dropping it cancels the question. If this node's own agent hangs, the stream raises `TimeoutError`
+        five seconds after `timeout`.
         """
         fields = {"to": to, "tags": dict(tags or {}), "zone": zone, **encode("payload", payload)}
+        timeout_ms = _millis(timeout)
         link = self._links.open()
-        link.send("ask", topic=topic, timeout_ms=_millis(timeout), **fields)
-        return Stream(link, _convert.answers)
+        link.timeout = timeout + GRACE
+        link.send("ask", topic=topic, timeout_ms=timeout_ms, **fields)
+        return Stream(link, _convert.answers, ends_within=timeout)
 
     def answer(self, topic: str, *, at_once: int = 16) -> Stream[Question]:
         """Returns the questions on a topic. At most `at_once` of them, up to 64, are without a reply at one time."""

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import inspect
 import itertools
+import math
 import selectors
 import threading
 import time
@@ -14,7 +15,7 @@ from collections.abc import Callable, Iterable
 from typing import Generic, TypeVar
 
 from ._client import Line, Refused
-from ._links import Link
+from ._links import GRACE, Link
 from ._results import Lost
 
 Item = TypeVar("Item")
@@ -42,6 +43,7 @@ class Stream(Generic[Item]):
         on_loss: Callable[[Lost], object] | None = None,
         *,
         is_latest_only: bool = False,
+        ends_within: float = math.inf,
     ) -> None:
         if inspect.iscoroutinefunction(on_loss):
             link.close()
@@ -51,6 +53,7 @@ class Stream(Generic[Item]):
         self._lock = threading.RLock()
         self._is_latest_only = is_latest_only
         self._last_line: Line | None = None
+        self._due = time.monotonic() + ends_within
 
     def receive(self, timeout: float | None = None) -> Item:
         """Returns the next item.
@@ -58,19 +61,29 @@ class Stream(Generic[Item]):
         Raises `TimeoutError` after `timeout` seconds, and the stream then goes on. Raises `ConnectionError` if the
         stream has ended.
         """
-        end = None if timeout is None else time.monotonic() + timeout
+        end = math.inf if timeout is None else time.monotonic() + timeout
         while not (found := self._poll()):
+            left, patience = end - time.monotonic(), self._patience()
             try:
                 # The next poll reports a closed connection.
                 with contextlib.suppress(ConnectionError):
-                    self._link.wait(selectors.EVENT_READ, None if end is None else end - time.monotonic())
+                    self._link.wait(selectors.EVENT_READ, min(left, patience))
             except TimeoutError:
+                if patience < left:
+                    raise self._overdue() from None
                 raise TimeoutError(f"nothing has arrived within {timeout} s") from None
         return found[0]
 
     def close(self) -> None:
         """Ends the stream. Dropping the last reference to it does the same."""
         self._link.close()
+
+    def _patience(self) -> float:
+        """Returns the seconds of silence after which the agent counts as hanging. A late reader gets the full grace."""
+        return max(self._due - time.monotonic(), 0) + GRACE
+
+    def _overdue(self) -> TimeoutError:
+        return TimeoutError(f"the agent at {self._link.path} is silent beyond the timeout; check that it runs")
 
     def _poll(self) -> tuple[Item] | None:
         """Returns the next item if it has arrived, and reports the losses before it."""
@@ -127,12 +140,17 @@ class Stream(Generic[Item]):
         return line
 
     async def _readable(self) -> None:
-        loop, ready = asyncio.get_running_loop(), asyncio.Event()
+        loop, patience = asyncio.get_running_loop(), self._patience()
+        is_readable: asyncio.Queue[bool] = asyncio.Queue()
         with contextlib.suppress(ConnectionError), self._link.descriptor() as descriptor:
-            loop.add_reader(descriptor, ready.set)
+            loop.add_reader(descriptor, is_readable.put_nowait, True)
+            timer = loop.call_later(patience, is_readable.put_nowait, False) if patience < math.inf else None
             try:
-                await ready.wait()
+                if not await is_readable.get():
+                    raise self._overdue()
             finally:
+                if timer is not None:
+                    timer.cancel()
                 loop.remove_reader(descriptor)
 
     def __iter__(self) -> Stream[Item]:

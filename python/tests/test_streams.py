@@ -9,7 +9,7 @@ import signal
 import socket
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -181,10 +181,17 @@ def test_a_slow_reader_skips_the_views_in_its_socket(a: bruit.Node) -> None:
 def test_timeouts_hold_while_the_agent_hangs(a: bruit.Node) -> None:
     pid = a.request("info")["pid"]
     os.kill(pid, signal.SIGSTOP)
-    with ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor(5) as pool:
         try:
-            held, until = pool.submit(a.wait_held, timeout=0.1), pool.submit(a.wait_until, bool, 0.1)
-            assert [type(held.exception(40)), type(until.exception(40))] == [TimeoutError, TimeoutError]
+            calls: list[Future[object]] = [
+                pool.submit(a.wait_held, timeout=0.1),
+                pool.submit(a.wait_until, bool, 0.1),
+                pool.submit(lambda: list(a.ask("t", timeout=0.1))),
+                pool.submit(lambda: asyncio.run(a.ask("t", timeout=0.1).__anext__())),
+                # As JSON, this payload is larger than the socket's buffer.
+                pool.submit(lambda: list(a.ask("t", "\0" * 65_536, timeout=0.1))),
+            ]
+            assert [type(call.exception(40)) for call in calls] == [TimeoutError] * 5
         finally:
             os.kill(pid, signal.SIGCONT)
 
