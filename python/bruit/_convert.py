@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Iterator
+from datetime import datetime
 
 from ._client import Connection, Line, decode, value_of
 from ._results import Answer, Change, Event, Lost, Member, Question, Rumor, View
@@ -64,9 +66,15 @@ def answers(line: Line) -> Iterator[Answer]:
         yield Answer(line["name"], None, line["reason"])
 
 
+def _seconds_left(line: Line) -> float:
+    # The agent runs on this host, so it has the same clock. `fromisoformat` takes `Z` only from Python 3.11 on.
+    waited = time.time() - datetime.fromisoformat(line["time"].replace("Z", "+00:00")).timestamp()
+    return max(float(line["left_ms"]) / 1000 - max(waited, 0), 0.0)
+
+
 def questions(link: Connection, line: Line) -> Iterator[Question]:
     if line["event"] == "question":
-        question = Question(line["from"], _bytes("payload", line), line["left_ms"] / 1000, line["id"], link)
+        question = Question(line["from"], _bytes("payload", line), _seconds_left(line), line["id"], link)
         if line["message"]:
             # The sender has its receipt already, but the agent counts a message as open until it is told otherwise.
             with contextlib.suppress(ConnectionError):

@@ -97,7 +97,7 @@ class Question:
     asker: str
     payload: bytes
     seconds_left: float
-    """The time for the reply, from the moment at which the agent passed the question on."""
+    """The time for the reply, from the moment at which the stream returned the question. 0 if it has expired."""
     _id: int = field(repr=False)
     _link: Connection = field(repr=False)
 

@@ -83,6 +83,12 @@ def test_questions_are_answered_or_missing(a: bruit.Node, b: bruit.Node) -> None
     assert list(answers) == []
 
 
+@pytest.mark.parametrize(("now", "left"), [(10.5, 5), (12.5, 3), (99, 0), (0, 5)])
+def test_a_question_ages_in_its_stream(now: float, left: float, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: now)
+    assert _convert._seconds_left({"time": "1970-01-01T00:00:10.500Z", "left_ms": 5000}) == left
+
+
 def test_a_direct_message_needs_no_reply(a: bruit.Node) -> None:
     with a.answer("t", at_once=1) as questions:
         for payload in ["1", "2", "3"]:
