@@ -5,7 +5,7 @@
 //! because both have to remember the flow between them.
 
 use crate::bounded::{MemberSlot, boxed_slice};
-use crate::types::{BootId, Flow, FlowReport, Mass};
+use crate::types::{BootId, Flow, FlowReport, Instant, Mass};
 
 /// The number of random members that a node picks as its neighbours. Chosen by simulation: with 3, averaging takes a
 /// quarter more rounds. With 6 it takes a tenth fewer, but a node that leaves or dies disturbs more neighbours.
@@ -60,6 +60,8 @@ pub struct AveragingLink {
     pub wanted: bool,
     /// The number of successive averaging requests to which the neighbour has not replied.
     pub missed: u8,
+    /// When the last request was sent.
+    pub asked_at: Instant,
 }
 
 /// Says how to apply a neighbour's report about an averaged number.
@@ -78,6 +80,8 @@ pub struct Averages {
     links: [Option<AveragingLink>; LINKS],
     /// The amount given to each neighbour for each averaged number, at the index `number * LINKS + link`.
     flows: Box<[Flow]>,
+    /// The number of all rounds. It wraps around.
+    rounds: u32,
 }
 
 impl Averages {
@@ -88,6 +92,7 @@ impl Averages {
             numbers: boxed_slice(numbers, None),
             links: [None; LINKS],
             flows: boxed_slice(numbers * LINKS, Flow::default()),
+            rounds: 0,
         }
     }
 
@@ -169,13 +174,17 @@ impl Averages {
     }
 
     /// Counts a gossip round, and forgets the numbers to which no node has contributed for long.
-    pub fn count_round(&mut self, members: u32) {
+    ///
+    /// Only one round in `slowdown` counts as idle. Contributions trickle through a slow link, and a node that forgot a
+    /// number meanwhile would lose the part that it has received.
+    pub fn count_round(&mut self, members: u32, slowdown: u32) {
+        self.rounds = self.rounds.wrapping_add(1);
         for at in 0..self.numbers.len() {
             let share = self.share(at);
             let Some(number) = &mut self.numbers[at] else { continue };
             number.rounds = number.rounds.saturating_add(1);
             let is_used = number.own.is_some() || Self::has_contributors(share, members);
-            number.idle = if is_used { 0 } else { number.idle + 1 };
+            number.idle = if is_used { 0 } else { number.idle + u32::from(self.rounds % slowdown == 0) };
             if number.idle > RESTING_ROUNDS {
                 self.numbers[at] = None;
                 self.flows[at * LINKS..(at + 1) * LINKS].fill(Flow::default());
@@ -216,7 +225,8 @@ impl Averages {
     pub fn add_link(&mut self, slot: MemberSlot, boot: BootId) -> Option<usize> {
         debug_assert!(self.link_to(slot, boot).is_none(), "two nodes have one flow for each number");
         let at = self.links.iter().position(Option::is_none)?;
-        self.links[at] = Some(AveragingLink { slot, boot, picked: false, wanted: false, missed: 0 });
+        self.links[at] =
+            Some(AveragingLink { slot, boot, picked: false, wanted: false, missed: 0, asked_at: Instant::ZERO });
         Some(at)
     }
 
@@ -250,6 +260,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_slow_link_delays_the_end_of_a_number() {
+        let mut averages = Averages::new(1);
+        assert_eq!(averages.join(7), Some(0));
+        (0..RESTING_ROUNDS * 50).for_each(|_| averages.count_round(10, 50));
+        assert!(!averages.is_off());
+        (0..50).for_each(|_| averages.count_round(10, 50));
+        assert!(averages.is_off());
+    }
+
+    #[test]
     fn dropping_a_link_restores_the_share() {
         let mut averages = Averages::new(2);
         let at = averages.join(7).expect("room");
@@ -268,12 +288,12 @@ mod tests {
         let at = averages.join(7).expect("room");
         averages.contribute(at, Some(1.0));
         assert_eq!((averages.join(7), averages.join(8)), (Some(at), None));
-        (0..1_000).for_each(|_| averages.count_round(10));
+        (0..1_000).for_each(|_| averages.count_round(10, 1));
         assert_eq!(averages.find(7), Some(at), "this node contributes");
         averages.contribute(at, None);
-        (0..=IDLE_ROUNDS).for_each(|_| averages.count_round(10));
+        (0..=IDLE_ROUNDS).for_each(|_| averages.count_round(10, 1));
         assert!(averages.rests() && !averages.is_off());
-        (IDLE_ROUNDS..RESTING_ROUNDS).for_each(|_| averages.count_round(10));
+        (IDLE_ROUNDS..RESTING_ROUNDS).for_each(|_| averages.count_round(10, 1));
         assert!(averages.is_off());
     }
 }

@@ -22,7 +22,7 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::averages::{Averages, Exchange, LINKS, PICKS};
+use super::averages::{Averages, AveragingLink, Exchange, LINKS, PICKS};
 use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
@@ -49,6 +49,9 @@ const ANNOUNCED_ROUNDS: u32 = 12;
 const THEN_ONE_ROUND_IN: u32 = 16;
 /// Requests take about this node's share of a limited link, divided by this number. Answers take as much again.
 const LINK_PART: u32 = 8;
+
+/// A request across a limited link is repeated this often without drawing lots.
+const REPEATS_WITHOUT_LOTS: u8 = 2;
 
 const _: () = {
     assert!(TRIES_IN_A_ROW as u32 % TRIES_PER_ROUND == 0, "a round has one neighbour");
@@ -104,6 +107,13 @@ impl Averaging {
 /// Returns the id by which messages refer to an averaged number: the hash of its name.
 fn id_of(name: &[u8]) -> u64 {
     xxh3_64(name)
+}
+
+/// Whether a neighbour's answer seems lost. All estimates are wrong until it is repeated, and on a limited link the next
+/// lot for that neighbour can be minutes away.
+fn is_overdue(cx: &Context, members: &Members, link: &AveragingLink) -> bool {
+    (1..=REPEATS_WITHOUT_LOTS).contains(&link.missed)
+        && cx.now().since(link.asked_at) > members.ack_timeout(cx, link.slot) * 2
 }
 
 impl Averaging {
@@ -166,7 +176,7 @@ impl Averaging {
             return;
         }
         self.drop_lost_neighbours(members);
-        self.averages.count_round(members.roster.up_count());
+        self.averages.count_round(members.roster.up_count(), self.slowdown(cx, members));
         if self.averages.is_off() {
             (0..LINKS).for_each(|at| self.averages.drop_link(at));
             return;
@@ -285,7 +295,8 @@ impl Averaging {
     /// round begins.
     fn ask_neighbour(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        if self.averages.link(self.current_link).is_some_and(|link| !self.may_send(cx, members, link.slot)) {
+        let link = self.averages.link(self.current_link);
+        if link.is_some_and(|link| !is_overdue(cx, members, link) && !self.may_send(cx, members, link.slot)) {
             return self.end_round(cx);
         }
         self.tries += 1;
@@ -293,7 +304,7 @@ impl Averaging {
         let interval = cx.params.gossip_interval;
         let next = self.round_began_at + interval * self.tries / TRIES_PER_ROUND;
         let neighbour = self.averages.link_mut(self.current_link).map(|link| {
-            link.missed = link.missed.saturating_add(1);
+            (link.missed, link.asked_at) = (link.missed.saturating_add(1), now);
             link.slot
         });
         match neighbour {
@@ -309,10 +320,19 @@ impl Averaging {
     /// Draws lots for a message to a member behind a link of limited bandwidth. Averaging never ends, so it would
     /// otherwise leave nothing for keys, rumors and questions.
     fn may_send(&self, cx: &mut Context, members: &Members, slot: MemberSlot) -> bool {
-        let bytes = OVERHEAD_INTRO + self.averages.len() as usize * size_of::<RawFlow>();
-        let pause = members.zones.time_to(slot, bytes as u64) * LINK_PART;
+        let pause = members.zones.time_to(slot, self.message_bytes()) * LINK_PART;
         let interval = cx.params.gossip_interval;
         pause <= interval || cx.rng.next_u64() % pause.as_nanos() < interval.as_nanos()
+    }
+
+    /// Returns about how many times slower averages converge because of limited links.
+    fn slowdown(&self, cx: &Context, members: &Members) -> u32 {
+        let time = members.zones.time_on_slowest_link(self.message_bytes());
+        u32::try_from(time.as_nanos() / cx.params.gossip_interval.as_nanos()).unwrap_or(u32::MAX).max(1)
+    }
+
+    fn message_bytes(&self) -> u64 {
+        (OVERHEAD_INTRO + self.averages.len() as usize * size_of::<RawFlow>()) as u64
     }
 
     /// Ends the round, and schedules the next one.

@@ -51,6 +51,13 @@ impl Zones {
         self.get(slot).filter(|_| self.is_far(slot)).map_or(Span::ZERO, |zone| self.time_on_link(zone, bytes))
     }
 
+    /// Returns the longest [`Zones::time_to`] of any member.
+    #[must_use]
+    pub fn time_on_slowest_link(&self, bytes: u64) -> Span {
+        let far = self.all().iter().enumerate().filter(|(at, _)| self.is_far_zone(*at));
+        far.map(|(_, zone)| self.time_on_link(zone, bytes)).max().unwrap_or(Span::ZERO)
+    }
+
     /// Returns the minimum time between pings to an unresponsive zone; zero if the link has no limit. Without it, the
     /// pings of many nodes could congest a slow link for ever, and no ack would arrive in time.
     #[must_use]

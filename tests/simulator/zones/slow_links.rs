@@ -89,15 +89,37 @@ fn averages_leave_room_on_slow_links() {
     world.run_for(Span::secs(100));
     assert!(most_in(&world, begin, 60) < u64::from(BYTES_PER_SECOND) / 2);
     // The more members share the link, the rarer are the exchanges of each one across it.
-    let is_close = |world: &Cluster| {
-        let mut estimates = hosts.iter().map(|host| world.node(*host).and_then(|node| node.estimate(b"a")));
-        estimates.all(|estimate| estimate.is_some_and(|it| (it.sum - 100.0).abs() < 1.0))
-    };
-    let mut seconds_left = 120..EACH * 6;
-    while !is_close(&world) {
-        assert!(seconds_left.next().is_some(), "the estimates are still off by more than 1 %");
+    world.run_for(Span::secs(u64::from(EACH) * 6 - 120));
+    for _ in 0..EACH * 3 {
+        let sums = sums(&world, &hosts);
+        assert!(sums.iter().all(|sum| (sum - 100.0).abs() < 1.0), "{sums:?}");
         world.run_for(Span::secs(1));
     }
+}
+
+/// Returns each member's estimate of the sum of the number `a`.
+fn sums(world: &Cluster, hosts: &[HostId]) -> Vec<f64> {
+    hosts.iter().map(|host| world.node(*host).and_then(|node| node.estimate(b"a")).map_or(0.0, |it| it.sum)).collect()
+}
+
+#[test]
+fn averages_repeat_lost_answers_on_slow_links() {
+    let (mut world, hosts, _) = slow_cluster(3);
+    for (nth, host) in hosts.iter().enumerate() {
+        let value = (nth % 2) as f64;
+        (0..8).for_each(|name| world.contribute(*host, &[b'a' + name], Some(value)).expect("there is room"));
+    }
+    // The first answers in one direction are lost. Only they and the requests are that long.
+    let (zones, until) = (world.observer.zones.clone(), world.now() + Span::millis(1_500));
+    world.meddle(Some(Box::new(move |passing| {
+        let crosses = passing.to.is_some_and(|to| zones[to.index()] > zones[passing.from.index()]);
+        if crosses && passing.at < until && passing.bytes.len() > 300 { Fate::Drop } else { Fate::Pass }
+    })));
+    world.run_for(Span::secs(2));
+    // The estimates still differ, but their mean is right whenever no answer is missing.
+    let is_whole =
+        |world: &Cluster| (sums(world, &hosts).iter().sum::<f64>() / hosts.len() as f64 - f64::from(EACH)).abs() < 1e-6;
+    assert!(world.run_until(Span::secs(8), is_whole).is_some());
 }
 
 #[test]
