@@ -3,6 +3,8 @@
 use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 use core::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use crate::events::Event;
 use crate::node::{Handover, Node};
@@ -31,6 +33,17 @@ pub(crate) struct Departure {
     has_replies: AtomicBool,
     /// The number of rumors that were unsent when the node left or ended.
     unsent: AtomicU32,
+    /// Only handles take this lock.
+    callers: Mutex<Callers>,
+}
+
+/// The threads that wait for a handover. They share one, which lasts as long as the most patient of them asks.
+#[derive(Debug, Default)]
+struct Callers {
+    count: usize,
+    deadline: Option<Instant>,
+    /// When the last one has returned, if that was without success.
+    failed_at: Option<Instant>,
 }
 
 impl Departure {
@@ -59,9 +72,19 @@ impl Departure {
         self.unsent.swap(rumors, SeqCst) != rumors
     }
 
-    /// Tells the node to hand its keys over within this time. The caller then has to wake the event loop.
+    fn callers(&self) -> MutexGuard<'_, Callers> {
+        self.callers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Tells the node to hand its keys over within this time. The caller then has to wake the event loop, and in the end
+    /// to call [`Departure::stop_waiting`].
     pub(crate) fn request_handover(&self, timeout: Duration) {
-        self.handover_within.store(Span::from(timeout.min(HANDOVER_MAX)).as_nanos(), SeqCst);
+        let (mut callers, now) = (self.callers(), Instant::now());
+        let within = timeout
+            .min(HANDOVER_MAX)
+            .max(callers.deadline.map_or(Duration::ZERO, |at| at.saturating_duration_since(now)));
+        *callers = Callers { count: callers.count + 1, deadline: Some(now + within), failed_at: None };
+        self.handover_within.store(Span::from(within).as_nanos(), SeqCst);
         self.handover.store(REQUESTED, SeqCst);
     }
 
@@ -82,8 +105,19 @@ impl Departure {
         matches!(stage, DONE | FAILED).then_some(stage == DONE)
     }
 
-    /// Counts a handover as failed if it has no result yet, because its caller waits no longer.
-    pub(crate) fn give_up_handover(&self) {
+    /// Whether the last handover has failed less than this long ago.
+    pub(crate) fn has_failed_within(&self, time: Duration) -> bool {
+        self.callers().failed_at.is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Notes that a caller returns. After the last one, a handover without a result counts as failed.
+    pub(crate) fn stop_waiting(&self, is_done: bool) {
+        let mut callers = self.callers();
+        (callers.count, callers.failed_at) = (callers.count - 1, (!is_done).then(Instant::now));
+        if callers.count > 0 {
+            return;
+        }
+        callers.deadline = None;
         for stage in [REQUESTED, RUNNING] {
             let _ = self.handover.compare_exchange(stage, FAILED, SeqCst, Relaxed);
         }
@@ -112,5 +146,24 @@ impl Departure {
         if let Event::LeaveDone { told } = event {
             self.acks.store(*told, Relaxed);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_impatient_caller_does_not_end_the_handover_of_another() {
+        let departure = Departure::default();
+        departure.request_handover(Duration::MAX);
+        departure.request_handover(Duration::ZERO);
+        departure.stop_waiting(false);
+        assert_eq!(departure.handover_result(), None);
+        assert!(departure.start_handover() > Span::secs(60));
+        departure.stop_waiting(false);
+        assert_eq!(departure.handover_result(), Some(false));
+        departure.request_handover(Duration::ZERO);
+        assert_eq!(departure.start_handover(), Span::ZERO);
     }
 }

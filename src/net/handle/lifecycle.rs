@@ -112,7 +112,8 @@ impl Handle {
     /// [`Handle::stop`] or [`Handle::shutdown`], so that its counters stay readable. To leave and end the node in one
     /// call, use [`Handle::shutdown`] alone.
     ///
-    /// The node first [hands its keys and rumors over](Handle::hand_over), for at most half a second.
+    /// The node first [hands its keys and rumors over](Handle::hand_over), for at most half a second. It skips that if
+    /// a handover has failed in the last half second.
     ///
     /// # Errors
     /// When the node refuses the request, or the loop does not accept or answer it.
@@ -172,16 +173,14 @@ fn hand_over(shared: &Shared, timeout: Duration) -> bool {
     shared.wake();
     let result =
         poll_until(timeout, || shared.departure.handover_result().or_else(|| shared.has_stopped().then_some(false)));
-    if result.is_none() {
-        // Otherwise the leave that follows would try again, beyond the caller's time limit.
-        shared.departure.give_up_handover();
-    }
-    result.unwrap_or(false)
+    let is_done = result == Some(true);
+    shared.departure.stop_waiting(is_done);
+    is_done
 }
 
 /// Makes a node that is about to leave hand its keys over, unless the program has just tried that without success.
 pub(crate) fn hand_over_briefly(shared: &Shared) {
-    if shared.departure.handover_result() != Some(false) {
+    if !shared.departure.has_failed_within(HANDOVER_WITHIN) {
         hand_over(shared, HANDOVER_WITHIN);
     }
 }
