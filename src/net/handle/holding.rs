@@ -37,7 +37,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses to ask the members, or the event loop does not accept or answer the request. The writes
-    /// count all the same, so do not repeat them.
+    /// count all the same, so do not repeat them. If the loop hangs, the call can take two seconds more than `timeout`.
     pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
         self.wait_for_share(Kind::Held, share, timeout)
     }
@@ -112,8 +112,9 @@ impl Handle {
     }
 
     fn wait_for_share(&self, kind: Kind, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
+        let began = Instant::now();
         let mut waiter = self.survey_turns().enter(kind);
-        let result = self.poll_share(&mut waiter, kind, share, timeout);
+        let result = self.poll_share(&mut waiter, kind, share, began, timeout);
         let mut turns = self.survey_turns();
         if turns.leave(&waiter) {
             // An error must not hide the result. The survey then ends by itself.
@@ -127,12 +128,14 @@ impl Handle {
         waiter: &mut Waiter,
         kind: Kind,
         share: f64,
+        began: Instant,
         timeout: Duration,
     ) -> Result<Surveyed, CommandError> {
-        let (began, mut pause) = (Instant::now(), Duration::from_millis(1));
+        let mut pause = Duration::from_millis(1);
         let mut best: Option<(u64, Surveyed)> = None;
         loop {
-            if let Some((number, surveyed)) = self.take_step(waiter, kind)? {
+            let step = self.survey_turns().unless_hung_since(began, |turns| self.take_step(turns, waiter, kind))?;
+            if let Some((number, surveyed)) = step {
                 let surveyed = self.among_voters(surveyed);
                 if f64::from(surveyed.coverage.held) >= (share * f64::from(surveyed.coverage.of)).ceil() {
                     return Ok(surveyed);
@@ -152,8 +155,12 @@ impl Handle {
     }
 
     /// Returns the number and the answers of the present survey, if it is one for this waiter. Begins one in its turn.
-    fn take_step(&self, waiter: &mut Waiter, kind: Kind) -> Result<Option<(u64, Surveyed)>, CommandError> {
-        let mut turns = self.survey_turns();
+    fn take_step(
+        &self,
+        turns: &mut SurveyTurns,
+        waiter: &mut Waiter,
+        kind: Kind,
+    ) -> Result<Option<(u64, Surveyed)>, CommandError> {
         match turns.next_step(Instant::now(), waiter) {
             Step::Wait => return Ok(None),
             Step::Read => {}

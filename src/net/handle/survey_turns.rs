@@ -6,6 +6,8 @@
 use core::time::Duration;
 use std::time::Instant;
 
+use crate::net::error::CommandError;
+
 /// The time for which a waiter's first survey is not replaced. It doubles with each further one, so that it comes to
 /// exceed any round trip and any write to a disk.
 const FIRST_TURN: Duration = Duration::from_millis(50);
@@ -52,12 +54,31 @@ pub(super) struct SurveyTurns {
     running: Option<Running>,
     /// By [`Kind`].
     waiters: [usize; 2],
+    /// When the event loop has last failed to take or answer a waiter's call.
+    hung: Option<(Instant, CommandError)>,
 }
 
 impl SurveyTurns {
     pub fn enter(&mut self, kind: Kind) -> Waiter {
         self.waiters[kind as usize] += 1;
         Waiter { kind, first: self.begun + 1, turn: FIRST_TURN }
+    }
+
+    /// Makes a waiter's calls, unless another waiter has found since `began` that the event loop hangs. Otherwise each
+    /// would wait for the time limits of all before it.
+    pub fn unless_hung_since<T>(
+        &mut self,
+        began: Instant,
+        calls: impl FnOnce(&mut Self) -> Result<T, CommandError>,
+    ) -> Result<T, CommandError> {
+        if let Some((_, error)) = self.hung.filter(|(at, _)| *at >= began) {
+            return Err(error);
+        }
+        let result = calls(self);
+        if let Err(error @ (CommandError::NoAnswer | CommandError::QueueFull)) = result {
+            self.hung = Some((Instant::now(), error));
+        }
+        result
     }
 
     /// Returns the number of the last survey.
@@ -105,6 +126,15 @@ impl SurveyTurns {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_waiter_finds_out_that_the_loop_hangs() {
+        let (mut turns, began) = (SurveyTurns::default(), Instant::now());
+        let hangs = Err(CommandError::NoAnswer);
+        assert_eq!(turns.unless_hung_since(began, |_| hangs), hangs);
+        assert_eq!(turns.unless_hung_since(began, |_| Ok(())), hangs);
+        assert_eq!(turns.unless_hung_since(Instant::now() + FIRST_TURN, |_| Ok(())), Ok(()));
+    }
 
     #[test]
     fn only_a_later_survey_of_the_same_kind_is_shared() {
