@@ -24,11 +24,11 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
-        self.0.state.request(move |turn| {
-            turn.input(Input::Write(Write { key: &key, value: value.as_deref(), class, durable, ttl }))
-        })?;
-        self.0.viewer.note_written(write.key);
-        Ok(())
+        self.0.viewer.write_by(write.key, || {
+            self.0.state.request(move |turn| {
+                turn.input(Input::Write(Write { key: &key, value: value.as_deref(), class, durable, ttl }))
+            })
+        })
     }
 
     /// Writes a shared key, which every member may write. Returns when this node has stored the write.

@@ -144,10 +144,21 @@ impl Viewer {
         if is_control(key) { self.catch_up() } else { self.catch_up_if_read() }
     }
 
-    /// Notes that the program has written an attribute by another call, which may make it durable or let it expire.
-    pub(crate) fn note_written(&self, key: &[u8]) {
-        self.common.early().note_change((key, None));
+    /// Writes an attribute by another call, which may make it durable or let it expire.
+    pub(crate) fn write_by(
+        &self,
+        key: &[u8],
+        write: impl FnOnce() -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
+        // While early attributes wait, keep the thread from writing them: they must not overwrite this one.
+        let waiting = Some(self.common.early()).filter(|early| !early.is_empty());
+        write()?;
+        let mut early = waiting.unwrap_or_else(|| self.common.early());
+        early.forget(key);
+        early.note_change((key, None));
+        drop(early);
         self.catch_up_with(key);
+        Ok(())
     }
 
     /// Writes attributes, whose keys must differ from each other, or keeps them until the node has joined.

@@ -289,6 +289,19 @@ fn early_attributes_wait_for_room() {
 }
 
 #[test]
+fn an_early_attribute_does_not_undo_a_later_write() {
+    let network = Network::new();
+    let a = ready(network.builder("a").params(with_keys(16)));
+    (0..15).for_each(|n| a.set_attribute(n.to_string(), "").expect("room"));
+    let b = ready(network.builder("b").params(with_keys(16)).attribute("k", "old").attribute("other", ""));
+    let write = bruit::Write { key: b"k", value: Some(b"new"), class: bruit::Class::Normal, durable: true, ttl: None };
+    b.write(&write).expect("there is room for one");
+    a.remove_attribute("0").expect("it is there");
+    wait(&a, "b has found room", |view| attribute(view, "b", "other").is_some());
+    assert_eq!(b.value(b.id(), b"k").ok().flatten().map(|held| held.value), Some(b"new".to_vec()));
+}
+
+#[test]
 fn a_ready_node_shows_the_keys_of_its_cluster() {
     let network = Network::new();
     let [a] = with_views(&network, ["a"]);
