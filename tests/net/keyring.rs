@@ -139,3 +139,36 @@ fn following_does_not_keep_the_node_alive() {
     drop((node, keys));
     assert_eq!(changes.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
 }
+
+#[test]
+fn a_new_function_gets_the_change_that_was_not_stored() {
+    let network = Network::new();
+    let (node, keys) = start(&network, "a", &[OLD, NEW]);
+    assert!(node.wait_ready(PATIENCE));
+    keys.use_key(key(NEW).id(), PATIENCE).expect("it has the key");
+    for is_stored in [false, true] {
+        let (told, changes) = mpsc::channel();
+        keys.on_change(move |change| told.send(change.keys.clone()).is_ok() && is_stored);
+        assert_eq!(changes.recv_timeout(PATIENCE), Ok(ids(&[NEW, OLD])));
+    }
+}
+
+#[test]
+fn an_installation_keeps_the_key_that_a_data_folder_has_resumed() {
+    let dir = std::env::temp_dir().join(format!("bruit-resumed-key-{}", std::process::id()));
+    for is_restart in [false, true] {
+        let network = Network::new();
+        let node = network.builder("a").params(params(&[OLD, NEW])).data_dir(&dir).start().expect("it starts");
+        assert!(node.wait_ready(PATIENCE));
+        if is_restart {
+            let keys = node.keyring().expect("it has keys");
+            all_have(&keys, 1, &[NEW, OLD]);
+            keys.install(key(3)).expect("room");
+            all_have(&keys, 1, &[NEW, OLD, 3]);
+        } else {
+            node.set_sealing(sealing(&[NEW, OLD])).expect("it has keys");
+        }
+        node.shutdown(PATIENCE);
+    }
+    std::fs::remove_dir_all(dir).expect("it is writable");
+}

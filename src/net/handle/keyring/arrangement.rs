@@ -43,6 +43,11 @@ impl Arrangement {
         }
     }
 
+    /// Keeps a key in use that the node has adopted. New keys would end the adoption.
+    pub(super) fn keep_using(&mut self, adopted: Option<KeyId>) {
+        self.first = adopted.or(self.first);
+    }
+
     /// Returns the key that the orders say to use, unless that order was followed before.
     pub(super) fn newly_ordered(&self, orders: &Orders) -> Option<KeyId> {
         orders.first.as_ref().filter(|(value, _)| *value != self.followed).map(|(_, id)| *id)

@@ -105,7 +105,8 @@ impl ClusterKeys {
 
     /// Sets the function that is called after the keys of this node have changed, also if they have before this call. It
     /// should store their new order, delete the removed ones, and return whether it has. Otherwise
-    /// [reports](MemberKeys::stored) show that this member would start with other keys.
+    /// [reports](MemberKeys::stored) show that this member would start with other keys. It is called once for each change:
+    /// to try again after a failure, set it anew.
     ///
     /// It runs on a thread of the node. Questions about keys wait for it, so it must be quick, and must call no method of
     /// this type but [`install`](Self::install). A [`Handle`] in it keeps the node alive until that is stopped.

@@ -147,7 +147,11 @@ impl OwnKeys {
 
     /// Sets the function that is told of changes; `None` drops it.
     pub(super) fn set_store(&self, store: Option<Store>) {
-        let former = core::mem::replace(&mut locked(&self.listener).store, store);
+        let mut listener = locked(&self.listener);
+        let former = core::mem::replace(&mut listener.store, store);
+        // The new function gets a change that the former one has failed to store.
+        listener.told.keys = listener.told.stored.clone();
+        drop(listener);
         drop(former);
         self.notify();
     }
@@ -167,6 +171,7 @@ impl OwnKeys {
         let present = sealing.keys().ids().filter_map(|id| sealing.keys().get(id).cloned());
         let sealing = with_keys(sealing, Keyring::new(present.chain([key])).map_err(ClusterKeysError::Keyring)?);
         state.arrangement.on_added(id);
+        state.arrangement.keep_using(handle.adopted_key());
         self.notify();
         state.apply(handle, Some(&sealing)).map_err(ClusterKeysError::Command)
     }
