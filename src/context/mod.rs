@@ -70,6 +70,8 @@ pub(crate) struct Context {
     pub outbox: Ring<Outgoing>,
     pub events: Events,
     pub notices: Ring<Notice>,
+    /// The number of notices for which there was no room.
+    notices_lost: u64,
     /// A bitmask of the other event loops to which the current datagram must be passed.
     needed_by: u32,
     implausible: Implausible,
@@ -117,6 +119,7 @@ impl Context {
             congested: false,
             events: Events::new(limits, params.rumors_wait),
             notices: Ring::new(Notice::QUEUED),
+            notices_lost: 0,
             counters: Counters::default(),
             refused: Refused::default(),
             histograms: NodeHistograms::default(),
@@ -144,10 +147,19 @@ impl Context {
         }
     }
 
-    /// Reports a condition to the embedder. If the queue is full, the notice is dropped. The node repeats most notices
-    /// while their cause lasts.
+    /// Reports a condition to the embedder. If the queue is full, the notice is only counted.
     pub(crate) fn notify(&mut self, notice: Notice) {
-        let _ = self.notices.push(notice);
+        self.notices_lost += u64::from(!self.notices.push(notice));
+    }
+
+    /// Takes the oldest notice. The report of lost ones takes the room that this frees.
+    pub(crate) fn next_notice(&mut self) -> Option<Notice> {
+        let notice = self.notices.pop()?;
+        if self.notices_lost > 0 {
+            let count = core::mem::take(&mut self.notices_lost);
+            self.notify(Notice::NoticesLost { count });
+        }
+        Some(notice)
     }
 
     /// Returns the time since the node was created.

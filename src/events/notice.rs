@@ -261,6 +261,18 @@ pub enum Notice {
         /// `sending`, `views` or `statistics`.
         job: &'static str,
     },
+    /// The node has refused rumors that were queued with `Handle::try_publish`, so no member gets them. This is reported
+    /// at most once a second.
+    RumorsRefused {
+        /// The number of such rumors since the last notice.
+        count: u64,
+    },
+    /// Notices were lost because they were not read in time. If the program waits for one that is not repeated, it has
+    /// to ask instead, for example with [`Node::may_hold_fence`](crate::Node::may_hold_fence).
+    NoticesLost {
+        /// The number of lost notices.
+        count: u64,
+    },
 }
 
 /// Defines the name of each notice, and the list of all names.
@@ -279,7 +291,7 @@ macro_rules! names {
 }
 
 impl Notice {
-    /// The maximum number of unread notices in a node. When there are this many, a new notice is dropped.
+    /// The maximum number of unread notices in a node. When there are this many, a new notice is only counted.
     pub(crate) const QUEUED: usize = 16;
 
     /// An event loop queues a [`Notice::WriteDropped`] only while fewer than this many notices are unread.
@@ -329,6 +341,8 @@ impl Notice {
             Self::Stranded(_) => "stranded",
             Self::StrandingEnded => "stranding_ended",
             Self::LongRounds { .. } => "long_rounds",
+            Self::RumorsRefused { .. } => "rumors_refused",
+            Self::NoticesLost { .. } => "notices_lost",
         }
     }
 }

@@ -343,14 +343,20 @@ impl Node {
     /// Returns the next unread notice.
     #[must_use]
     pub fn poll_notice(&mut self) -> Option<Notice> {
-        self.cx.notices.pop().or_else(|| self.states.folds.dropped.pop())
+        self.cx.next_notice().or_else(|| self.states.folds.dropped.pop())
     }
 
     /// Like [`Node::poll_notice`], but leaves the notices about dropped writes in the node. There may be many of these,
     /// and they are never repeated, so they must not be lost in a full queue of the driver.
     #[cfg(feature = "net")]
     pub(crate) fn poll_other_notice(&mut self) -> Option<Notice> {
-        self.cx.notices.pop()
+        self.cx.next_notice()
+    }
+
+    /// Returns the notices that [`Node::poll_other_notice`] leaves.
+    #[cfg(feature = "net")]
+    pub(crate) const fn dropped_writes(&mut self) -> &mut crate::state::Dropped {
+        &mut self.states.folds.dropped
     }
 
     /// Queues a notice of the driver.

@@ -35,6 +35,8 @@ mod spread;
 pub(crate) mod store;
 mod surveys;
 
+#[cfg(feature = "net")]
+pub(crate) use checkpoints::Dropped;
 pub(crate) use checkpoints::EVERY_MISSING_MEMBER;
 pub use checkpoints::Folding;
 pub use keys::read::StateView;

@@ -76,6 +76,8 @@ impl Notice {
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
             | Self::LongRounds { .. }
+            | Self::RumorsRefused { .. }
+            | Self::NoticesLost { .. }
             | Self::StateIncomplete { .. }
             | Self::FoldWaits { .. }
             | Self::Stranded(_)
@@ -346,6 +348,12 @@ impl fmt::Display for Notice {
                  probes; long rounds since the last notice: {count}; lower the load of that job, or report it as a bug",
                 longest.as_millis()
             ),
+            Self::RumorsRefused { count } => write!(
+                f,
+                "{count} queued rumors were not published, because this node was no member or had no room for them; \
+                 publish more slowly, or raise the limits for rumors"
+            ),
+            Self::NoticesLost { count } => write!(f, "{count} notices were lost; read them sooner"),
             Self::NotPinned { event_loop, os_error: Some(code) } => write!(
                 f,
                 "event loop {event_loop} runs on any core, because the system has refused to pin it (os error {code}); \

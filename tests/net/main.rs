@@ -15,6 +15,7 @@ mod incoming;
 mod joining;
 #[cfg(feature = "seal")]
 mod keyring;
+mod losses;
 mod networks;
 mod owners;
 mod printing;

@@ -244,6 +244,27 @@ fn a_handover_takes_the_publications_before_it_in_several_rounds() {
 }
 
 #[test]
+fn a_failed_handover_does_not_prevent_that_of_a_later_leave() {
+    let (mut a, handle, now) = filled(16, None);
+    assert!(!handle.hand_over(Duration::ZERO));
+    round(&mut a, now);
+    assert_eq!(a.node(0).handover(), None);
+    std::thread::sleep(Duration::from_millis(600));
+    assert_eq!(serve(&mut a, now, || handle.leave()), Ok(()));
+    assert!(a.node(0).handover().is_some());
+}
+
+#[test]
+fn publications_that_wait_when_the_node_ends_count_as_unsent() {
+    let (mut a, handle, now) = filled(16, None);
+    (0..2_000).for_each(|_| assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(())));
+    handle.stop();
+    round(&mut a, now);
+    assert!(handle.wait_stopped(PATIENCE));
+    assert!(u64::from(handle.unsent_rumors()) >= 2_000 - PUBLICATIONS_PER_ROUND);
+}
+
+#[test]
 fn a_round_writes_a_bounded_number_of_datagrams() {
     const RUMORS: u32 = 1_000;
     let limits = Limits { rumor_bytes: 2_000 * RUMORS, ..Limits::for_members(4) };

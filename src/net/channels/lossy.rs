@@ -1,9 +1,9 @@
-//! The event loop's end of the queues for events and for changes of keys. A full queue loses the newest items, and its
+//! The event loop's end of the queues for events, notices and changes of keys. A full queue loses the newest items, and its
 //! reader learns how many.
 
 use std::sync::Arc;
 
-use crate::events::Event;
+use crate::events::{Event, Notice};
 use crate::net::values::keys::Change;
 use crate::net::wakeups::mailbox::{Receiver, Sender, from_loop};
 
@@ -21,6 +21,16 @@ impl Item for Event {
 
     fn count(&self) -> u64 {
         if let Self::Resync { lost } = self { *lost } else { 1 }
+    }
+}
+
+impl Item for Notice {
+    fn marker(count: u64) -> Self {
+        Self::NoticesLost { count }
+    }
+
+    fn count(&self) -> u64 {
+        if let Self::NoticesLost { count } = self { *count } else { 1 }
     }
 }
 
@@ -63,6 +73,10 @@ impl<T: Item> LossyWriter<T> {
         }
         self.lost += lost;
         lost
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.items.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -102,6 +102,11 @@ impl Publications {
         self.queue.is_empty()
     }
 
+    /// Returns the number of publications that wait.
+    pub(crate) fn len(&self) -> u32 {
+        (self.end() - self.queue.taken()) as u32
+    }
+
     /// Returns the position after the last publication that a handle has begun to queue.
     pub(crate) fn end(&self) -> u64 {
         self.queue.claimed()

@@ -5,6 +5,7 @@ use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::Acquire;
 use core::time::Duration;
 
+use super::lossy::Item;
 use crate::events::{Event, Notice};
 use crate::net::values::keys::Change;
 use crate::net::wakeups::mailbox::Mailbox;
@@ -23,6 +24,24 @@ pub(crate) const WATCHES_MAX: u32 = 64;
 #[derive(Debug)]
 pub(crate) struct TapQueue<T>(Mailbox<Option<T>>);
 
+impl<T: Item> TapQueue<T> {
+    /// Puts an item behind the marker for the `lost` items before it. Without room, it is lost too.
+    fn put_after_loss(&self, item: T, lost: &mut u64) {
+        let count = item.count();
+        if !self.report_loss(lost) || !self.put(Some(item)) {
+            *lost += count;
+        }
+    }
+
+    /// Puts the marker for the `lost` items, if there are any. Returns `false` if it has no room yet.
+    fn report_loss(&self, lost: &mut u64) -> bool {
+        if *lost > 0 && self.put(Some(T::marker(*lost))) {
+            *lost = 0;
+        }
+        *lost == 0
+    }
+}
+
 impl<T> TapQueue<T> {
     fn new(capacity: usize) -> Self {
         Self(Mailbox::new(capacity))
@@ -31,21 +50,6 @@ impl<T> TapQueue<T> {
     /// Returns whether the queue had room.
     fn put(&self, item: Option<T>) -> bool {
         self.0.put(item)
-    }
-
-    /// Puts an item behind the marker for the `lost` items before it. Without room, it counts as `several` lost ones.
-    fn put_after_loss(&self, item: T, several: u64, lost: &mut u64, marker: impl Fn(u64) -> T) {
-        if !self.report_loss(lost, marker) || !self.put(Some(item)) {
-            *lost += several;
-        }
-    }
-
-    /// Puts the marker for the `lost` items, if there are any. Returns `false` if it has no room yet.
-    fn report_loss(&self, lost: &mut u64, marker: impl Fn(u64) -> T) -> bool {
-        if *lost > 0 && self.put(Some(marker(*lost))) {
-            *lost = 0;
-        }
-        *lost == 0
     }
 
     pub(crate) fn take(&self, timeout: Duration) -> Option<T> {
@@ -108,30 +112,29 @@ impl TapQueues {
     pub(crate) fn is_open(&self) -> bool {
         self.is_open.load(Acquire)
     }
-
-    /// Copies a notice. If the queue is full, the copy is lost, as with the program's queue.
-    pub(crate) fn copy_notice(&self, notice: Notice) {
-        self.notices.put(Some(notice));
-    }
 }
 
 /// The event loop's side of the queues: the numbers of lost items that the reader has not been told of yet.
 #[derive(Debug, Default)]
 pub(crate) struct TapWriter {
     events_lost: u64,
+    notices_lost: u64,
     changes_lost: u64,
 }
 
 impl TapWriter {
     /// Copies an event of the membership.
     pub(crate) fn copy_event(&mut self, tap: &TapQueues, event: Event) {
-        let several = if let Event::Resync { lost } = event { lost } else { 1 };
-        tap.events.put_after_loss(event, several, &mut self.events_lost, |lost| Event::Resync { lost });
+        tap.events.put_after_loss(event, &mut self.events_lost);
+    }
+
+    pub(crate) fn copy_notice(&mut self, tap: &TapQueues, notice: Notice) {
+        tap.notices.put_after_loss(notice, &mut self.notices_lost);
     }
 
     /// Copies a change or a conflict.
     pub(crate) fn copy_change(&mut self, tap: &TapQueues, change: Change) {
-        tap.changes.put_after_loss(change, 1, &mut self.changes_lost, |lost| Change::Resync { lost });
+        tap.changes.put_after_loss(change, &mut self.changes_lost);
     }
 
     /// Moves the changes of the reader's keys from the node into the queue.
@@ -142,7 +145,8 @@ impl TapWriter {
 
     /// Queues the markers for lost items, where there is room.
     pub(crate) fn report_lost_items(&mut self, tap: &TapQueues) {
-        tap.events.report_loss(&mut self.events_lost, |lost| Event::Resync { lost });
-        tap.changes.report_loss(&mut self.changes_lost, |lost| Change::Resync { lost });
+        tap.events.report_loss(&mut self.events_lost);
+        tap.notices.report_loss(&mut self.notices_lost);
+        tap.changes.report_loss(&mut self.changes_lost);
     }
 }

@@ -280,7 +280,7 @@ impl Loop {
         let handle = event_loop.add_at(port, params, identity, &[], &options)?;
         let endpoint = event_loop.first().expect("it has just been added");
         endpoint.events = first.events.share();
-        endpoint.notices = first.notices.clone();
+        endpoint.notices = first.notices.share();
         Ok((event_loop, handle))
     }
 }

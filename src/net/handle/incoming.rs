@@ -47,7 +47,8 @@ impl Handle {
     ///
     /// Returns `None` if nothing comes in time. If the node has ended and everything is read, returns `None` at once. A
     /// program that reads too slowly loses the newest items, and learns how many: see [`Event::Resync`],
-    /// [`Delivery::Resync`] and [`Change::Resync`]. If several threads read, each item goes to only one of them.
+    /// [`Delivery::Resync`], [`Change::Resync`] and [`Notice::NoticesLost`].
+    /// If several threads read, each item goes to only one of them.
     ///
     /// ```no_run
     /// use bruit::Event;

@@ -95,7 +95,8 @@ impl Handle {
     }
 
     /// Publishes a rumor like [`Handle::publish`], but does not wait for the event loop. A rumor that the node refuses
-    /// is only counted, as `rumors_refused` in [`Stats::io`](crate::net::Stats::io).
+    /// is reported by [`Notice::RumorsRefused`](crate::Notice::RumorsRefused), and counted as `rumors_refused` in
+    /// [`Stats::io`](crate::net::Stats::io).
     ///
     /// # Errors
     /// [`CommandError::QueueFull`] when publications come faster than the loop takes them. Also when the payload is too

@@ -24,13 +24,35 @@ const BYTES_MIN: usize = 4_096;
 pub(crate) struct Dropped {
     /// For each report, the id of the writer or 0, the length of the key, and the key.
     records: Vec<u8>,
-    read: usize,
+    /// How far the program has read.
+    read: Cursor,
+    /// How far an event loop has written the reports to the log, which does not wait for the program.
+    logged: Cursor,
     /// The number of reports for which there was no room.
     unnamed: u64,
     rival: Option<Rival>,
     /// Whether this process has started from a snapshot, or has ever been a member. It may then hold writes that no
     /// member has. That is so even after a handover, since the other member may have been cut off too.
     pub has_past: bool,
+}
+
+/// The bytes of records, and the number of unnamed reports, that one reader has got.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Cursor {
+    bytes: usize,
+    unnamed: u64,
+}
+
+impl Cursor {
+    fn next(&mut self, records: &[u8], unnamed: u64) -> Option<Notice> {
+        let Some(([writer @ .., len], rest)) = records[self.bytes..].split_first_chunk::<9>() else {
+            let count = unnamed - core::mem::replace(&mut self.unnamed, unnamed);
+            return (count > 0).then_some(Notice::MoreWritesDropped { count });
+        };
+        self.bytes += 9 + usize::from(*len);
+        let writer = Some(u64::from_le_bytes(*writer)).filter(|id| *id != 0).map(NodeId::from_u64);
+        Some(Notice::WriteDropped { key: Key::new(&rest[..usize::from(*len)])?, writer })
+    }
 }
 
 /// The process that installs a checkpoint.
@@ -70,7 +92,8 @@ impl Dropped {
     pub(super) fn new(limits: &Limits) -> Self {
         Self {
             records: Vec::with_capacity(Self::memory_bytes(limits)),
-            read: 0,
+            read: Cursor::default(),
+            logged: Cursor::default(),
             unnamed: 0,
             rival: None,
             has_past: false,
@@ -92,14 +115,35 @@ impl Dropped {
 
     /// Returns the next report.
     pub fn pop(&mut self) -> Option<Notice> {
-        let Some(([writer @ .., len], rest)) = self.records[self.read..].split_first_chunk::<9>() else {
+        if self.is_empty() {
+            return None;
+        }
+        let notice = self.read.next(&self.records, self.unnamed);
+        if self.read == self.end() {
             self.records.clear();
-            self.read = 0;
-            return (self.unnamed > 0).then(|| Notice::MoreWritesDropped { count: core::mem::take(&mut self.unnamed) });
-        };
-        self.read += 9 + usize::from(*len);
-        let writer = Some(u64::from_le_bytes(*writer)).filter(|id| *id != 0).map(NodeId::from_u64);
-        Some(Notice::WriteDropped { key: Key::new(&rest[..usize::from(*len)])?, writer })
+            (self.read, self.logged, self.unnamed) = (Cursor::default(), Cursor::default(), 0);
+        }
+        notice
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.read == self.end()
+    }
+
+    fn end(&self) -> Cursor {
+        Cursor { bytes: self.records.len(), unnamed: self.unnamed }
+    }
+
+    /// Returns the next report for the log, and keeps it for the program.
+    #[cfg(feature = "net")]
+    pub fn next_to_log(&mut self) -> Option<Notice> {
+        self.logged.next(&self.records, self.unnamed)
+    }
+
+    /// Like [`Self::pop`], but does not overtake the log.
+    #[cfg(feature = "net")]
+    pub fn pop_logged(&mut self) -> Option<Notice> {
+        if self.read.bytes < self.logged.bytes || self.logged == self.end() { self.pop() } else { None }
     }
 
     /// Reports the write in a slot as dropped.
@@ -198,6 +242,21 @@ mod tests {
             let report = |key: &u8| Notice::WriteDropped { key: Keys::key(*key), writer: None };
             assert!(core::iter::from_fn(|| dropped.pop()).eq(lost.iter().map(report)), "{reason}");
             assert_eq!(counters.state_writes_dropped, lost.len() as u64);
+        }
+    }
+
+    #[cfg(feature = "net")]
+    #[test]
+    fn the_log_gets_each_report_once_and_before_the_program() {
+        let mut dropped = Dropped::new(&Limits { state_keys: 0, ..Limits::for_members(1) });
+        for _ in 0..2 {
+            (0..BYTES_MIN / 16 + 2).for_each(|_| dropped.push(b"7 bytes", None));
+            assert_eq!(dropped.pop_logged(), None);
+            assert_eq!(core::iter::from_fn(|| dropped.next_to_log()).count(), BYTES_MIN / 16 + 1);
+            dropped.push(b"7 bytes", None);
+            assert_eq!(core::iter::from_fn(|| dropped.pop_logged()).count(), BYTES_MIN / 16);
+            assert_eq!(dropped.next_to_log(), Some(Notice::MoreWritesDropped { count: 1 }));
+            assert_eq!(dropped.pop_logged(), Some(Notice::MoreWritesDropped { count: 3 }));
         }
     }
 

@@ -54,7 +54,7 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::types::{Instant, NodeId};
 use digests::{Digests, Watch};
-use dropped::Dropped;
+pub(crate) use dropped::Dropped;
 use kept::FoldMarks;
 use lineage::Eras;
 use votes::Votes;

@@ -1,6 +1,7 @@
 //! An [`Endpoint`] is one node of an event loop: the [`Node`], its socket, and the loop's ends of the queues to its
 //! handles. This file builds it, and `round.rs` runs it.
 
+mod notices;
 mod output;
 mod requests;
 mod round;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 use mio::{Interest, Registry, Token};
 
+use self::notices::Refusals;
 use self::rumor_loops::GroupedLoop;
 use super::long_rounds::{Laps, LongRounds};
 use super::traces::Traces;
@@ -49,7 +51,7 @@ use crate::net::values::keys::Change;
 use crate::net::values::setup::Setup;
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
-use crate::net::wakeups::mailbox::{Mailbox, Sender, from_loop};
+use crate::net::wakeups::mailbox::Mailbox;
 use crate::node::Node;
 use crate::snapshot::RestoreError;
 use crate::types::{Instant, Phase, Span};
@@ -69,7 +71,8 @@ pub(crate) struct Endpoint {
     pub members: member_snapshot::Writer,
     pub commands: CallQueue,
     pub events: LossyWriter<Event>,
-    pub notices: Arc<Sender<Notice>>,
+    pub notices: LossyWriter<Notice>,
+    pub refusals: Refusals,
     pub publications: Publications,
     pub deliveries: Deliveries,
     pub state: CallQueue,
@@ -200,7 +203,7 @@ fn best_calls(options: &Options, buffers: &mut Buffers, port: &BoundSocket) -> C
 struct Queues {
     commands: CallQueue,
     events: LossyWriter<Event>,
-    notices: Arc<Sender<Notice>>,
+    notices: LossyWriter<Notice>,
     publications: Publications,
     deliveries: Deliveries,
     state: CallQueue,
@@ -214,7 +217,7 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let (command_caller, commands) = calls::queue(shared, options.commands);
     let (state_caller, state) = calls::queue(shared, STATE_CALLS);
     let (events, event_receiver) = lossy::queue(options.events);
-    let (notices, notice_receiver) = from_loop(notices_max);
+    let (notices, notice_receiver) = lossy::queue(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
     let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
@@ -227,7 +230,6 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let callers = (command_caller, state_caller);
     let receivers = (event_receiver, notice_receiver, change_receiver);
     let handle = Handle::new(Arc::clone(shared), callers, receivers, (publisher, reader), viewer, handle_ends);
-    let (events, notices) = (events, Arc::new(notices));
     (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
 }
 
@@ -276,6 +278,7 @@ impl Endpoint {
             commands: queues.commands,
             events: queues.events,
             notices: queues.notices,
+            refusals: Refusals::NONE,
             publications: queues.publications,
             deliveries: queues.deliveries,
             state: queues.state,
@@ -322,10 +325,13 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Returns the time of the next timer, of sending waiting datagrams again, of the next part of a snapshot, or of
-    /// the arrival of a datagram that a network in memory delays.
+    /// Returns the time of the next timer, of sending waiting datagrams again, of a notice, of the next part of a snapshot,
+    /// or of the arrival of a datagram that a network in memory delays.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();
+        if let Some(at) = self.refusals.due() {
+            next = next.into_iter().chain([at]).min();
+        }
         if let Some(socket) = self.port.socket.memory() {
             next = next.into_iter().chain(socket.next_arrival()).min();
         }
@@ -347,6 +353,7 @@ impl Endpoint {
     pub(crate) fn end(mut self, now: Instant) {
         self.give_up_backlog();
         self.report_unsent_rumors();
+        self.report_last_losses(now);
         self.take_deliveries(now, usize::MAX);
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
         if self.port.socket.memory().is_some_and(|socket| socket.has_crashed()) {

@@ -2,7 +2,7 @@
 
 use super::Endpoint;
 use super::rumor_loops::GroupedLoop;
-use crate::events::{Event, Notice};
+use crate::events::Event;
 use crate::net::channels::deliveries::Marker;
 use crate::net::socket::buffers::Buffers;
 use crate::net::values::keys::Change;
@@ -27,7 +27,7 @@ impl Endpoint {
 
     /// Takes the notices, changes, events and deliveries of the node, but leaves its datagrams for later.
     pub(super) fn take_reports(&mut self, now: Instant) {
-        while let Some(notice) = self.next_notice() {
+        while let Some(notice) = self.node.poll_other_notice() {
             // Publish the ids of the encryption keys first: the reader of a notice about them may ask the handle at
             // once.
             self.shared.vitals.store_keys(&self.node);
@@ -85,27 +85,6 @@ impl Endpoint {
         }
     }
 
-    /// Reports a notice to the program, and to subscribers of `tracing`.
-    pub(crate) fn queue_notice(&mut self, now: Instant, notice: Notice) {
-        self.traces.report_notice(now, &notice);
-        // If the queue is full, the notice is lost. The node repeats most notices while their cause
-        // lasts.
-        self.notices.put(notice);
-        if let Some(tap) = self.shared.open_tap() {
-            tap.copy_notice(notice);
-        }
-    }
-
-    /// Returns the next notice of the node. Notices about dropped writes stay in the node while the queue to the reader
-    /// is long.
-    fn next_notice(&mut self) -> Option<Notice> {
-        if self.notices.len() < Notice::DROPPED_WRITES_QUEUED {
-            self.node.poll_notice()
-        } else {
-            self.node.poll_other_notice()
-        }
-    }
-
     /// Wakes the threads of the program that wait for rumors. Also makes the node's file descriptor readable if events,
     /// notices or changes wait.
     pub(super) fn wake_readers(&mut self) {
@@ -118,7 +97,7 @@ impl Endpoint {
 
     /// Tells the handles and the log how many rumors the node has not sent. Call this when it has left or ends.
     pub(super) fn report_unsent_rumors(&mut self) {
-        let unsent = self.node.unsent_rumors();
+        let unsent = self.node.unsent_rumors().saturating_add(self.publications.len());
         if self.shared.departure.note_unsent(unsent) && unsent > 0 {
             self.traces.report_unsent(unsent);
         }

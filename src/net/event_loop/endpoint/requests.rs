@@ -130,6 +130,8 @@ impl Endpoint {
             if let Some(reply) = reply {
                 let id = done.map(|()| self.node.published().expect("it has just been published"));
                 answers.push((reply, id));
+            } else {
+                self.refusals.count += u64::from(done.is_err());
             }
         }
         self.pending.work |= !self.publications.is_empty();

@@ -206,6 +206,8 @@ impl Endpoint {
             self.backlog.len() == 0 || self.backlog.full().is_some(),
             "datagrams wait only while the kernel has no room"
         );
+        self.report_losses(began);
+        self.notices.report_lost_items();
         self.events.report_lost_items();
         self.deliveries.report_lost_items();
         self.changes.report_lost_items();

@@ -82,7 +82,9 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             fields.into_iter().chain(hex.map(|hex| ("key_hex", hex.into()))).collect()
         }
         Notice::NotAdmitted { by } | Notice::Replaced { by } => vec![("by", by.to_string().into())],
-        Notice::MoreWritesDropped { count } => vec![("count", (*count).into())],
+        Notice::MoreWritesDropped { count } | Notice::RumorsRefused { count } | Notice::NoticesLost { count } => {
+            vec![("count", (*count).into())]
+        }
         Notice::FoldWaits { member, name } => {
             vec![("member", name.map_or_else(|| member.to_string(), |name| name.to_string()).into())]
         }
