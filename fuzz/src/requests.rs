@@ -26,8 +26,7 @@ pub fn run(input: &[u8]) -> (usize, usize) {
             assert!(input.len() as u64 > REQUEST_MAX, "no line is so long");
             return (valid, refused);
         };
-        // A byte that is not UTF-8 becomes a character of three bytes.
-        assert!(line.len() as u64 <= 3 * REQUEST_MAX);
+        assert!(line.len() as u64 <= REQUEST_MAX);
         if line.trim().is_empty() {
             blank += 1;
             continue;

@@ -15,7 +15,7 @@ use super::request::{NOT_A_REQUEST, REQUEST_MAX, Refused, Request};
 /// One line from a client.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Line {
-    /// A whole line. Bytes that are not UTF-8 are replaced, because no valid request contains them.
+    /// A whole line. If it is not UTF-8, it is one zero byte instead, which [`parse`] refuses.
     Text(String),
     /// A line that is longer than a request may be.
     TooLong,
@@ -43,7 +43,7 @@ pub fn next_line<R: Read>(reader: &mut BufReader<R>, mut prepare: impl FnMut(&R)
         // The last line before the end of the stream may lack its newline.
         let is_whole = newline.is_some() || taken == 0 && !line.is_empty();
         if is_whole {
-            return Some(Line::Text(String::from_utf8_lossy(&line).into_owned()));
+            return Some(Line::Text(String::from_utf8(line).unwrap_or_else(|_| "\0".to_owned())));
         }
         if taken == 0 {
             return None;
@@ -57,6 +57,10 @@ pub fn next_line<R: Read>(reader: &mut BufReader<R>, mut prepare: impl FnMut(&R)
 /// [`Code::Usage`] if the line is not a request that this agent knows.
 pub fn parse(line: &str) -> Result<Request, Failure> {
     serde_json::from_str(line).map_err(|error| {
+        if line.contains('\0') {
+            return Failure::new(Code::Usage, format_args!("{NOT_A_REQUEST}: the line is not text in UTF-8"))
+                .advise("convert the text, or give its bytes in a field such as value_hex or payload_hex");
+        }
         Failure::new(Code::Usage, format_args!("{NOT_A_REQUEST}: {error}"))
             .advise("send one JSON object per line, such as {\"cmd\":\"members\"}")
     })
