@@ -1,5 +1,6 @@
 //! Leaves the cluster before the agent ends, and announces that to the other members.
 
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,12 @@ use crate::running::inbox::{LeaveReply, Message, Signal};
 use crate::running::membership::departures;
 use crate::running::system::systemd;
 
+/// How a handover has ended.
+struct Handover {
+    is_unconfirmed: bool,
+    is_interrupted: bool,
+}
+
 impl Agent {
     /// Ends the agent because of a signal. Leaves the cluster first, unless the settings say otherwise.
     pub fn terminate(&self) -> Result<(), Failure> {
@@ -27,15 +34,31 @@ impl Agent {
         Ok(())
     }
 
-    /// Waits until other members hold the keys and rumors of this agent, but not longer than `timeout`.
-    fn hand_over(&self, timeout: Duration) {
+    /// Waits until other members hold the keys and rumors of this agent, but not longer than `timeout`. A signal stops
+    /// the node, which ends the wait.
+    fn hand_over(&self, timeout: Duration) -> Handover {
         let handle = &self.shared.cx.handle;
+        self.shared.replica.is_ending.store(true, Ordering::SeqCst);
+        let mut is_interrupted = false;
+        let is_done = std::thread::scope(|scope| {
+            let work = || handle.hand_over(timeout);
+            let Ok(handing) = std::thread::Builder::new().spawn_scoped(scope, work) else { return work() };
+            while !handing.is_finished() {
+                if let Ok(Message::Signal(Signal::End)) = self.inbox.recv_timeout(Duration::from_millis(1)) {
+                    is_interrupted = true;
+                    handle.stop();
+                }
+            }
+            handing.join().unwrap_or(false)
+        });
         let has_others =
             || handle.members().len() > 1 || handle.stranded().is_some() || handle.phase() == Phase::Joining;
-        if !handle.hand_over(timeout) && !timeout.is_zero() && has_others() {
+        let is_unconfirmed = !is_done && has_others();
+        if is_unconfirmed && !timeout.is_zero() {
             let text = "no other member has confirmed that it holds all keys and rumors; some may end with this agent";
             self.log.say(Level::Warn, text);
         }
+        Handover { is_unconfirmed, is_interrupted }
     }
 
     /// Ends the node, without leaving.
@@ -107,15 +130,29 @@ impl Agent {
         systemd::leaving();
         let start = Instant::now();
         let handle = &self.shared.cx.handle;
+        self.log.say(Level::Info, "leaving");
+        let handover = self.hand_over(timeout / 2);
         let done = |left: bool, told| {
             if !left {
                 // The node counts its unsent rumors when it ends.
                 self.stop_node();
             }
-            Left { schema: 1, left, told, unsent: handle.unsent_rumors(), took_ms: convert::millis(start.elapsed()) }
+            Left {
+                schema: 1,
+                left,
+                told,
+                unsent: handle.unsent_rumors(),
+                unconfirmed: handover.is_unconfirmed,
+                took_ms: convert::millis(start.elapsed()),
+            }
         };
-        self.log.say(Level::Info, "leaving");
-        self.hand_over(timeout / 2);
+        let give_up = |why: &str| {
+            self.log.say(Level::Warn, &format!("ending before enough members have acknowledged the departure: {why}"));
+            done(false, 0)
+        };
+        if handover.is_interrupted {
+            return give_up("a second signal came");
+        }
         match handle.leave() {
             // `NoAnswer` means that the node's loop is late, but the node will still leave. `Refused` means that the
             // node is already leaving. In both cases, `LeaveDone` follows.
@@ -141,8 +178,7 @@ impl Agent {
                 Err(RecvTimeoutError::Timeout) => break "the time limit is over",
             }
         };
-        self.log.say(Level::Warn, &format!("ending before enough members have acknowledged the departure: {why}"));
-        done(false, 0)
+        give_up(why)
     }
 }
 

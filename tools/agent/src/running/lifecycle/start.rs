@@ -118,6 +118,7 @@ pub(super) fn assemble(
     let subscriptions = Arc::new(RumorSubscriptions::new(settings.limits.topics, settings.subscriber_buffer));
     let standings = Arc::new(Standings::new(&cx.handle, settings));
     let replica = Replica {
+        is_ending: false.into(),
         handle: cx.handle.clone(),
         log: cx.log.clone(),
         standings: Arc::clone(&standings),

@@ -126,7 +126,8 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
         Ok(Request::Status {}) => send_document(out, &waiting.status()),
         Ok(Request::Reload {}) => send(out, &document(waiting.reload())),
         Ok(Request::Leave { .. }) => {
-            let sent = send_document(out, &Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0 });
+            let sent =
+                send_document(out, &Left { schema: 1, left: true, told: 0, unsent: 0, unconfirmed: false, took_ms: 0 });
             waiting.end();
             sent
         }

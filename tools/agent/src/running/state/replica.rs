@@ -1,6 +1,7 @@
 //! The data that all requests about replicated state share.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bruit::net::Handle;
 
@@ -22,4 +23,6 @@ pub struct Replica {
     /// The memory of listings that clients have not read yet.
     pub unread: Unread,
     pub bindings: Bindings,
+    /// Set when the agent begins to hand its keys over.
+    pub is_ending: AtomicBool,
 }

@@ -122,6 +122,9 @@ fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: &KeyOp) 
     let (key, value, class) = (&asked.key()?[..], &value[..], Class::from(asked.class));
     let ttl = asked.ttl_ms.map(Span::millis);
     let write = || replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
+    if asked.durable {
+        refuse_if_ending(replica)?;
+    }
     let client = asked.bound.then(|| asker.id());
     let stored = replica.bindings.write(&replica.handle, client, &[(key, Some(value))], write);
     stored.map_err(|error| refused(replica, error, false))?;
@@ -170,8 +173,18 @@ fn checked(replica: &Replica, asked: &asked::Set) -> Result<KeyWrite, Failure> {
         return Err(Failure::new(Code::Usage, format!("{kind} cannot have a time to live")).advise(TTL_ADVICE));
     }
     let key = asked.key()?;
+    refuse_if_ending(replica)?;
     replica.standings.permit_write(&replica.handle)?;
     Ok(KeyWrite { key, op, rule: asked.rule.map(Into::into), class: asked.class.into(), ttl })
+}
+
+/// The handover does not cover the writes that follow its beginning.
+fn refuse_if_ending(replica: &Replica) -> Result<(), Failure> {
+    if replica.is_ending.load(std::sync::atomic::Ordering::SeqCst) {
+        return Err(Failure::new(Code::Failed, "the agent is ending, so the write could be lost")
+            .advise("write at another agent, or after the restart"));
+    }
+    Ok(())
 }
 
 /// Explains why the node has refused a write. If it lacks room, says why no fold makes any.
@@ -213,6 +226,7 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
     }
     let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
     let (roster, key) = (Roster::now(&replica.handle), asked.key()?);
+    refuse_if_ending(replica)?;
     if asked.mine || !reading::holds_value(&replica.handle, &key)? {
         // If the key does not exist, this returns an error that names it.
         reading::get(replica, asked)?;

@@ -69,6 +69,12 @@ impl EventProgram {
                     shared.cx.log.say(Level::Warn, &format!("the program of on_event {why}"));
                 }
             }
+            let left = std::iter::from_fn(|| events.next(Duration::ZERO).ok()).count();
+            if left > 0 {
+                let text =
+                    format!("the program of on_event has not run for the last {left} events, because the agent ends");
+                shared.cx.log.say(Level::Warn, &text);
+            }
         };
         let thread = thread("on-event", work)?;
         // Wait until the thread has subscribed. This cannot fail, because the thread sends the message before it ends.
@@ -85,6 +91,7 @@ impl Drop for EventProgram {
         locked(&self.children).terminate();
         within(END_WITHIN, || (!locked(&self.children).look()).then_some(()));
         locked(&self.children).kill();
+        within(END_WITHIN, || self.thread.is_finished().then_some(()));
     }
 }
 
