@@ -9,6 +9,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{count, micros, named};
 
 use crate::commands::set::{millis, zone};
+use crate::time::Time;
 
 /// The reasons why a member cannot store a write: as the agent names them, in words, and with the remedy.
 const INABILITIES: [(&str, &str, &str); 3] = [
@@ -29,7 +30,7 @@ pub struct Holding {
     stored: bool,
     /// How long to wait with --wait
     #[arg(long, value_name = "TIME", default_value = "5s")]
-    pub timeout: humantime::Duration,
+    pub timeout: Time,
 }
 
 fn share(text: &str) -> Result<f64, String> {

@@ -20,6 +20,7 @@ mod pairs;
 #[cfg(unix)]
 mod process_one;
 mod program;
+mod time;
 mod usage;
 mod watch;
 

@@ -8,6 +8,8 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, Paint};
 use serde::de::DeserializeOwned;
 
+use crate::time::Time;
+
 /// How a document of the agent is shown.
 #[derive(Debug, clap::Args)]
 pub struct Show {
@@ -18,7 +20,7 @@ pub struct Show {
     json: bool,
     /// Repeat the output every second, or at the given interval, as in --watch=200ms
     #[arg(long, value_name = "EVERY", num_args = 0..=1, require_equals = true, default_missing_value = "1s")]
-    watch: Option<humantime::Duration>,
+    watch: Option<Time>,
 }
 
 /// The escape sequence that clears the screen and moves to its upper left corner.

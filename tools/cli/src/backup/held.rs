@@ -14,6 +14,7 @@ use bruit_terminal::progress::Line;
 
 use super::room::Size;
 use super::{Content, Expiry, Value, is_command, now_ms, rule_named, sort};
+use crate::time::Time;
 
 /// The pause between two questions whether the agent is ready.
 const ASK_EVERY: Duration = Duration::from_millis(50);
@@ -39,7 +40,7 @@ pub struct HeldKey {
 }
 
 /// Waits until the agent holds the keys of its cluster, and returns its description.
-pub fn ready(client: &mut Client, timeout: humantime::Duration, progress: &Line) -> Result<Info, Failure> {
+pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<Info, Failure> {
     let began = Instant::now();
     loop {
         match client.ask::<Info>(&Request::Info {}) {

@@ -12,6 +12,7 @@ use bruit_terminal::output::{self, DOUBTFUL, Paint};
 use super::set::millis;
 use crate::input;
 use crate::pairs::by_key;
+use crate::time::Time;
 
 /// The time that the agent gets beyond the timeout of the question.
 const MARGIN: Duration = Duration::from_secs(15);
@@ -42,7 +43,7 @@ pub struct Args {
     zone: Option<String>,
     /// How long to wait for the answers, at most a day
     #[arg(long, value_name = "TIME", default_value = "5s")]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// Print one JSON document at the end
     #[arg(long)]
     json: bool,

@@ -5,6 +5,7 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 
 use crate::follow::Limits;
+use crate::time::Time;
 
 /// Print what happens at an agent, one JSON object per line
 ///
@@ -19,7 +20,7 @@ pub struct Args {
     count: Option<u64>,
     /// End after this time
     #[arg(long, value_name = "TIME")]
-    r#for: Option<humantime::Duration>,
+    r#for: Option<Time>,
     /// Accepted because other commands have this flag; events are always JSON lines
     #[arg(long)]
     json: bool,

@@ -12,6 +12,7 @@ use bruit_terminal::progress::Line;
 
 use crate::backup::held;
 use crate::backup::write::Export;
+use crate::time::Time;
 
 /// Write all shared keys as JSON lines, for a backup or for another cluster
 ///
@@ -25,7 +26,7 @@ pub struct Args {
     file: Option<PathBuf>,
     /// How long to wait until the agent is ready
     #[arg(long, value_name = "TIME", default_value = "30s")]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// With FILE, print one JSON document with the number of keys
     #[arg(long)]
     json: bool,
@@ -70,7 +71,8 @@ fn save(path: &Path, export: &Export) -> io::Result<()> {
         || path.starts_with("/dev/fd")
         || path == Path::new("/dev/stdout")
     {
-        return export.write(fs::File::create(path)?);
+        // The shell may have opened a file for appending, which must not be truncated.
+        return export.write(fs::File::options().append(true).open(path)?);
     }
     let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
     let temporary = target.with_file_name(format!(".bruit-export-{}", std::process::id()));

@@ -14,6 +14,8 @@ use bruit_terminal::output::{self, BAD, Cell, DIM, GOOD, PLAIN, Paint, Table};
 use bruit_terminal::progress::Line;
 use zeroize::Zeroizing;
 
+use crate::time::Time;
+
 /// The commands about the keys of a cluster.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -74,7 +76,7 @@ struct To {
     key: String,
     /// How long to wait for the members
     #[arg(long, default_value = "30s")]
-    timeout: humantime::Duration,
+    timeout: Time,
 }
 
 /// How often to ask the agent while members are missing.

@@ -1,25 +1,28 @@
 //! `bruit leave`: makes an agent leave the cluster and end.
 
 use bruit_agent::protocol::view::Left;
-use bruit_agent::protocol::{Client, Control, Request};
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Next, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 
+use crate::time::Time;
+
 /// Make an agent leave the cluster and end
 ///
-/// The agent first sends the rumors that it has accepted, for at most half of the time limit, and says how many are left.
-/// Exit code 4 if the agent ended before enough members had acknowledged its departure.
+/// The agent first hands its keys and rumors over, for at most half of the time limit, and says if that has failed.
+/// Exit code 4 if the time limit or a signal cut the departure short. It is 0 even if no member has answered, so check
+/// `unconfirmed` of --json before you delete the data folder.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     control: Control,
     /// The time limit [default: the agent's leave_timeout]
     #[arg(long, value_name = "TIME")]
-    timeout: Option<humantime::Duration>,
+    timeout: Option<Time>,
     /// Announce the departure this long before it. Meanwhile the agent still takes part in the cluster, and other
     /// agents show it as `leaving` [default: the agent's leave_delay]
     #[arg(long, value_name = "TIME")]
-    delay: Option<humantime::Duration>,
+    delay: Option<Time>,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
@@ -28,10 +31,13 @@ pub struct Args {
 /// Sends the request and waits until the agent has left.
 pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
-    // Wait for the answer without a time limit. The agent limits the time itself, and only the agent knows its default
-    // limit.
-    client.patience(None)?;
-    let ms = |time: humantime::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    // Only the agent knows its default times, so check first that it answers at all. A refusal is an answer too.
+    let _ = client.sender()?.send(b"{\"cmd\":\"info\"}\n");
+    if !matches!(client.answer_within(ANSWER_WITHIN)?, Next::Line(_)) {
+        return Err(client.silent());
+    }
+    client.patience(args.timeout.zip(args.delay).map(|(timeout, delay)| *timeout + *delay + ANSWER_WITHIN))?;
+    let ms = |time: Time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let left: Left = client.ask(&Request::Leave { timeout_ms: args.timeout.map(ms), delay_ms: args.delay.map(ms) })?;
     if args.json {
         return output::print_json(&left);
@@ -39,6 +45,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut text = format!("left in {} ms; {} acknowledged", left.took_ms, output::count(left.told, "member"));
     if left.unsent > 0 {
         text += &format!("; up to {} not sent in time", output::count(left.unsent, "rumor"));
+    }
+    if left.unconfirmed {
+        text += "; no member has confirmed that it holds all keys and rumors";
     }
     output::print(&format!("{text}\n"))
 }

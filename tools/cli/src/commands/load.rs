@@ -14,6 +14,7 @@ use bruit_terminal::plot;
 use crate::load::find_max::{self, Bounds};
 use crate::load::job::{self, Job};
 use crate::load::{self, Load, PATIENCE, STAMP, Show, agents, cluster};
+use crate::time::Time;
 
 /// The highest number of nodes in this process. Each takes up to three threads: for its event loop, its reader and its
 /// publisher.
@@ -73,7 +74,7 @@ pub struct Args {
     agents: Option<u32>,
     /// How long to wait for the agents of --agents
     #[arg(long, value_name = "TIME", default_value = "2m", requires = "agents", conflicts_with_all = NOT_IN_A_JOB)]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// Rumors per second, of all publishers together
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=RATE_MAX))]
     rate: u32,
@@ -86,14 +87,14 @@ pub struct Args {
     size: u32,
     /// How long to publish [default: 10s, or 2s at each rate with --find-max]
     #[arg(long, value_name = "TIME")]
-    duration: Option<humantime::Duration>,
+    duration: Option<Time>,
     /// The class of the rumors
     #[arg(long, value_enum, default_value_t = RumorClass::Urgent)]
     class: RumorClass,
     /// How long the event loop of each node keeps looking for datagrams after the last one, before it sleeps. This
     /// lowers ages if each node has a core for itself
     #[arg(long, value_name = "TIME", default_value = "0s", conflicts_with_all = ["control", "cluster"])]
-    spin: humantime::Duration,
+    spin: Time,
     /// How many event loops work for each node: 1 to 32, or `auto` for one for each core
     #[arg(long, value_name = "N", default_value = "1", conflicts_with_all = ["control", "cluster"])]
     loops: Loops,
@@ -110,7 +111,7 @@ pub struct Args {
     max_loss: f64,
     /// The highest age at p99 at which a rate holds
     #[arg(long, value_name = "TIME", default_value = "10ms", requires = "find_max")]
-    max_p99: humantime::Duration,
+    max_p99: Time,
     /// Draw the ages by percentile into this SVG file; with --find-max, the ages and arrivals by rate
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,

@@ -154,7 +154,8 @@ impl Answers {
                 if no.code == Code::Unreachable {
                     return Err(no);
                 }
-                writeln!(io::stderr(), "line {}: {no}", self.lines)?;
+                // The other lines must be published even if nobody reads this.
+                let _ = writeln!(io::stderr(), "line {}: {no}", self.lines);
             }
             Frame::Rumor(_) | Frame::Publish { .. } | Frame::Unknown(_) => {}
         }

@@ -4,6 +4,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, bytes, micros};
 
 use super::set::millis;
+use crate::time::Time;
 use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::Reset;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request};
@@ -22,7 +23,7 @@ pub struct Args {
     yes: bool,
     /// How long to wait until all members agree again
     #[arg(long, value_name = "TIME", default_value = "30s")]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// Print one JSON document
     #[arg(long)]
     json: bool,

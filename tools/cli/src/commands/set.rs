@@ -9,6 +9,7 @@ use bruit_terminal::{output, shell};
 use crate::holding::{self, Holding};
 use crate::input;
 use crate::keys::key;
+use crate::time::Time;
 use bruit_agent::protocol::state::asked::{self, Rule};
 use bruit_agent::protocol::state::documents::{Said, Written};
 use bruit_agent::protocol::state::spelling::{Spelled, shown};
@@ -49,7 +50,7 @@ pub struct Args {
     bound: bool,
     /// The time after which the value expires at all members [default: never]
     #[arg(long, value_name = "TIME")]
-    ttl: Option<humantime::Duration>,
+    ttl: Option<Time>,
     /// The class: urgent changes are forwarded at first receipt, normal ones are sent in gossip rounds, and bulk ones
     /// only use room that other messages leave in datagrams
     #[arg(long, value_enum, default_value_t = RumorClass::Normal)]

@@ -8,6 +8,7 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, DIM, Paint};
 
 use crate::follow::{Limits, is_farewell};
+use crate::time::Time;
 
 /// Only the line of a rumor has this text, since quotes within strings are escaped.
 const RUMOR: &str = r#","event":"rumor","#;
@@ -33,7 +34,7 @@ pub struct Args {
     /// End after this time, with exit code 4 if fewer than --count rumors have arrived. Rumors that wait
     /// for the output are still printed
     #[arg(long, value_name = "TIME")]
-    timeout: Option<humantime::Duration>,
+    timeout: Option<Time>,
     /// Print JSON lines
     #[arg(long)]
     json: bool,
@@ -77,9 +78,15 @@ fn follow(client: &mut Client, limits: &Limits, args: &Args, can_unsubscribe: bo
     if can_unsubscribe && !limits.is_complete(printer.seen) {
         // The time has ended while this command was busy, so rumors may wait. The agent sends them, and then closes the
         // connection. If it has ended already, the request fails, and its last lines can still be read.
-        let _ = client.sender()?.send(b"{\"cmd\":\"unsubscribe\"}\n");
-        while !limits.is_complete(printer.seen) && client.receive(&mut received, Some(ANSWER_WITHIN)).unwrap_or(false) {
-            printer.print_all(&mut received, limits)?;
+        let is_asked = client.sender()?.send(b"{\"cmd\":\"unsubscribe\"}\n").is_ok();
+        while !limits.is_complete(printer.seen) {
+            match client.receive(&mut received, Some(ANSWER_WITHIN)) {
+                Ok(true) if printer.print_all(&mut received, limits)? => break,
+                Ok(true) => {}
+                Ok(false) => return Err(client.silent()),
+                Err(_) if is_asked => break,
+                Err(closed) => return Err(closed),
+            }
         }
     }
     Ok(printer.seen)

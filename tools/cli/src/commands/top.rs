@@ -13,6 +13,7 @@ use bruit_terminal::screen::{frame, printable};
 use terminal_size::{Height, Width, terminal_size};
 
 use crate::member_state::{self, UNREACHABLE};
+use crate::time::Time;
 
 /// The size that is assumed for a terminal that does not report its own, in columns and lines.
 const USUAL_SIZE: (usize, usize) = (80, 24);
@@ -32,7 +33,7 @@ pub struct Args {
     json: bool,
     /// The time between two updates
     #[arg(long, value_name = "TIME", default_value = "1s")]
-    every: humantime::Duration,
+    every: Time,
 }
 
 /// Prints the state once, or on a terminal again and again.

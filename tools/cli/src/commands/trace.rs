@@ -5,6 +5,7 @@ use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table}
 
 use super::set::millis;
 use crate::keys::key;
+use crate::time::Time;
 use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::{Trace, Traced};
 use bruit_agent::protocol::state::spelling::Spelled;
@@ -28,7 +29,7 @@ pub struct Args {
     of: Option<String>,
     /// How long to wait for answers
     #[arg(long, value_name = "TIME", default_value = "2s")]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// Print one JSON document
     #[arg(long)]
     json: bool,

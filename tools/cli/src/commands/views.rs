@@ -4,6 +4,7 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
 
 use super::set::millis;
+use crate::time::Time;
 use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::{View, Views};
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request, parse};
@@ -20,7 +21,7 @@ pub struct Args {
     peers: Option<usize>,
     /// How long to wait for answers
     #[arg(long, value_name = "TIME", default_value = "2s")]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// Print one JSON document
     #[arg(long)]
     json: bool,

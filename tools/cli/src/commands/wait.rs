@@ -12,6 +12,8 @@ use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
+use crate::time::Time;
+
 /// Wait until an agent sees a number of members or a majority of the voters, or has a valid fence
 ///
 /// The agent does not have to run yet. Exit code 4 if the condition is not met in time, 3 if there is no agent or if it
@@ -40,7 +42,7 @@ pub struct Args {
     exactly: bool,
     /// How long to wait
     #[arg(long, default_value = "30s")]
-    timeout: humantime::Duration,
+    timeout: Time,
     /// Print the members document when the condition is met
     #[arg(long)]
     json: bool,

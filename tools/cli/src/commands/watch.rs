@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::keys;
 use crate::follow::Limits;
+use crate::time::Time;
 
 /// Print keys, and every change from now on
 ///
@@ -27,9 +28,10 @@ pub struct Args {
     /// End after this many changes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// End after this time, with exit code 4 if fewer than --count changes have arrived
+    /// End after this time, with exit code 4 if fewer than --count changes have arrived. Lines that have waited for a slow
+    /// reader are then fetched for up to a second, and printed
     #[arg(long, value_name = "TIME")]
-    timeout: Option<humantime::Duration>,
+    timeout: Option<Time>,
     /// Print JSON lines
     #[arg(long)]
     json: bool,

@@ -13,6 +13,7 @@ use bruit_agent::protocol::{Client, Control, NOT_STARTED, Request};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::{Load, Show, cluster};
+use crate::time::Time;
 
 /// How often to look at the members. Each look takes processor time from the load.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -29,7 +30,7 @@ const WARNINGS_MAX: usize = 5;
 #[derive(Clone, Copy, Debug)]
 pub struct Job {
     pub agents: usize,
-    pub timeout: humantime::Duration,
+    pub timeout: Time,
 }
 
 /// Runs one task. Only that of the publisher prints the report.

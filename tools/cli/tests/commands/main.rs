@@ -30,6 +30,7 @@ mod load_agents;
 mod load_hosts;
 mod load_scripts;
 mod long_run;
+mod losses;
 mod manual;
 mod page;
 mod permission;

@@ -19,6 +19,8 @@ use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, GOOD, Paint, count};
 use bruit_terminal::screen::printable;
 use serde::Serialize;
 
+use crate::time::Time;
+
 /// How long the agent may take for all steps of an examination.
 const EXAMINED_WITHIN: Duration = Duration::from_secs(60);
 
@@ -38,7 +40,7 @@ pub struct Args {
     local: bool,
     /// How long each step waits for the other members, at most 6s [default: 2s, or six gossip intervals if that is more]
     #[arg(long, value_name = "TIME", conflicts_with = "local")]
-    timeout: Option<humantime::Duration>,
+    timeout: Option<Time>,
 }
 
 /// The result of one check.
