@@ -23,8 +23,8 @@
 // The size of bruit_event.address and bruit_member.address, with the zero byte at the end.
 #define BRUIT_ADDRESS_SIZE 64
 
-// The size of a buffer that has room for the data of every event and for the value of every key: the default limit
-// for both is 1024 bytes, and there is a zero byte at the end.
+// The size of a buffer that has room for the data of every event and for the value of every key but a set: the
+// default limit for both is 1024 bytes, and there is a zero byte at the end. A set can be longer.
 #define BRUIT_DATA_SIZE 1025
 
 // The highest number of owners that one call returns.
@@ -408,8 +408,8 @@ bruit_status bruit_set_cluster(const bruit_node *node, const char *label, const 
 bruit_status bruit_next(const bruit_node *node, int timeout_ms, bruit_event *event, void *data, size_t size);
 
 // Returns a file descriptor that is readable while events wait, for a poll or epoll of your own; -1 without a node.
-// When it is readable, call bruit_next with a timeout of 0 until it returns BRUIT_TIMEOUT. Do not read from it or
-// close it.
+// When it is readable, call bruit_next with a timeout of 0 while it returns BRUIT_OK. After BRUIT_ENDED it stays
+// readable, so stop watching it. Do not read from it or close it.
 int bruit_fd(const bruit_node *node);
 
 // Stores up to `room` members, the node itself included. Returns how many there are, which may be more; 0 is an
@@ -417,18 +417,20 @@ int bruit_fd(const bruit_node *node);
 size_t bruit_members(const bruit_node *node, bruit_member *members, size_t room);
 
 // Publishes a message to all members that have subscribed to the topic. `urgency` is one of bruit_urgency. Does not
-// wait for the node, and allocates no memory.
+// wait for the node, and allocates no memory. So BRUIT_OK means that the message is queued. If the node then refuses it,
+// because messages come faster than it can send them, a BRUIT_NOTICE says so.
 bruit_status bruit_publish(const bruit_node *node, const char *topic, int urgency, const void *payload, size_t len);
 
 // Subscribes to the messages on a topic, or on all topics if it is null. They arrive as BRUIT_RUMOR.
 bruit_status bruit_subscribe(const bruit_node *node, const char *topic);
 
 // Leaves the cluster, waits until enough members know, and ends the node. If that takes longer than the timeout, the
-// node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed.
+// node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed. With a data folder, the last
+// snapshot can take 10 s more.
 bruit_status bruit_leave(const bruit_node *node, int timeout_ms);
 
-// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. Null is
-// ignored.
+// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. With a data
+// folder, it then waits up to 12 s for the last snapshot. Null is ignored.
 void bruit_free(bruit_node *node);
 
 // Stores the ids of the members that own a key, the first owner first, and their number: `room`, or fewer if there are
@@ -552,16 +554,17 @@ bruit_status bruit_unset(const bruit_node *node, const char *key);
 bruit_status bruit_write(const bruit_node *node, const char *key, int op, int rule, const void *data, size_t len);
 
 // Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not
-// below `size`, the value was cut off. Data and length may be null. A counter is stored as decimal text. A set is
-// stored as its elements, each after one byte with its length:
-// `for (unsigned char *at = data; at < data + len; at += 1 + *at) use(at + 1, *at);`
+// below `size`, the value was cut off: call again with a larger buffer. Data and length may be null. A counter is stored
+// as decimal text. A set is stored as its elements, each after one byte with its length:
+// `if (len < size) for (unsigned char *at = data; at < data + len; at += 1 + *at) use(at + 1, *at);`
 bruit_status bruit_get(const bruit_node *node, const char *key, void *data, size_t size, size_t *len);
 
 // Watches all keys that begin with a prefix, or all keys if it is null. Their changes arrive as BRUIT_KEY_CHANGED and
 // BRUIT_KEY_REMOVED.
 bruit_status bruit_watch(const bruit_node *node, const char *prefix);
 
-// Like bruit_write. `wall_ms` is the wall clock in milliseconds since 1970, which only BRUIT_RULE_LATEST needs.
+// Like bruit_write. `wall_ms` is the wall clock in milliseconds since 1970. Pass it with every rule: with 0, the writes
+// of a node that has started alone can seem older than the cluster's last fold, and are dropped when it joins.
 bruit_status bruit_core_write(bruit_core *core, uint64_t now, uint64_t wall_ms, const char *key, int op, int rule, const void *data, size_t len);
 
 // Like bruit_get.
@@ -574,7 +577,7 @@ bruit_status bruit_core_watch(bruit_core *core, uint64_t now, const char *prefix
 bruit_status bruit_stored(const bruit_node *node, bruit_storage *storage);
 
 // Waits until the node is ready, and a share of the members, from 0 to 1, has all writes of this node on disk. Returns
-// BRUIT_TIMEOUT otherwise; the writes still spread. Calls of several threads wait for each other.
+// BRUIT_TIMEOUT otherwise; the writes still spread. Several threads may wait at once.
 bruit_status bruit_wait_stored(const bruit_node *node, double share, int timeout_ms);
 
 // Creates a node as bruit_core_new does, but one that hands out snapshots of its state. `snapshot` is the last one that

@@ -13,8 +13,8 @@ use crate::arguments::Room;
 pub const BRUIT_NAME_SIZE: usize = 72;
 /// The size of bruit_event.address and bruit_member.address, with the zero byte at the end.
 pub const BRUIT_ADDRESS_SIZE: usize = 64;
-/// The size of a buffer that has room for the data of every event and for the value of every key: the default limit
-/// for both is 1024 bytes, and there is a zero byte at the end.
+/// The size of a buffer that has room for the data of every event and for the value of every key but a set: the
+/// default limit for both is 1024 bytes, and there is a zero byte at the end. A set can be longer.
 pub const BRUIT_DATA_SIZE: usize = 1025;
 const _: () = assert!(BRUIT_DATA_SIZE > KEY_MAX && BRUIT_NAME_SIZE > NAME_MAX);
 
@@ -176,6 +176,7 @@ impl bruit_event {
         let translated = match notice {
             Notice::Fence { valid } => Self::new(BRUIT_FENCE, u64::from(*valid)),
             Notice::Released(member) => Self::about(BRUIT_RELEASED, member),
+            Notice::NoticesLost { count } => Self::new(BRUIT_MISSED, *count),
             _ => Self::new(BRUIT_NOTICE, 0),
         };
         translated.said(notice, data)

@@ -37,8 +37,6 @@ pub struct bruit_node {
     readiness: Readiness,
     /// The memory for the payload of the next rumor. It is reused, so that reading events allocates nothing.
     spare: Mutex<Vec<u8>>,
-    /// Held while the members are asked about writes. A node asks only one question at a time.
-    pub(crate) asking: Mutex<()>,
 }
 
 impl bruit_node {
@@ -117,12 +115,7 @@ pub unsafe extern "C" fn bruit_start(config: *const bruit_config) -> *mut bruit_
         }
         let handle = builder.start().map_err(|error| fail(BRUIT_SYSTEM, error))?;
         let readiness = handle.readiness().map_err(|error| fail(BRUIT_SYSTEM, error))?;
-        Ok(Box::new(bruit_node {
-            handle,
-            readiness,
-            spare: Mutex::new(Vec::with_capacity(payload)),
-            asking: Mutex::new(()),
-        }))
+        Ok(Box::new(bruit_node { handle, readiness, spare: Mutex::new(Vec::with_capacity(payload)) }))
     });
     started.map_or(std::ptr::null_mut(), Box::into_raw)
 }
@@ -201,8 +194,8 @@ pub unsafe extern "C" fn bruit_next(
 }
 
 /// Returns a file descriptor that is readable while events wait, for a poll or epoll of your own; -1 without a node.
-/// When it is readable, call bruit_next with a timeout of 0 until it returns BRUIT_TIMEOUT. Do not read from it or
-/// close it.
+/// When it is readable, call bruit_next with a timeout of 0 while it returns BRUIT_OK. After BRUIT_ENDED it stays
+/// readable, so stop watching it. Do not read from it or close it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_fd(node: *const bruit_node) -> c_int {
     // SAFETY: the caller passes null or a node.
@@ -233,7 +226,8 @@ pub unsafe extern "C" fn bruit_members(node: *const bruit_node, members: *mut br
 }
 
 /// Publishes a message to all members that have subscribed to the topic. `urgency` is one of bruit_urgency. Does not
-/// wait for the node, and allocates no memory.
+/// wait for the node, and allocates no memory. So BRUIT_OK means that the message is queued. If the node then refuses it,
+/// because messages come faster than it can send them, a BRUIT_NOTICE says so.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_publish(
     node: *const bruit_node,
@@ -264,7 +258,8 @@ pub unsafe extern "C" fn bruit_subscribe(node: *const bruit_node, topic: *const 
 }
 
 /// Leaves the cluster, waits until enough members know, and ends the node. If that takes longer than the timeout, the
-/// node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed.
+/// node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed. With a data folder, the last
+/// snapshot can take 10 s more.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_leave(node: *const bruit_node, timeout_ms: c_int) -> bruit_status {
     status(|| {
@@ -278,8 +273,8 @@ pub unsafe extern "C" fn bruit_leave(node: *const bruit_node, timeout_ms: c_int)
     })
 }
 
-/// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. Null is
-/// ignored.
+/// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. With a data
+/// folder, it then waits up to 12 s for the last snapshot. Null is ignored.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_free(node: *mut bruit_node) {
     status(|| {

@@ -227,11 +227,13 @@ pub unsafe extern "C" fn bruit_core_event(
         // SAFETY: the caller passes null or a buffer of this size.
         let mut room = unsafe { Room::new(data, size) };
         let next = match node.poll_event() {
-            Some(Event::Rumor(rumor)) => {
-                // If the program has not read its events for long, the node may have dropped the rumor and its payload.
-                let payload = node.rumor(&rumor).unwrap_or_default();
-                bruit_event::rumor(rumor.id.origin, rumor.id.sequence, rumor.topic, payload, &mut room)
-            }
+            Some(Event::Rumor(rumor)) => match node.rumor(&rumor) {
+                Some(payload) => {
+                    bruit_event::rumor(rumor.id.origin, rumor.id.sequence, rumor.topic, payload, &mut room)
+                }
+                // The program has not read its events for so long that the node has dropped the rumor.
+                None => bruit_event::of(&Event::Resync { lost: 1 }, &mut room),
+            },
             Some(event) => bruit_event::of(&event, &mut room),
             None => {
                 let notice = node.poll_notice().ok_or_else(|| fail(BRUIT_TIMEOUT, "no event is waiting"))?;

@@ -151,9 +151,9 @@ pub unsafe extern "C" fn bruit_write(
 }
 
 /// Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not
-/// below `size`, the value was cut off. Data and length may be null. A counter is stored as decimal text. A set is
-/// stored as its elements, each after one byte with its length:
-/// `for (unsigned char *at = data; at < data + len; at += 1 + *at) use(at + 1, *at);`
+/// below `size`, the value was cut off: call again with a larger buffer. Data and length may be null. A counter is stored
+/// as decimal text. A set is stored as its elements, each after one byte with its length:
+/// `if (len < size) for (unsigned char *at = data; at < data + len; at += 1 + *at) use(at + 1, *at);`
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_get(
     node: *const bruit_node,
@@ -189,7 +189,8 @@ pub unsafe extern "C" fn bruit_watch(node: *const bruit_node, prefix: *const c_c
     })
 }
 
-/// Like bruit_write. `wall_ms` is the wall clock in milliseconds since 1970, which only BRUIT_RULE_LATEST needs.
+/// Like bruit_write. `wall_ms` is the wall clock in milliseconds since 1970. Pass it with every rule: with 0, the writes
+/// of a node that has started alone can seem older than the cluster's last fold, and are dropped when it joins.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_core_write(
     core: *mut bruit_core,
@@ -236,14 +237,7 @@ fn put_value(node: &Node, key: &str, room: &mut Room) -> Result<(), bruit_status
             // Writing to a `Room` never fails: text that does not fit is cut off.
             let _ = write!(room, "{number}");
         }
-        SharedValue::Set => {
-            let elements = || node.shared_elements(key.as_bytes());
-            // An element that several members have added occurs repeatedly. A list without duplicates would need
-            // memory.
-            let is_first = |nth, element| !elements().take(nth).any(|earlier| earlier == element);
-            let distinct = elements().enumerate().filter(|(nth, element)| is_first(*nth, *element));
-            distinct.for_each(|(_, element)| put_element(element, room));
-        }
+        SharedValue::Set => for_each_distinct(|| node.shared_elements(key.as_bytes()), |it| put_element(it, room)),
         SharedValue::Conflict => return Err(in_conflict(key)),
     }
     Ok(())
@@ -257,4 +251,33 @@ pub unsafe extern "C" fn bruit_core_watch(core: *mut bruit_core, now: u64, prefi
         let prefix = optional_text("the prefix", prefix)?.unwrap_or_default();
         with(core, now, |node, now, _| node.watch_prefix(now, prefix.as_bytes()).map_err(refused))
     })
+}
+
+/// Visits each element once, although several members may have added it. To allocate nothing, this sorts blocks of
+/// elements on the stack, and passes over the earlier elements once for each block.
+fn for_each_distinct<'a, I: Iterator<Item = &'a [u8]>>(elements: impl Fn() -> I, mut visit: impl FnMut(&'a [u8])) {
+    const BLOCK: usize = 1_024;
+    let (mut rest, mut block) = (elements(), [&[][..]; BLOCK]);
+    for done in (0..).step_by(BLOCK) {
+        let mut len = 0;
+        for element in rest.by_ref().take(BLOCK) {
+            block[len] = element;
+            len += 1;
+        }
+        let block = &mut block[..len];
+        block.sort_unstable();
+        let mut is_known = [false; BLOCK];
+        for earlier in elements().take(done) {
+            let at = block.partition_point(|element| *element < earlier);
+            if block.get(at) == Some(&earlier) {
+                is_known[at] = true;
+            }
+        }
+        (0..len)
+            .filter(|at| !is_known[*at] && (*at == 0 || block[at - 1] != block[*at]))
+            .for_each(|at| visit(block[at]));
+        if len < BLOCK {
+            return;
+        }
+    }
 }

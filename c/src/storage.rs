@@ -1,7 +1,6 @@
 //! State that survives a restart: the data folder of a running node, and the snapshots of a core.
 
 use std::ffi::{c_int, c_void};
-use std::sync::PoisonError;
 use std::time::{Instant as Clock, UNIX_EPOCH};
 
 use engine::{Instant, Node};
@@ -70,7 +69,7 @@ pub unsafe extern "C" fn bruit_stored(node: *const bruit_node, storage: *mut bru
 }
 
 /// Waits until the node is ready, and a share of the members, from 0 to 1, has all writes of this node on disk. Returns
-/// BRUIT_TIMEOUT otherwise; the writes still spread. Calls of several threads wait for each other.
+/// BRUIT_TIMEOUT otherwise; the writes still spread. Several threads may wait at once.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_wait_stored(node: *const bruit_node, share: f64, timeout_ms: c_int) -> bruit_status {
     status(|| {
@@ -83,7 +82,6 @@ pub unsafe extern "C" fn bruit_wait_stored(node: *const bruit_node, share: f64, 
         if !node.handle.wait_ready(timeout) {
             return Err(waited_in_vain(node));
         }
-        let _alone = node.asking.lock().unwrap_or_else(PoisonError::into_inner);
         let coverage =
             node.handle.wait_stored(share, timeout.saturating_sub(began.elapsed())).map_err(not_done)?.coverage;
         let (held, of) = (coverage.held, coverage.of);

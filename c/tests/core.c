@@ -7,7 +7,7 @@ enum { NODES = 3, PORT = 4000 };
 static const uint64_t SECOND = 1000000000;
 
 static bruit_core *cores[NODES];
-static int heard[NODES], failed[NODES], joined[NODES], released[NODES], changed[NODES];
+static int heard[NODES], failed[NODES], joined[NODES], released[NODES], changed[NODES], missed[NODES], asleep;
 static uint64_t now = 1;
 
 static struct sockaddr_in address(int node) {
@@ -19,7 +19,8 @@ static struct sockaddr_in address(int node) {
 static void read_events(int node) {
     bruit_event event;
     char data[BRUIT_DATA_SIZE];
-    while (bruit_core_event(cores[node], &event, data, sizeof data) == BRUIT_OK) {
+    while (!asleep && bruit_core_event(cores[node], &event, data, sizeof data) == BRUIT_OK) {
+        missed[node] += event.kind == BRUIT_MISSED;
         joined[node] += event.kind == BRUIT_JOINED;
         failed[node] += event.kind == BRUIT_FAILED && strcmp(event.name, "node-2") == 0 &&
                         strcmp(data, "node-2 at 127.0.0.1:4002 has failed") == 0;
@@ -123,6 +124,28 @@ static void merge_writes(void) {
     FAILS(write(1, "hits", BRUIT_OP_SET, 7, ""), BRUIT_INVALID, "7 is no bruit_rule");
 }
 
+/* A set may be longer than BRUIT_DATA_SIZE. An element that two members have added is read once. */
+static void read_large_set(void) {
+    char element[16];
+    size_t len;
+    for (int nth = 0; nth < 3000; nth++) {
+        snprintf(element, sizeof element, "%04d", nth / 2);
+        CHECK(write(nth % 2, "large", BRUIT_OP_INSERT, BRUIT_RULE_SET, element) == BRUIT_OK);
+    }
+    run(10 * SECOND);
+    CHECK(bruit_core_get(cores[2], "large", NULL, 0, &len) == BRUIT_OK && len == 1500 * 5);
+}
+
+/* A message that has expired before the program reads its event is reported as missed. */
+static void read_too_late(void) {
+    CHECK(bruit_core_publish(cores[0], now, "prices", BRUIT_URGENT, "42", 2) == BRUIT_OK);
+    asleep = 1;
+    run(600 * SECOND);
+    asleep = 0;
+    run(SECOND);
+    CHECK(heard[1] == 1 && missed[1] == 1);
+}
+
 /* All nodes name the same owners, in the order that docs/owners.md specifies. */
 static void find_owners(void) {
     uint64_t ids[BRUIT_OWNERS_MAX];
@@ -162,7 +185,9 @@ int main(void) {
     CHECK(bruit_core_publish(cores[0], now, "prices", BRUIT_URGENT, "42", 2) == BRUIT_OK);
     run(SECOND);
     CHECK(heard[0] == 0 && heard[1] == 1 && heard[2] == 1);
+    read_too_late();
     merge_writes();
+    read_large_set();
     find_owners();
 
     char tags[64];

@@ -98,7 +98,8 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// room.
 ///
 /// When the last clone is dropped, the node leaves the cluster, unless other handles of it exist; see [`Builder::leave_on_drop`].
-/// The drop may block the thread for up to 1 s, until the farewell is sent. [`Node::shutdown`] does not block, and
+/// The drop may block the thread for up to 1 s, until the farewell is sent, and with a data folder for up to 12 s more,
+/// until the last snapshot is written. [`Node::shutdown`] does not block, and
 /// also tells whether the other members know of the departure.
 pub struct Node {
     /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
