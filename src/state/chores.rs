@@ -59,13 +59,15 @@ pub(crate) struct Chores {
     waiting: SlotSet<LogSlot>,
     /// The [`Todo`] of each log.
     of_log: Box<[u64]>,
+    /// The number of logs that wait for [`Chore::Advance`].
+    advancing: u32,
     /// The pass in progress.
     present: Option<(LogCursor, Todo)>,
 }
 
 impl Chores {
     pub(super) fn new(logs: usize) -> Self {
-        Self { waiting: SlotSet::new(logs), of_log: boxed_slice(logs, 0), present: None }
+        Self { waiting: SlotSet::new(logs), of_log: boxed_slice(logs, 0), advancing: 0, present: None }
     }
 
     pub const fn memory_bytes(logs: usize) -> usize {
@@ -74,8 +76,20 @@ impl Chores {
 
     /// Adds a chore for the entries of a log after a version. The caller wakes the jobs.
     pub(super) fn add(&mut self, log: LogSlot, chore: Chore, after: u64) {
-        self.of_log[log.index()] = Todo(self.of_log[log.index()]).with(chore, after).0;
+        self.replace(log, Todo(self.of_log[log.index()]).with(chore, after));
         self.waiting.insert(log);
+    }
+
+    /// Whether entries may be held back although the gap before them is filled.
+    pub const fn is_advancing(&self) -> bool {
+        self.advancing > 0
+    }
+
+    /// Sets the waiting chores of a log, and returns the former ones.
+    fn replace(&mut self, log: LogSlot, todo: Todo) -> Todo {
+        let former = Todo(core::mem::replace(&mut self.of_log[log.index()], todo.0));
+        self.advancing = self.advancing + u32::from(todo.has(Chore::Advance)) - u32::from(former.has(Chore::Advance));
+        former
     }
 
     /// Whether a chore of a log is not finished.
@@ -91,7 +105,7 @@ impl Chores {
     }
 
     pub(super) fn cancel(&mut self, log: LogSlot, chore: Chore) {
-        self.of_log[log.index()] = Todo(self.of_log[log.index()]).without(chore).0;
+        self.replace(log, Todo(self.of_log[log.index()]).without(chore));
         if let Some((_, todo)) = self.present.as_mut().filter(|(cursor, _)| cursor.log == log) {
             *todo = todo.without(chore);
         }
@@ -101,7 +115,7 @@ impl Chores {
     pub(super) fn forget_log(&mut self, log: LogSlot) {
         if self.waiting.contains(log) {
             self.waiting.remove(log);
-            self.of_log[log.index()] = 0;
+            self.replace(log, Todo::default());
         }
         self.present.take_if(|(cursor, _)| cursor.log == log);
     }
@@ -110,7 +124,7 @@ impl Chores {
     pub(super) fn next(&mut self, store: &Store) -> Option<(LogSlot, Todo, Step)> {
         let Some((cursor, todo)) = &mut self.present else {
             let log = self.waiting.pop()?;
-            let todo = Todo(core::mem::take(&mut self.of_log[log.index()]));
+            let todo = self.replace(log, Todo::default());
             let of_entries = todo.without(Chore::Advance);
             self.present = (!of_entries.is_empty()).then(|| (LogCursor::new(store, log, todo.after()), of_entries));
             return Some((log, todo, Step::Begin));

@@ -38,8 +38,7 @@ impl Node {
             has_met_all_recalled: self.members.join.recall.has_met_all(),
             settle_time: self.members.settle_time(),
         };
-        // The copy is not complete before its checkpoint counts.
-        if self.states.folds.is_installing() {
+        if self.is_applying_entries() {
             self.life().change_source(|source| source.is_copy_complete = false);
         }
         let oldest = self.states.store.oldest();
@@ -47,6 +46,11 @@ impl Node {
         let readiness = self.cx.life.get_mut(&self.access).readiness();
         let next = readiness.map(|readiness| readiness.begin(now, interval, arrival, holds_older));
         self.get_ready(next);
+    }
+
+    /// Whether entries may have arrived that reads do not show yet, although the fingerprint has them.
+    fn is_applying_entries(&self) -> bool {
+        self.states.folds.is_installing() || self.states.chores.is_advancing()
     }
 
     /// Takes a step towards being ready.
@@ -124,7 +128,7 @@ impl Node {
     /// fingerprint.
     fn catch_up(&mut self, since: Instant) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
-        if self.states.folds.is_installing() {
+        if self.is_applying_entries() {
             return self.cx.arm(Timer::StateCheck, now + self.cx.params.gossip_interval / 4);
         }
         let (waited, stalled) = (now.since(since), now.since(since.max(self.states.sync.repaired_at())));
