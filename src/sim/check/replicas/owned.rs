@@ -75,7 +75,7 @@ impl OwnKeys {
         // An ephemeral value ends with its owner, so it removes a durable one too.
         if write.value.is_none() || !write.durable {
             let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
-            let earlier = self.logs.range(LogId { generation: 0, ..log }..log);
+            let earlier = self.logs.range(LogId { generation: 0, ..log }..=log);
             for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
                 self.removals.add(&write.key, *earlier, (log, write.version), write.at + tombstone_retention);
             }
@@ -202,7 +202,8 @@ impl OwnKeys {
                 ),
                 (
                     Excuse::REMOVAL_MISSED,
-                    (is_removal || is_gone && !write.durable) && self.removals.may_be_undone(key.owner, &key.key),
+                    (is_removal || is_gone && !write.durable)
+                        && self.removals.may_be_undone(key.owner, &key.key, is_gone),
                 ),
                 (
                     Excuse::LAST_WRITE_DIED_WITH_OWNER,

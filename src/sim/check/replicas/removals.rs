@@ -15,10 +15,12 @@ use crate::node::Node;
 use crate::sim::check::census::has_small_store;
 use crate::types::{Instant, NodeId};
 
-/// The removals of keys that an earlier generation of their owner has written.
+/// The removals of durable keys.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     across_generations: Vec<Removal>,
+    /// The removals in the log of the value. Nodes forget such a log only if they have too many.
+    within_generations: Vec<Removal>,
     /// The logs whose owners have forgotten removals early.
     of_full_owners: BTreeSet<LogId>,
     /// Whether `limits.state_owners` is set below its default, and a node has as many logs. It then forgets empty logs early.
@@ -43,14 +45,8 @@ pub(super) struct Removal {
 impl Removals {
     pub fn add(&mut self, key: &[u8], earlier: LogId, write: (LogId, u64), forgotten_at: Instant) {
         let key = key.to_vec();
-        self.across_generations.push(Removal {
-            key,
-            earlier,
-            write,
-            forgotten_at,
-            is_outlived: false,
-            is_traceless: false,
-        });
+        let all = if earlier == write.0 { &mut self.within_generations } else { &mut self.across_generations };
+        all.push(Removal { key, earlier, write, forgotten_at, is_outlived: false, is_traceless: false });
     }
 
     /// Notes what a member holds of the removals that may be forgotten. This is called after each step.
@@ -67,6 +63,9 @@ impl Removals {
             self.has_few_logs = true;
             // Such a node has forgotten a removal once it has released the emptied log of the value.
             let lacks = |log: LogId| node.watermark(log.owner, log.generation) == 0;
+            for removal in self.within_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
+                removal.is_traceless |= lacks(removal.earlier);
+            }
             for removal in self.across_generations.iter_mut().filter(|it| has_received(it.write) && lacks(it.earlier)) {
                 removal.forgotten_at = removal.forgotten_at.min(at);
             }
@@ -79,7 +78,8 @@ impl Removals {
     /// Notes the values that a node holds after their removal may be forgotten. It need not be a member: one that a full
     /// cluster keeps out brings its values along later.
     pub fn note_stale_values(&mut self, at: Instant, node: &Node) {
-        for removal in self.across_generations.iter_mut().filter(|removal| at >= removal.forgotten_at) {
+        let within = if self.has_few_logs { &mut self.within_generations[..] } else { &mut [] };
+        for removal in self.across_generations.iter_mut().chain(within).filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
             if node.watermark(log.owner, log.generation) < version {
                 let held = node.state(Instant::ZERO, owner, &removal.key);
@@ -88,10 +88,11 @@ impl Removals {
         }
     }
 
-    /// Returns whether a removed value of this key may have come back.
-    pub fn may_be_undone(&self, owner: NodeId, key: &[u8]) -> bool {
-        let mut of_key =
-            self.across_generations.iter().filter(|removal| removal.earlier.owner == owner && removal.key == key);
+    /// Returns whether a removed value of this key may have come back. `is_gone` says that the generation of the
+    /// removal has ended.
+    pub fn may_be_undone(&self, owner: NodeId, key: &[u8], is_gone: bool) -> bool {
+        let all = self.across_generations.iter().chain(self.within_generations.iter().filter(|_| is_gone));
+        let mut of_key = all.filter(|removal| removal.earlier.owner == owner && removal.key == key);
         of_key.any(|removal| removal.is_outlived && removal.is_traceless)
     }
 
