@@ -25,6 +25,10 @@ impl History {
             let added = self.steps.iter().filter(|(_, step)| matches!(step, Step::AddVoter(_))).count() as u32;
             let voters = self.features.fence.map_or(0, |(count, _)| count + added);
             self.setting.limits.members = (self.setting.nodes + 1 - rng.below(4)).max(voters).max(3);
+            // A lost zone keeps its slots for this long, and the history ends only when all have joined.
+            if !self.setting.buried.is_empty() {
+                self.features.down_after.get_or_insert(Span::secs(40));
+            }
         }
         if rng.below(2) == 0 {
             self.setting.limits.suspects = 1;
