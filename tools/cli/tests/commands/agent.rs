@@ -276,10 +276,9 @@ fn second_signal_ends_leaving_at_once() {
         assert_eq!(agent.log("message")["message"], "leaving");
         agent.signal(signals[1]);
         assert_eq!(agent.end(), Some(0), "{signals:?}");
-        assert_eq!(
-            agent.log("message")["message"],
-            "ending before enough members have acknowledged the departure: a second signal came"
-        );
+        // If the signal has met the handover, a line about that comes first.
+        let last = "ending before enough members have acknowledged the departure: a second signal came";
+        assert!((0..2).any(|_| agent.log("message")["message"] == last));
         assert!(!Path::new(&agent.control).exists(), "the control socket is gone all the same");
     }
 }

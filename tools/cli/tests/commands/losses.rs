@@ -41,14 +41,15 @@ fn a_leave_reports_keys_that_nobody_has_confirmed() {
 fn an_agent_that_hands_over_refuses_writes_and_obeys_a_second_signal() {
     for leaves in [true, false] {
         let config =
-            format!("leave_on_term = {leaves}\nleave_timeout = \"1h\"\n[protocol]\nbytes_per_second = 20000\n");
-        let [mut a, _b] = pair_with(&scratch(&format!("handing-{leaves}")), &config);
-        assert_eq!(shell(&a, "$0 publish t --lines", &format!("{:0900}\n", 0).repeat(2_000)).code, 0);
+            format!("leave_on_term = {leaves}\nleave_timeout = \"1h\"\n[protocol]\nbytes_per_second = 100000\n");
+        let [mut a, b] = pair_with(&scratch(&format!("handing-{leaves}")), &config);
+        assert_eq!(shell(&a, "$0 publish t --lines", &format!("{:0900}\n", 0).repeat(4_000)).code, 0);
         a.signal("TERM");
         until("writes are refused", || a.ask(&["set", "k", "v"]).stderr.contains("is ending"));
         a.signal("TERM");
         log_until(&mut a, "no other member has confirmed");
         assert_eq!(a.end(), Some(0));
+        b.wait(&["--members", "1", "--state", if leaves { "left" } else { "dead" }]);
     }
 }
 

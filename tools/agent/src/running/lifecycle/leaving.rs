@@ -29,14 +29,14 @@ impl Agent {
             self.leave(self.settings.leave_delay, self.settings.leave_timeout);
         } else {
             self.log.say(Level::Info, "stopping without leaving the cluster, because leave_on_term is false");
-            self.hand_over(self.settings.leave_timeout);
+            self.hand_over(self.settings.leave_timeout, false);
         }
         Ok(())
     }
 
     /// Waits until other members hold the keys and rumors of this agent, but not longer than `timeout`. A signal stops
-    /// the node, which ends the wait.
-    fn hand_over(&self, timeout: Duration) -> Handover {
+    /// the node, which ends the wait. If it `leaves`, it still sends its farewell.
+    fn hand_over(&self, timeout: Duration, leaves: bool) -> Handover {
         let handle = &self.shared.cx.handle;
         self.shared.replica.is_ending.store(true, Ordering::SeqCst);
         let mut is_interrupted = false;
@@ -46,6 +46,10 @@ impl Agent {
             while !handing.is_finished() {
                 if let Ok(Message::Signal(Signal::End)) = self.inbox.recv_timeout(Duration::from_millis(1)) {
                     is_interrupted = true;
+                    if leaves {
+                        // After a failed handover, the leave makes none of its own.
+                        let _ = (handle.hand_over(Duration::ZERO), handle.leave());
+                    }
                     handle.stop();
                 }
             }
@@ -131,7 +135,7 @@ impl Agent {
         let start = Instant::now();
         let handle = &self.shared.cx.handle;
         self.log.say(Level::Info, "leaving");
-        let handover = self.hand_over(timeout / 2);
+        let handover = self.hand_over(timeout / 2, true);
         let done = |left: bool, told| {
             if !left {
                 // The node counts its unsent rumors when it ends.

@@ -122,9 +122,7 @@ fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: &KeyOp) 
     let (key, value, class) = (&asked.key()?[..], &value[..], Class::from(asked.class));
     let ttl = asked.ttl_ms.map(Span::millis);
     let write = || replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
-    if asked.durable {
-        refuse_if_ending(replica)?;
-    }
+    refuse_if_ending(replica)?;
     let client = asked.bound.then(|| asker.id());
     let stored = replica.bindings.write(&replica.handle, client, &[(key, Some(value))], write);
     stored.map_err(|error| refused(replica, error, false))?;
@@ -144,6 +142,7 @@ pub fn set_attributes(
     if let Some(key) = unset.iter().find(|key| set.contains_key(*key)) {
         return Err(Failure::new(Code::Usage, format_args!("{key:?} is in both set and unset; name it once")));
     }
+    refuse_if_ending(replica)?;
     let values = set.iter().map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
     let changes: Vec<_> = values.chain(unset.iter().map(|key| (key.as_bytes(), None))).collect();
     let write = || replica.handle.set_attributes(changes.iter().copied());
