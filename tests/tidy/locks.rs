@@ -15,10 +15,11 @@ const OF_LOOPS: [&str; 7] = [
 ];
 const WAITS: [&str; 7] = ["Mutex", "RwLock", "Condvar", "mpsc", "crossbeam", "spin_loop", "seqlock::read"];
 /// The exceptions: a file, a word, and the reason why no loop waits there.
-const PERMITTED: [(&str, &str, &str); 15] = [
+const PERMITTED: [(&str, &str, &str); 16] = [
     ("advertised.rs", "seqlock::read", "only handles read"),
     ("atomic.rs", "spin_loop", "it is for seqlock.rs"),
     ("calls.rs", "Mutex", "the caller locks only after the answer"),
+    ("departure.rs", "Mutex", "only handles lock"),
     ("doorbell.rs", "RwLock", "the locks are only tried"),
     ("ending.rs", "Mutex", "only handles lock"),
     ("lent.rs", "Mutex", "only callers lock"),

@@ -154,7 +154,9 @@ impl Viewer {
         let waiting = Some(self.common.early()).filter(|early| !early.is_empty());
         write()?;
         let mut early = waiting.unwrap_or_else(|| self.common.early());
-        early.forget(key);
+        if !early.is_empty() {
+            early.forget(key);
+        }
         early.note_change((key, None));
         drop(early);
         self.catch_up_with(key);
