@@ -52,8 +52,8 @@ pub enum bruit_kind {
     BRUIT_KEY_CONFLICT = 13,
     /// This node has left the cluster. The number is that of the members that have confirmed this.
     BRUIT_LEAVE_DONE = 14,
-    /// The program has read too slowly, and this many events, messages or changes are lost. Read the members and keys
-    /// again.
+    /// The program has read too slowly, and this many events, notices, messages or changes are lost. Read the members,
+    /// keys and fences again.
     BRUIT_MISSED = 15,
     /// Something that an operator should know.
     BRUIT_NOTICE = 16,

@@ -19,7 +19,7 @@ static struct sockaddr_in address(int node) {
 static void read_events(int node) {
     bruit_event event;
     char data[BRUIT_DATA_SIZE];
-    while (!asleep && bruit_core_event(cores[node], &event, data, sizeof data) == BRUIT_OK) {
+    while (!(asleep && node == 1) && bruit_core_event(cores[node], &event, data, sizeof data) == BRUIT_OK) {
         missed[node] += event.kind == BRUIT_MISSED;
         joined[node] += event.kind == BRUIT_JOINED;
         failed[node] += event.kind == BRUIT_FAILED && strcmp(event.name, "node-2") == 0 &&
@@ -136,11 +136,15 @@ static void read_large_set(void) {
     CHECK(bruit_core_get(cores[2], "large", NULL, 0, &len) == BRUIT_OK && len == 1500 * 5);
 }
 
-/* A message that has expired before the program reads its event is reported as missed. */
+/* A message that is evicted before the program reads its event is reported as missed. */
 static void read_too_late(void) {
     CHECK(bruit_core_publish(cores[0], now, "prices", BRUIT_URGENT, "42", 2) == BRUIT_OK);
     asleep = 1;
-    run(600 * SECOND);
+    for (int nth = 0; nth < 3000; nth++) {
+        static const char other[1000];
+        CHECK(bruit_core_publish(cores[2], now, "other", BRUIT_URGENT, other, sizeof other) == BRUIT_OK);
+        run(SECOND / 100);
+    }
     asleep = 0;
     run(SECOND);
     CHECK(heard[1] == 1 && missed[1] == 1);
