@@ -99,6 +99,8 @@ excuses! {
     REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
     /// The owner has gone before its last write of the key reached a survivor. A lasting attribute that all members have held must keep some value.
     LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md": "the values that this write has replaced may be lost with it",
+    /// A member has missed an overwrite until it expired, and all that had held it were gone five seconds after its return, or links lost most datagrams until then.
+    WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md": "The value stays if all members that saw the change fail in these seconds",
     /// A write has expired that had replaced a durable one of an earlier generation.
     EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",
     /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value.

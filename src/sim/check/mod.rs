@@ -253,6 +253,11 @@ impl Checks {
         self.oracle.ignore(at, host);
     }
 
+    /// Notes how many of a thousand datagrams the worst link loses from now on.
+    pub(crate) const fn note_loss(&mut self, permille: u32) {
+        self.replicas.note_loss(permille);
+    }
+
     fn note_disturbance(&mut self, disturbance: Disturbance) {
         self.exactly_once.disturbance = disturbance;
         self.oracle.note_disturbance(disturbance);

@@ -18,6 +18,7 @@
 //!   longer than `tombstone_retention` (see `removals`).
 
 mod lasting;
+mod overwrites;
 mod owned;
 mod removals;
 
@@ -100,6 +101,10 @@ impl Replicas {
         self.restored.remove(&host);
     }
 
+    pub const fn note_loss(&mut self, permille: u32) {
+        self.own.overwrites.has_heavy_loss = permille > 500;
+    }
+
     pub fn folder(&mut self, host: HostId, event: FolderEvent) {
         let received = self.received.entry(host).or_default();
         if let Some(restored) = self.folders.note(host, event, || received.clone()) {
@@ -120,6 +125,7 @@ impl Replicas {
         }
         self.own.removals.stepped(at, node);
         self.own.lasting.stepped(at, node);
+        self.own.overwrites.stepped(at, node);
         self.own.note_renewed(log, node);
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {

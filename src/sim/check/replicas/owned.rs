@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::lasting::Lasting;
+use super::overwrites::Overwrites;
 use super::removals::Removals;
 use super::{LogId, ReceivedWrites};
 use crate::node::Node;
@@ -58,6 +59,7 @@ pub(super) struct OwnKeys {
     logs: BTreeMap<LogId, Vec<OwnWrite>>,
     pub removals: Removals,
     pub lasting: Lasting,
+    pub overwrites: Overwrites,
     /// The log and the index of each write that its owner has yet to repeat there. Its version is still the former one.
     renewing: Vec<(LogId, usize)>,
 }
@@ -72,9 +74,12 @@ struct Key {
 impl OwnKeys {
     /// Adds an accepted write.
     pub fn add(&mut self, log: LogId, write: OwnWrite, tombstone_retention: Span) {
+        let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
+        if write.ttl.is_some() && self.logs.get(&log).is_some_and(|all| all.iter().any(has_value)) {
+            self.overwrites.add(write.at, write.by, (log, write.version), &write.key);
+        }
         // An ephemeral value ends with its owner, so it removes a durable one too.
         if write.value.is_none() || !write.durable {
-            let has_value = |other: &OwnWrite| other.durable && other.value.is_some() && other.key == write.key;
             let earlier = self.logs.range(LogId { generation: 0, ..log }..=log);
             for (earlier, _) in earlier.filter(|(_, all)| all.iter().any(has_value)) {
                 self.removals.add(&write.key, *earlier, (log, write.version), write.at + tombstone_retention);
@@ -195,6 +200,10 @@ impl OwnKeys {
             };
             excuse = excuse.or(first_of([
                 (Excuse::EXPIRY_MISSED, is_uncovered),
+                (
+                    Excuse::WITNESSES_GONE,
+                    write.has_expired(now) && self.overwrites.has_lost_witnesses(*log, write.version),
+                ),
                 (Excuse::REMOVAL_FORGOTTEN_EARLY, is_removal && is_gone && self.removals.were_cut_short(*log)),
                 (
                     Excuse::LOG_FORGOTTEN_EARLY,
