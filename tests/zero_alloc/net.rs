@@ -136,7 +136,9 @@ fn running_loops_never_allocate() {
                 garbage += u64::from(stranger.send_to(junk, node.local_addr()).is_ok());
             }
             assert!(node.stats().age < PATIENCE && node.info().memory_bytes > 0);
-            assert!(!node.last_heard().is_empty() && !node.ranges().is_empty());
+            while node.last_heard().is_empty() || node.ranges().is_empty() {
+                assert!(joined.elapsed() < PATIENCE, "the loop must publish its reports");
+            }
             // If the machine is busy, the answers may come too late. That does not matter here.
             let _ = (node.zones(), node.suspicions());
             while node.try_event().is_some() {}
