@@ -42,8 +42,10 @@ fn an_agent_that_hands_over_refuses_writes_and_obeys_a_second_signal() {
     for leaves in [true, false] {
         let config =
             format!("leave_on_term = {leaves}\nleave_timeout = \"1h\"\n[protocol]\nbytes_per_second = 100000\n");
+        let config = config + "[limits]\nrumor_bytes = 16000000\n";
         let [mut a, b] = pair_with(&scratch(&format!("handing-{leaves}")), &config);
-        assert_eq!(shell(&a, "$0 publish t --lines", &format!("{:0900}\n", 0).repeat(4_000)).code, 0);
+        let published = shell(&a, "$0 publish t --lines", &format!("{:0900}\n", 0).repeat(4_000));
+        assert_eq!(published.code, 0, "{}", published.stderr);
         a.signal("TERM");
         until("writes are refused", || a.ask(&["set", "k", "v"]).stderr.contains("is ending"));
         a.signal("TERM");
