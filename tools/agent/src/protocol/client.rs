@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
+use super::later::LaterRequest;
 use super::request::{NOT_A_REQUEST, Refused, Request};
 use super::sockets::{self, Stream, service};
 
@@ -143,9 +144,10 @@ impl Client {
         Ok(std::io::Cursor::new(head).chain(answer))
     }
 
-    fn send(&mut self, request: &Request) -> Result<(), Failure> {
+    fn send(&mut self, request: &impl Serialize) -> Result<(), Failure> {
+        let line = output::json(request) + "\n";
         // If the agent refuses this client, it may have closed the connection already. Its reason still waits here.
-        self.sender()?.send(line(request).as_bytes()).map_err(|error| self.read().err().unwrap_or(error))
+        self.sender()?.send(line.as_bytes()).map_err(|error| self.read().err().unwrap_or(error))
     }
 
     /// Returns a second handle for sending requests without waiting for the answers. The answers come in the order of
@@ -165,6 +167,13 @@ impl Client {
     /// cannot be parsed.
     pub fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Failure> {
         parse(&self.ask_raw(request)?)
+    }
+
+    /// Like [`Client::ask`], with the same errors.
+    #[doc(hidden)]
+    pub fn ask_later<T: DeserializeOwned>(&mut self, request: &LaterRequest) -> Result<T, Failure> {
+        self.send(request)?;
+        parse(&self.line()?)
     }
 
     /// Like [`Client::ask`], for a request that writes. If no answer comes, the failure says that the outcome is unknown.

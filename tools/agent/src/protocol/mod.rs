@@ -21,6 +21,8 @@ pub mod examination;
 pub mod framing;
 pub mod hex;
 pub mod keyring;
+#[doc(hidden)]
+pub mod later;
 pub mod listing;
 pub mod load;
 #[doc(hidden)]

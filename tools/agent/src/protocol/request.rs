@@ -128,13 +128,6 @@ pub enum Request {
         /// The name of the zone.
         zone: String,
     },
-    /// Remove all members that are not up, so that a stranded agent accepts the smaller cluster.
-    RemoveMissing {},
-    /// Ask the voters whether a member may still hold a fence.
-    MayHoldFence {
-        /// The member's name. The agent need not know it.
-        node: String,
-    },
     /// Change the agent's own tags, and return all of them.
     Tags {
         /// The tags to add or to change.
@@ -264,8 +257,6 @@ mod tests {
             (Request::Leave { timeout_ms: None, delay_ms: None }, r#"{"cmd":"leave"}"#),
             (Request::Remove { node: "a".into() }, r#"{"cmd":"remove","node":"a"}"#),
             (Request::RemoveZone { zone: "a".into() }, r#"{"cmd":"remove_zone","zone":"a"}"#),
-            (Request::RemoveMissing {}, r#"{"cmd":"remove_missing"}"#),
-            (Request::MayHoldFence { node: "a".to_owned() }, r#"{"cmd":"may_hold_fence","node":"a"}"#),
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),
             (

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::hex::from_hex;
+use bruit_agent::protocol::later::FullInfo;
 use bruit_agent::protocol::listing::read_keys;
 use bruit_agent::protocol::state::asked::{self, Rule};
 use bruit_agent::protocol::state::documents::{Key, Said};
-use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, NOT_STARTED, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
@@ -40,11 +40,11 @@ pub struct HeldKey {
 }
 
 /// Waits until the agent holds the keys of its cluster, and returns its description.
-pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<Info, Failure> {
+pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<FullInfo, Failure> {
     let began = Instant::now();
     loop {
-        match client.ask::<Info>(&Request::Info {}) {
-            Ok(info) if info.ready.unwrap_or(info.phase == "joined") => return Ok(info),
+        match client.ask::<FullInfo>(&Request::Info {}) {
+            Ok(full) if full.info.ready.unwrap_or(full.info.phase == "joined") => return Ok(full),
             Err(no) if !no.cause.starts_with(NOT_STARTED) => return Err(no),
             Ok(_) | Err(_) => {}
         }

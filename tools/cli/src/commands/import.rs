@@ -73,12 +73,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
     let progress = Line::new("import");
     let limits = || {
-        let info = held::ready(&mut Client::connect(&args.control)?, args.holding.timeout, &progress)?;
+        let info = held::ready(&mut Client::connect(&args.control)?, args.holding.timeout, &progress)?.info;
         Ok(Size::of_store(&info))
     };
     let file = read::file(args.file.as_deref().filter(|path| *path != Path::new("-")), &progress, limits)?;
     let mut client = Client::connect(&args.control)?;
-    let info = held::ready(&mut client, args.holding.timeout, &progress)?;
+    let info = held::ready(&mut client, args.holding.timeout, &progress)?.info;
     let can_wait = info.older_members.is_some();
     if args.holding.waits().is_some() && !can_wait {
         return Err(Failure::new(Code::Failed, "the agent is of an earlier version, and cannot wait for an import")

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bruit_agent::protocol::Request;
+use bruit_agent::protocol::later::FullInfo;
 use bruit_agent::protocol::view::Info;
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count, named};
@@ -21,8 +22,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     watch::show(&args.show, &Request::Info {}, table)
 }
 
-fn standing(doc: &Info) -> String {
-    let standing = match (&doc.standing, doc.voters) {
+fn standing(doc: &FullInfo) -> String {
+    let standing = match (&doc.info.standing, doc.info.voters) {
         (Some(standing), Some(voters)) => format!("{standing} ({} of {} voters up)", voters.up, voters.declared),
         (Some(standing), None) => standing.clone(),
         (None, _) => "-".to_owned(),
@@ -80,7 +81,8 @@ fn shared_keys(doc: &Info) -> String {
     text
 }
 
-fn table(doc: &Info, paint: Paint) -> String {
+fn table(full: &FullInfo, paint: Paint) -> String {
+    let doc = &full.info;
     let uptime = humantime::format_duration(Duration::from_secs(doc.uptime_s as u64)).to_string();
     let allocations = doc.allocations_after_start.map_or_else(|| "not counted".to_owned(), |n| n.to_string());
     let health = if doc.health == 0 { "0 (healthy)".to_owned() } else { format!("{} (slowed down)", doc.health) };
@@ -95,7 +97,7 @@ fn table(doc: &Info, paint: Paint) -> String {
         ("profile", doc.profile.clone()),
         ("phase", phase(doc)),
         ("members", doc.members.map_or_else(|| "-".to_owned(), |counts| counts.to_string())),
-        ("standing", standing(doc)),
+        ("standing", standing(full)),
         ("fence", fence(doc)),
         ("sealed", seal(doc)),
         ("data folder", storage(doc)),

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bruit::Standing;
 use bruit::wire::State;
+use bruit_agent::protocol::later::LaterRequest;
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::view::{FenceOfMember, Info, Members};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Next, Request};
@@ -66,7 +67,7 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Str
         }
     }
     if let Some(name) = &args.released {
-        let answer: FenceOfMember = client.ask(&Request::MayHoldFence { node: name.clone() })?;
+        let answer: FenceOfMember = client.ask_later(&LaterRequest::MayHoldFence { node: name.clone() })?;
         if answer.may_hold_fence {
             return Ok(Some(format!("{} may still hold a fence", printable(name))));
         }

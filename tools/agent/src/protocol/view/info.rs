@@ -100,9 +100,6 @@ pub struct Info {
     /// The folding of shared keys. Null while the event loop does not answer, and in answers from earlier builds.
     #[serde(default)]
     pub folding: Option<Folding>,
-    /// How much of its cluster the agent sees, if that is half of it or less. Otherwise null.
-    #[serde(default)]
-    pub stranded: Option<Stranded>,
 }
 
 /// How much of its cluster a stranded agent sees.

@@ -29,9 +29,6 @@ pub struct Left {
     /// How many rumors the agent had accepted, but could not send in time.
     #[serde(default)]
     pub unsent: u32,
-    /// Whether the agent knew other members, but none has confirmed that it holds all keys and rumors.
-    #[serde(default)]
-    pub unconfirmed: bool,
     /// How long leaving took, in milliseconds.
     pub took_ms: u64,
 }

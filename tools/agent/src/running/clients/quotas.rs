@@ -74,9 +74,7 @@ pub fn needs(request: &Request) -> Needs {
         Request::Load(_) | Request::LoadStep(_) => needs(Some(WAITERS), true),
         Request::Set(asked) => needs(asked.wait.map(|_| WAITERS), false),
         Request::Unset(asked) => needs(asked.wait.map(|_| WAITERS), false),
-        Request::WaitHeld(_) | Request::ResetState(_) | Request::Ask(_) | Request::MayHoldFence { .. } => {
-            needs(Some(WAITERS), false)
-        }
+        Request::WaitHeld(_) | Request::ResetState(_) | Request::Ask(_) => needs(Some(WAITERS), false),
         Request::Leave { .. } => needs(Some(RESERVE), false),
         Request::Examine { .. } => listing(Some(RESERVE)),
         Request::Trace(_) | Request::Views(_) => listing(Some(WAITERS)),
@@ -91,7 +89,6 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Join { .. }
         | Request::Remove { .. }
         | Request::RemoveZone { .. }
-        | Request::RemoveMissing {}
         | Request::Tags { .. }
         | Request::Reload {}
         | Request::SetAttributes(_)

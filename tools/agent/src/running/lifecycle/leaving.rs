@@ -10,6 +10,7 @@ use bruit_terminal::failure::Failure;
 
 use super::agent::Agent;
 use crate::protocol::event::Level;
+use crate::protocol::later::Departure;
 use crate::protocol::view::Left;
 use crate::running::convert;
 use crate::running::inbox::{LeaveReply, Message, Signal};
@@ -114,7 +115,7 @@ impl Agent {
     }
 
     /// Waits for `delay` after announcing the departure, and then leaves the cluster within `timeout`.
-    fn leave(&self, delay: Duration, timeout: Duration) -> Left {
+    fn leave(&self, delay: Duration, timeout: Duration) -> Departure {
         let hurry = if delay.is_zero() {
             departures::announce_immediate(&self.shared.cx.handle);
             None
@@ -128,7 +129,7 @@ impl Agent {
     }
 
     /// Leaves the cluster within `timeout`. A second signal ends this early.
-    fn leave_now(&self, timeout: Duration) -> Left {
+    fn leave_now(&self, timeout: Duration) -> Departure {
         // Tell systemd only after the delay, because systemd kills a service that takes too long to stop after this
         // report.
         systemd::leaving();
@@ -141,14 +142,8 @@ impl Agent {
                 // The node counts its unsent rumors when it ends.
                 self.stop_node();
             }
-            Left {
-                schema: 1,
-                left,
-                told,
-                unsent: handle.unsent_rumors(),
-                unconfirmed: handover.is_unconfirmed,
-                took_ms: convert::millis(start.elapsed()),
-            }
+            let (unsent, took_ms) = (handle.unsent_rumors(), convert::millis(start.elapsed()));
+            Departure { left: Left { schema: 1, left, told, unsent, took_ms }, unconfirmed: handover.is_unconfirmed }
         };
         let give_up = |why: &str| {
             self.log.say(Level::Warn, &format!("ending before enough members have acknowledged the departure: {why}"));
@@ -187,7 +182,7 @@ impl Agent {
 }
 
 /// Passes the result of leaving to the thread that serves a client, and waits until that thread has written it.
-fn answer_leave(reply: &LeaveReply, left: Left) {
+fn answer_leave(reply: &LeaveReply, left: Departure) {
     let (token, written) = sync_channel(1);
     if reply.try_send((left, token)).is_ok() {
         // The thread drops the token after it has written the answer, which ends this call.

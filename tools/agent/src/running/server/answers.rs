@@ -143,7 +143,6 @@ pub fn info(shared: &Shared) -> Info {
         older_members: Some(older_members(&shared.cx.handle)),
         state_value_max: Some(shared.value_max),
         storage: storage::described(&shared.cx.handle),
-        stranded: shared.cx.handle.stranded().map(Into::into),
         folding: if answers { folds::described(&shared.cx.handle) } else { None },
     }
 }

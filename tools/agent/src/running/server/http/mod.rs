@@ -27,7 +27,7 @@ use crate::running::clients::slots::{Slot, Slots};
 use crate::running::log::Log;
 use crate::running::monitor;
 use crate::running::threads::thread;
-use request::{Refusal, Request};
+use request::{Head, Refusal};
 use response::Response;
 
 /// The most connections at the same time. A further one displaces the oldest, so health checks always have room.
@@ -123,7 +123,7 @@ fn displaced() -> String {
 }
 
 fn answer(stream: &TcpStream, server: &Server, slot: &Slot) {
-    let (method, request) = request::read(stream, Instant::now() + ASKS_WITHIN);
+    let (method, request) = request::read_head(stream, Instant::now() + ASKS_WITHIN);
     let response = match request {
         Ok(Some(request)) => {
             slot.touch();
@@ -157,10 +157,10 @@ fn linger(stream: &TcpStream, patience: Duration) {
     }
 }
 
-fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
+fn respond(Head { request, query, is_from_other_site }: &Head, server: &Server, stream: &TcpStream) -> Response {
     // These documents have values, or make the agent ask other members.
     let is_for_page = page::Route::of(&request.path).is_some();
-    if (is_for_page || request.path == targets::PATH) && request.is_from_other_site {
+    if (is_for_page || request.path == targets::PATH) && *is_from_other_site {
         return Response::text(403, "only the agent's own page may request this document; open / instead");
     }
     // A forwarded port arrives over loopback, whatever address the agent listens on.
@@ -201,7 +201,7 @@ fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
         "/healthz" => state(agent.map_or(Ok(()), |shared| monitor::healthy(&shared))),
         "/readyz" => state(agent.map_err(|waiting| waiting.refusal().cause).and_then(|shared| monitor::ready(&shared))),
         targets::PATH => match (agent, stream.local_addr()) {
-            (Ok(shared), Ok(own)) => targets::respond(&shared, &request.query, own.port()),
+            (Ok(shared), Ok(own)) => targets::respond(&shared, query, own.port()),
             (Err(waiting), _) => Response::text(503, &waiting.refusal().cause),
             (_, Err(error)) => Response::text(500, &format!("the agent cannot find its own HTTP port: {error}")),
         },
