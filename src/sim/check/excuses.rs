@@ -252,7 +252,12 @@ impl Excuse {
 
 /// Returns the first of these excuses that applies.
 pub(crate) fn first_of<const N: usize>(excuses: [(Excuse, bool); N]) -> Option<Excuse> {
-    excuses.into_iter().find(|(_, applies)| *applies).map(|(excuse, _)| excuse)
+    all_of(excuses).next()
+}
+
+/// Returns those of these excuses that apply.
+pub(crate) fn all_of<const N: usize>(excuses: [(Excuse, bool); N]) -> impl Iterator<Item = Excuse> {
+    excuses.into_iter().filter(|(_, applies)| *applies).map(|(excuse, _)| excuse)
 }
 
 /// Counts how often rules were judged, and how often a broken one was excused.

@@ -260,6 +260,7 @@ impl Checks {
 
     fn note_disturbance(&mut self, disturbance: Disturbance) {
         self.exactly_once.disturbance = disturbance;
+        self.replicas.disturbance = disturbance;
         self.oracle.note_disturbance(disturbance);
     }
 

@@ -29,6 +29,7 @@ use super::excuses::Judgements;
 use super::folders::Folders;
 use super::oracle::Oracle;
 use crate::node::Node;
+use crate::sim::check::disturbance::Disturbance;
 use crate::sim::inserted::Inserted;
 use crate::sim::{FolderEvent, HostId, Observer, World, Written};
 use crate::types::{BootId, Instant, NodeId, Phase};
@@ -49,6 +50,7 @@ type Versions = BTreeMap<LogId, u64>;
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
     own: OwnKeys,
+    pub disturbance: Disturbance,
     /// The processes that have written each log. Usually there is only one. Two processes of one name can have the same
     /// generation if they were in two separated parts of a cluster, or if no running node remembered the first one.
     processes: BTreeMap<LogId, BTreeSet<BootId>>,
@@ -118,14 +120,14 @@ impl Replicas {
         if let Some(received) = self.received.get_mut(&host).filter(|_| node.snapshot_due().is_some()) {
             received.extend(self.own.logs().map(|log| (log, node.watermark(log.owner, log.generation))));
         }
-        self.own.removals.note_stale_values(at, node);
+        self.own.removals.note_stale_values(at, node, self.disturbance);
         if node.phase() != Phase::Joined {
             self.members.remove(&host);
             return;
         }
         self.own.removals.stepped(at, node);
         self.own.lasting.stepped(at, node);
-        self.own.overwrites.stepped(at, node);
+        self.own.overwrites.stepped(at, node, self.disturbance);
         self.own.note_renewed(log, node);
         let before = self.members.insert(host, log.generation);
         if before == Some(log.generation) {

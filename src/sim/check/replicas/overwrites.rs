@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::LogId;
 use crate::node::Node;
+use crate::sim::check::disturbance::Disturbance;
 use crate::types::{BootId, Instant, Span};
 
 /// The "few seconds" of the manual.
@@ -20,24 +21,25 @@ pub(super) struct Overwrites {
 
 #[derive(Debug)]
 struct Overwrite {
+    at: Instant,
     log: LogId,
     version: u64,
     key: Vec<u8>,
     witnesses: BTreeSet<BootId>,
     /// The last step of a witness as a member, without heavy loss.
     witnessed_at: Instant,
-    /// When the watermark of a member that holds the old value has first passed the write.
+    /// When the watermark of a member that holds the old value has first passed the write, after a played fault.
     missed_at: Option<Instant>,
 }
 
 impl Overwrites {
     pub fn add(&mut self, at: Instant, by: BootId, (log, version): (LogId, u64), key: &[u8]) {
         let (key, witnesses) = (key.to_vec(), BTreeSet::from([by]));
-        self.all.push(Overwrite { log, version, key, witnesses, witnessed_at: at, missed_at: None });
+        self.all.push(Overwrite { at, log, version, key, witnesses, witnessed_at: at, missed_at: None });
     }
 
     /// Notes what a member holds after a step.
-    pub fn stepped(&mut self, at: Instant, node: &Node) {
+    pub fn stepped(&mut self, at: Instant, node: &Node, faults: Disturbance) {
         for write in &mut self.all {
             let (LogId { owner, generation }, boot) = (write.log, node.me().boot);
             if write.witnesses.contains(&boot) {
@@ -47,7 +49,7 @@ impl Overwrites {
             } else if let Some(held) = node.state(Instant::ZERO, owner, &write.key) {
                 if (held.life, held.version) >= (generation, write.version) {
                     write.witnesses.insert(boot);
-                } else if node.watermark(owner, generation) >= write.version {
+                } else if node.watermark(owner, generation) >= write.version && faults.lasts_at(write.at) {
                     write.missed_at.get_or_insert(at);
                 }
             }

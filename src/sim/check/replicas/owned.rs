@@ -8,10 +8,19 @@ use super::overwrites::Overwrites;
 use super::removals::Removals;
 use super::{LogId, ReceivedWrites};
 use crate::node::Node;
-use crate::sim::check::excuses::{Excuse, Judgements, first_of};
+use crate::sim::check::excuses::{Excuse, Judgements, all_of};
 use crate::sim::inserted::Inserted;
 use crate::state::Write;
 use crate::types::{BootId, Instant, NodeId, Span};
+
+/// The excuses that only let a durable value come back.
+const REVIVALS: [Excuse; 5] = [
+    Excuse::EXPIRY_MISSED,
+    Excuse::WITNESSES_GONE,
+    Excuse::REMOVAL_FORGOTTEN_EARLY,
+    Excuse::LOG_FORGOTTEN_EARLY,
+    Excuse::REMOVAL_MISSED,
+];
 
 /// A write that a node has accepted for one of its own keys.
 #[derive(Clone, Debug)]
@@ -143,20 +152,30 @@ impl OwnKeys {
     ) -> Option<String> {
         let keys: BTreeSet<Key> = held.0.keys().cloned().chain(self.keys()).inserted();
         keys.into_iter().find_map(|key| {
-            let ((expected, excuse), got) = (self.expected(now, received, &key), held.value(&key));
+            let ((expected, excuses), got) = (self.expected(now, received, &key), held.value(&key));
             let wrong = (got != expected).then(|| wrong_value(&key, got, expected));
-            let has_vanished = got.is_none() && self.lasting.was_held_by_all(key.owner, &key.key);
-            let excuse = excuse.filter(|excuse| !has_vanished || *excuse != Excuse::LAST_WRITE_DIED_WITH_OWNER);
-            judgements.judge("attribute", wrong, excuse.or(is_full.then_some(Excuse::ATTRIBUTE_IN_FULL_STORE)))
+            let mut excuses = excuses.into_iter().chain(is_full.then_some(Excuse::ATTRIBUTE_IN_FULL_STORE));
+            judgements.judge("attribute", wrong, excuses.find(|excuse| self.covers(*excuse, &key, got)))
         })
+    }
+
+    /// Whether the limit behind an excuse can give a key the value `got`.
+    fn covers(&self, excuse: Excuse, key: &Key, got: Option<&[u8]>) -> bool {
+        let only_revives = REVIVALS.contains(&excuse);
+        if got.is_none() {
+            let must_last = || self.lasting.was_held_by_all(key.owner, &key.key);
+            return !(only_revives || excuse == Excuse::LAST_WRITE_DIED_WITH_OWNER && must_last());
+        }
+        let mut writes = self.logs.iter().filter(|(log, _)| log.owner == key.owner).flat_map(|(_, all)| all);
+        writes.any(|write| write.key == key.key && write.value.as_deref() == got && (write.durable || !only_revives))
     }
 
     /// Returns an error message for the first key that a node lacks, although `received` says that the node has
     /// received a value for it. This check is for clusters in which some member has no room for another key.
     pub fn missing_received(&self, now: Instant, received: &ReceivedWrites, held: &OwnEntries) -> Option<String> {
         self.keys().find_map(|key| {
-            let (expected, excuse) = self.expected(now, received, &key);
-            let lacks = held.value(&key).is_none() && expected.is_some() && excuse.is_none();
+            let (expected, excuses) = self.expected(now, received, &key);
+            let lacks = held.value(&key).is_none() && expected.is_some() && excuses.is_empty();
             lacks.then(|| wrong_value(&key, None, expected))
         })
     }
@@ -171,17 +190,17 @@ impl OwnKeys {
         self.logs.iter().flat_map(|(log, all)| all.iter().map(|write| Key { owner: log.owner, key: write.key.clone() }))
     }
 
-    /// Returns the value that a key must have, or `None` if it must be absent, and the excuse for any other value.
-    fn expected(&self, now: Instant, received: &ReceivedWrites, key: &Key) -> (Option<&[u8]>, Option<Excuse>) {
+    /// Returns the value that a key must have, or `None` if it must be absent, and the excuses for other values.
+    fn expected(&self, now: Instant, received: &ReceivedWrites, key: &Key) -> (Option<&[u8]>, Vec<Excuse>) {
         let up = received.up.get(&key.owner).copied();
         let log_of = |generation| LogId { owner: key.owner, generation };
-        let mut excuse = None;
+        let mut excuses = Vec::new();
         for (log, all) in self.logs.range(log_of(0)..=log_of(up.unwrap_or(u32::MAX))).rev() {
             let of_key = || all.iter().rev().filter(|write| write.key == key.key);
             let has_arrived = |write: &&OwnWrite| received.contains(*log, write.version);
             // The last write has replaced the earlier ones at its owner, so these may be missing with it.
             let is_last_lost = of_key().next().is_some_and(|last| !has_arrived(&last));
-            excuse = excuse.or(first_of([
+            excuses.extend(all_of([
                 (Excuse::REUSED_GENERATION, received.ambiguous.contains(log)),
                 (Excuse::LAST_WRITE_DIED_WITH_OWNER, is_last_lost),
             ]));
@@ -198,7 +217,7 @@ impl OwnKeys {
                 let is_lost = |write: &OwnWrite| write.key == key.key && !received.contains(*later, write.version);
                 later.generation > log.generation && all.iter().any(is_lost)
             };
-            excuse = excuse.or(first_of([
+            excuses.extend(all_of([
                 (Excuse::EXPIRY_MISSED, is_uncovered),
                 (
                     Excuse::WITNESSES_GONE,
@@ -220,9 +239,9 @@ impl OwnKeys {
                 ),
             ]));
             let is_present = (write.durable || !is_gone) && !write.has_expired(now);
-            return (if is_present { write.value.as_deref() } else { None }, excuse);
+            return (if is_present { write.value.as_deref() } else { None }, excuses);
         }
-        (None, excuse)
+        (None, excuses)
     }
 }
 
@@ -278,6 +297,20 @@ impl OwnEntries {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_excuse_covers_only_what_its_limit_can_cause() {
+        let (mut own, key) = (OwnKeys::default(), Key { owner: NodeId::from_name("a"), key: b"k".to_vec() });
+        for (value, durable) in [("durable", true), ("ephemeral", false)] {
+            let (at, by, value) = (Instant::ZERO, BootId::from_u64(1), Some(value.into()));
+            let write = OwnWrite { version: 1, at, by, key: key.key.clone(), value, durable, ttl: None };
+            own.add(LogId { owner: key.owner, generation: 1 }, write, Span::secs(1));
+        }
+        let values = [Some("durable"), Some("ephemeral"), None, Some("never written")];
+        let covered = |excuse| values.map(|got| own.covers(excuse, &key, got.map(str::as_bytes)));
+        assert_eq!(REVIVALS.map(covered), [[true, false, false, false]; 5]);
+        assert_eq!(covered(Excuse::REUSED_GENERATION), [true, true, true, false]);
+    }
 
     #[test]
     fn difference_between_replicas_names_the_key() {

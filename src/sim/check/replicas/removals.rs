@@ -13,6 +13,7 @@ use super::{LogId, present_log};
 use crate::config::Limits;
 use crate::node::Node;
 use crate::sim::check::census::has_small_store;
+use crate::sim::check::disturbance::Disturbance;
 use crate::types::{Instant, NodeId};
 
 /// The removals of durable keys.
@@ -36,7 +37,7 @@ pub(super) struct Removal {
     write: (LogId, u64),
     /// The time from which on nodes may have forgotten the removal.
     forgotten_at: Instant,
-    /// Whether a node that has missed the removal has held the value since then.
+    /// Whether a node that a played fault has kept from the removal has held the value since then.
     is_outlived: bool,
     /// Whether a node has lacked the earlier log since then.
     is_traceless: bool,
@@ -77,11 +78,11 @@ impl Removals {
 
     /// Notes the values that a node holds after their removal may be forgotten. It need not be a member: one that a full
     /// cluster keeps out brings its values along later.
-    pub fn note_stale_values(&mut self, at: Instant, node: &Node) {
+    pub fn note_stale_values(&mut self, at: Instant, node: &Node, faults: Disturbance) {
         let within = if self.has_few_logs { &mut self.within_generations[..] } else { &mut [] };
         for removal in self.across_generations.iter_mut().chain(within).filter(|removal| at >= removal.forgotten_at) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
-            if node.watermark(log.owner, log.generation) < version {
+            if node.watermark(log.owner, log.generation) < version && faults.lasts_at(removal.forgotten_at) {
                 let held = node.state(Instant::ZERO, owner, &removal.key);
                 removal.is_outlived |= held.is_some_and(|view| view.life == generation);
             }
