@@ -6,6 +6,7 @@ use super::lane::{Answered, Env, Lane, Terms};
 use super::messages::question_offer::RawOffer;
 use super::messages::question_status::Status;
 use super::values::{QuestionError, QuestionId};
+use crate::members::Members;
 use crate::types::{Span, Topic};
 
 impl Lane {
@@ -79,8 +80,16 @@ impl Lane {
     }
 
     /// Sends the program's answer to a question that it has taken. With `None`, tells the asker that none will come.
-    pub(super) fn reply(&mut self, id: QuestionId, answer: Option<&[u8]>) -> Result<(), QuestionError> {
+    pub(super) fn reply(
+        &mut self,
+        members: &Members,
+        id: QuestionId,
+        answer: Option<&[u8]>,
+    ) -> Result<(), QuestionError> {
         let index = self.find(id.0).ok_or(QuestionError::Over)?;
+        if self.at(index).step == Step::Handling && !self.at(index).peer.is_up(members) {
+            self.abandon(index);
+        }
         match (self.at(index).step, answer) {
             (Step::Handling, Some(answer)) => {
                 let payload = self.sent_answers.store(answer).ok_or(QuestionError::NoRoom)?;

@@ -181,7 +181,7 @@ impl Questions {
         answer: Option<&[u8]>,
     ) -> Result<(), QuestionError> {
         answer.map_or(Ok(()), check_payload)?;
-        let replied = self.lanes.get_mut(lane_of(id.0)).ok_or(QuestionError::Over)?.reply(id, answer);
+        let replied = self.lanes.get_mut(lane_of(id.0)).ok_or(QuestionError::Over)?.reply(members, id, answer);
         self.settle_after_call(cx, members);
         replied
     }
@@ -222,8 +222,8 @@ impl Questions {
         if outcome.is_none() {
             lane.enter(index, Step::Handling);
             if sends_receipts && lane.terms[index as usize].is_message {
-                let sent = lane.reply(QuestionId(record.number), Some(&[]));
-                debug_assert!(sent.is_ok(), "an empty answer needs no room");
+                let sent = lane.reply(members, QuestionId(record.number), Some(&[]));
+                debug_assert!(sent != Err(QuestionError::NoRoom), "an empty answer needs no room");
             }
         }
         // The room of the payload is free from here on. Nothing can be written there while the event borrows it.
@@ -390,8 +390,10 @@ impl Lane {
     fn drop_departed_peers(&mut self, members: &Members) {
         for index in 0..self.exchanges.len() as u32 {
             let record = *self.at(index);
-            // A complete question is still handled, since its asker may have left right after sending it.
-            let is_exempt = matches!(record.step, Step::Free | Step::Unsent | Step::Complete | Step::Missing(_));
+            // A complete question is still handled, since its asker may have left right after sending it. An asker that
+            // only seems dead may be back when the program replies.
+            let is_exempt =
+                matches!(record.step, Step::Free | Step::Unsent | Step::Complete | Step::Handling | Step::Missing(_));
             if is_exempt || record.peer.is_up(members) {
                 continue;
             } else if self.answers(index) {

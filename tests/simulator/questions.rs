@@ -292,3 +292,20 @@ fn a_question_ends_whatever_happens_between_two_steps_of_its_walk() {
         cluster.world.node(asker).expect("it runs").check_invariants();
     }
 }
+
+#[test]
+fn an_asker_that_seemed_dead_meanwhile_gets_its_answer() {
+    let mut cluster = Cluster::new(3, &room_for(3));
+    let answer = cluster.answer.take();
+    let question = cluster.ask(0, Question::new("t", "?").timeout(MINUTE));
+    cluster.run_for(100);
+    cluster.world.pause(cluster.hosts[0]);
+    cluster.world.run_for(Span::secs(19));
+    let answerer = cluster.world.node(cluster.hosts[1]).expect("it runs");
+    assert_eq!(answerer.members().filter(|member| member.state.is_up()).count(), 2);
+    cluster.world.resume(cluster.hosts[0]);
+    cluster.world.run_for(Span::secs(10));
+    cluster.answer = answer;
+    let (outcomes, millis) = cluster.finish(question);
+    assert!(outcomes.values().all(Result::is_ok) && millis < 100, "{outcomes:?} after {millis} ms");
+}
