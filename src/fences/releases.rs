@@ -54,10 +54,8 @@ impl Fences {
     /// Returns `false` if a majority of the voters has confirmed that the member holds no fence now. Otherwise asks them,
     /// unless the member is up or this node has no fence.
     pub(crate) fn may_hold_fence(&mut self, cx: &mut Context, members: &Members, id: NodeId) -> bool {
-        if id == cx.me.id {
-            return self.is_valid(cx);
-        }
-        if is_up(members, id) || !self.is_valid(cx) {
+        // A former process with this node's name may hold a fence, even if this one has none.
+        if id == cx.me.id || is_up(members, id) || !self.is_valid(cx) {
             return true;
         }
         let now = cx.now();

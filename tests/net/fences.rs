@@ -80,7 +80,7 @@ fn a_newcomer_knows_whether_a_dead_member_may_hold_a_fence() {
     assert!(!c.fence().is_valid(), "the first fence of d waits for that of c");
     assert!(d.members().iter().all(|member| member.id != c.id()), "d has never seen c");
     until("d finds that c holds no fence", || d.may_hold_fence("c") == Ok(false));
-    assert_eq!([d.may_hold_fence("a"), c.may_hold_fence("a")], [Ok(true), Ok(true)]);
+    assert_eq!([d.may_hold_fence("a"), c.may_hold_fence("a"), c.may_hold_fence("c")], [Ok(true); 3]);
 
     network.heal();
     until("c has a fence again", || c.fence().is_valid());
