@@ -15,6 +15,8 @@ use bruit_terminal::failure::{Code, Failure};
 
 /// The first and the longest pause between two checks whether the command has ended. The pauses double.
 const PAUSES: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(20));
+/// How long the output may stay open after the command has ended.
+const OUTPUT_ENDS_WITHIN: Duration = Duration::from_secs(1);
 
 /// A command with its arguments.
 pub struct Program {
@@ -66,7 +68,7 @@ impl Program {
         let mut running = Running(command.spawn().map_err(not_started)?);
         guard.watch(&running.0);
         let printed = running.connect(input).map_err(not_started)?;
-        let (mut output, mut pause) = (None, PAUSES.0);
+        let (mut output, mut pause, mut kill_at) = (None, PAUSES.0, None);
         loop {
             if output.is_some() {
                 thread::sleep(pause);
@@ -80,8 +82,12 @@ impl Program {
                     printed.try_recv().map_or(Ok(()), |read| checked(read).map(drop))?;
                     return Err(format!("has failed ({status})"));
                 }
-                // Processes that the command has left behind may keep its output open.
-                guard.kill_group();
+                // Processes that the command has left behind may keep its output open, and a filter may still write it.
+                let now = Instant::now();
+                let grace = OUTPUT_ENDS_WITHIN.min(deadline.saturating_duration_since(now) / 2);
+                if output.is_some() || now >= *kill_at.get_or_insert(now + grace) {
+                    guard.kill_group();
+                }
                 if let Some(output) = output {
                     return Ok(output);
                 }

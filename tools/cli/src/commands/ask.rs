@@ -65,7 +65,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     all.took_ms = loop {
         let outcome = parse(&line)?;
         if !args.json {
-            output::print(&text(&outcome, Paint::stdout()))?;
+            unless_closed(output::print(&text(&outcome, Paint::stdout())))?;
         }
         match outcome {
             Outcome::Answer(answer) => all.answers.push(answer),
@@ -81,9 +81,14 @@ pub fn run(args: Args) -> Result<(), Failure> {
     all.answers.sort_by(|a, b| a.name.cmp(&b.name));
     all.missing.sort_by(|a, b| a.name.cmp(&b.name));
     if args.json {
-        output::print_json(&all)?;
+        unless_closed(output::print_json(&all))?;
     }
     judge(&all)
+}
+
+/// Ignores that the reader has gone. Ending now would cancel the question for the members that have not got it yet.
+fn unless_closed(printed: Result<(), Failure>) -> Result<(), Failure> {
+    printed.or_else(|failure| if failure.code == Code::PipeClosed { Ok(()) } else { Err(failure) })
 }
 
 /// Returns the lines for people. Each begins with the name of the member, so that no answer can pass for another one.

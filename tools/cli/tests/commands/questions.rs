@@ -74,6 +74,15 @@ fn the_selected_members_answer_or_are_named() {
 }
 
 #[test]
+fn a_closed_pipe_hides_no_missing_answer() {
+    let [a] = cluster(&scratch("ask-pipe"));
+    let mut asked = command(&["ask", "t", "-", "--control", &a.control]);
+    let (mut child, lines) = Running::piped(asked.stdin(Stdio::piped()).stderr(Stdio::null()));
+    drop((lines, child.0.stdin.take()));
+    assert_eq!(end_of(&mut child.0, PATIENCE), Some(4));
+}
+
+#[test]
 fn mistakes_are_explained() {
     let [a] = cluster(&scratch("ask-mistakes"));
     let _answerer = Answerer::start(&a, &["taken"], &["cat"]);
@@ -102,6 +111,7 @@ fn only_a_command_that_succeeds_gives_an_answer() {
         (r#"printf %s "$BRUIT_ASKER""#, Ok(json!({"name": "a", "payload": "a"}))),
         (r"printf '\377'", Ok(json!({"name": "a", "payload_hex": "ff"}))),
         ("sleep 999 & echo left", Ok(json!({"name": "a", "payload": "left\n"}))),
+        ("(sleep 0.1; echo late) &", Ok(json!({"name": "a", "payload": "late\n"}))),
         ("echo half; exit 3", Err("has failed (exit status: 3)")),
         ("yes", Err("more than the 65536 bytes")),
     ];
