@@ -32,3 +32,11 @@ jobs:
         with:
           path: .ci/passed
           key: passed-${{ github.sha }}-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: passed-${{ github.run_attempt }}
+          path: .ci/passed
+          include-hidden-files: true
+      # Fails if this machine had to leave a check out.
+      - run: sudo env "PATH=$PATH" .ci/run passed

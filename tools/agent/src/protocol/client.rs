@@ -96,10 +96,10 @@ impl Client {
     /// [`Code::Unreachable`] if no agent listens there.
     pub fn open(path: PathBuf) -> Result<Self, Failure> {
         let stream = sockets::connect(&path, ANSWER_WITHIN).map_err(|error| unreachable(&path, &error))?;
-        if let Some(user) = sockets::stranger(&stream).map_err(|error| unreachable(&path, &error))? {
-            if sockets::anybody_could_make(&path) {
-                return Err(strange(&path, user));
-            }
+        if let Some(user) = sockets::stranger(&stream).map_err(|error| unreachable(&path, &error))?
+            && sockets::anybody_could_make(&path)
+        {
+            return Err(strange(&path, user));
         }
         stream.set_write_timeout(Some(ANSWER_WITHIN)).map_err(|error| unreachable(&path, &error))?;
         let client = Self { reader: BufReader::with_capacity(READ_MAX, stream), begun: Vec::new(), path };

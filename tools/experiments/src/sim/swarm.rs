@@ -55,10 +55,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let hook = std::panic::take_hook();
     let seen = Mutex::new(BTreeSet::new());
     std::panic::set_hook(Box::new(move |panic| {
-        if let (Some(at), Ok(mut seen)) = (panic.location(), seen.lock()) {
-            if seen.insert(at.to_string()) {
-                eprintln!("a history has panicked at {at}");
-            }
+        if let (Some(at), Ok(mut seen)) = (panic.location(), seen.lock())
+            && seen.insert(at.to_string())
+        {
+            eprintln!("a history has panicked at {at}");
         }
     }));
     let line = Line::new("swarm");

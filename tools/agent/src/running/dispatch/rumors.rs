@@ -30,10 +30,10 @@ fn pass_on(shared: &Shared, first: Delivery, batch: &mut Batch) {
             Delivery::Lost { origin, .. } | Delivery::Reread { origin, .. } => Some(*origin),
             Delivery::Resync { .. } => None,
         };
-        if let Some(origin) = origin {
-            if looked_for.replace(origin) != Some(origin) {
-                shared.names.look_for(origin, handle);
-            }
+        if let Some(origin) = origin
+            && looked_for.replace(origin) != Some(origin)
+        {
+            shared.names.look_for(origin, handle);
         }
         shared.loads.count(&delivery);
         fan_out.add(&delivery, &shared.names);

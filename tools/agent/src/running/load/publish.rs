@@ -39,10 +39,11 @@ pub fn publish(stream: &Stream, handle: &Handle, asked: &Publishing) -> std::io:
     let (mut pacer, mut told) = (Pacer::new(schedule, Instant::now()), Instant::now());
     while !pacer.is_over() {
         let is_due = pacer.wait(TELL_EVERY.saturating_sub(told.elapsed()));
-        if is_due && !pacer.give_up_after(schedule.due(schedule.rumors) * 2 + PAUSE_MAX) {
-            if let Err(no) = publish_batch(handle, asked, &mut pacer, &mut payloads) {
-                return send_document(&mut out, &Refused::from(&no));
-            }
+        if is_due
+            && !pacer.give_up_after(schedule.due(schedule.rumors) * 2 + PAUSE_MAX)
+            && let Err(no) = publish_batch(handle, asked, &mut pacer, &mut payloads)
+        {
+            return send_document(&mut out, &Refused::from(&no));
         }
         if told.elapsed() >= TELL_EVERY {
             send_document(&mut out, &Published { schema: 1, ..pacer.done.clone() })?;

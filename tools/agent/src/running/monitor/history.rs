@@ -45,10 +45,10 @@ impl Monitor {
     /// Notes a notice of the node.
     pub fn note_notice(&self, notice: &Notice, handle: &Handle) {
         self.reachability.note(notice, handle);
-        if let Notice::StoreFailed { os_error: Some(code), .. } = notice {
-            if io::Error::from_raw_os_error(*code).kind() == io::ErrorKind::NotFound {
-                *locked(&self.files_lost_at) = Some(Instant::now());
-            }
+        if let Notice::StoreFailed { os_error: Some(code), .. } = notice
+            && io::Error::from_raw_os_error(*code).kind() == io::ErrorKind::NotFound
+        {
+            *locked(&self.files_lost_at) = Some(Instant::now());
         }
     }
 }
