@@ -56,12 +56,14 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     CONFIGURATION.read(path)
 }
 
-/// Returns the text in a file with these bytes.
+/// Returns the text in a file with these bytes. Its lines end with a line feed, also within a script for `on_event`.
 ///
 /// # Errors
 /// [`Code::Invalid`] if they are not text.
 pub fn decode(bytes: &[u8], path: &Path) -> Result<String, Failure> {
-    text::decode(bytes).map_err(|wrong| Failure::new(Code::Invalid, format_args!("{}: {wrong}", path.display())))
+    text::decode(bytes)
+        .map(|text| text.replace("\r\n", "\n"))
+        .map_err(|wrong| Failure::new(Code::Invalid, format_args!("{}: {wrong}", path.display())))
 }
 
 /// Parses the text of a configuration file.

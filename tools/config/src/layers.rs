@@ -113,6 +113,7 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     resolved.warnings.extend(resolved.unusable_seeds.iter().cloned());
     resolved.warnings.extend(ignored_zone(&resolved.settings.zone));
     resolved.warnings.extend(resolved.settings.tags.iter().filter_map(|(key, value)| joined_tags(key, value)));
+    resolved.warnings.extend(carriage_returns(env));
     let voter_tag = resolved.settings.voter_tag.as_deref().and_then(|tag| tag.split_once('='));
     resolved.warnings.extend(voter_tag.and_then(|(key, value)| joined_tags(key, value)));
     resolved.warnings.iter_mut().for_each(|warning| *warning = hidden(warning));
@@ -135,6 +136,12 @@ fn ignored_zone(zone: &str) -> Option<String> {
             zone.len()
         )
     })
+}
+
+/// Warns of the variables that a shell has read from a file with CRLF. A label or a path is then another one.
+fn carriage_returns(env: &Environment) -> impl Iterator<Item = String> {
+    let found = env.iter().filter(|(name, value)| name.starts_with("BRUIT_") && value.ends_with('\r'));
+    found.map(|(name, _)| format!("the variable {name} ends with a carriage return; save its file with Unix line ends"))
 }
 
 impl Resolved {
@@ -345,6 +352,14 @@ mod tests {
             vec![("fence_ttl", Box::new(|s: &mut Settings| s.fence_ttl = Some(Duration::from_millis(1))))];
         let failure = resolve(&flags, &Vec::new(), None).expect_err("a short time");
         assert!(failure.cause.starts_with("--fence-ttl: "), "{}", failure.cause);
+    }
+
+    #[test]
+    fn carriage_returns_change_no_value_in_silence() {
+        let text = "on_event = \'\'\'\r\none\r\ntwo\'\'\'\r\n";
+        let resolved = with_file(text, &env(&[("BRUIT_CLUSTER", "x\r")]), &Vec::new()).expect("valid");
+        assert_eq!(resolved.settings.on_event.as_deref(), Some("one\ntwo"));
+        assert!(resolved.warnings[0].contains("BRUIT_CLUSTER ends with a carriage return"));
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Reads the file with the keys that all agents of a cluster share. `key_text.rs` has the format of its text.
 
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use bruit::seal::{Keyring, Sealing};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::Input;
+use bruit_terminal::input::{Input, is_pipe};
 use bruit_terminal::{shell, text};
 use zeroize::Zeroizing;
 
@@ -24,8 +25,23 @@ const KEY_FILE: Input<'_> =
 /// [`Code::Invalid`] if others could have read the file, or if it has no valid keys.
 pub fn sealing(settings: &Settings) -> Result<Option<Sealing>, Failure> {
     let Some(path) = &settings.key_file else { return Ok(None) };
-    let sealing = Sealing::new(read(path)?);
+    let sealing = Sealing::new(if is_unnamed_pipe(path) { read_once(path) } else { read(path) }?);
     Ok(Some(sealing.accept_unsealed(settings.accept_unsealed).send_unsealed(settings.send_unsealed)))
+}
+
+/// Whether a path is like that of `<(command)` in a shell. Nobody writes to it a second time.
+fn is_unnamed_pipe(path: &Path) -> bool {
+    ["/dev/fd", "/dev/stdin", "/proc/self/fd"].iter().any(|folder| path.starts_with(folder)) && is_pipe(path)
+}
+
+/// Reads the keys from a pipe, and returns the same ones from then on.
+fn read_once(path: &Path) -> Result<Keyring, Failure> {
+    static LAST: Mutex<Option<(PathBuf, Keyring)>> = Mutex::new(None);
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    match &*last {
+        Some((of, keys)) if of == path => Ok(keys.clone()),
+        Some(_) | None => Ok(last.insert((path.to_owned(), read(path)?)).1.clone()),
+    }
 }
 
 /// Reads the keys from a file.

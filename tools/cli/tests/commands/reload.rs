@@ -88,9 +88,26 @@ fn a_reload_warns_of_a_seed_that_cannot_be_used() {
     fs::write(&file, "").expect("a file");
     let mut a = Agent::start_with(&dir, "a", &[], &["--config", text(&file)]);
     fs::write(&file, "join = [\"127.0.0.1:99999\"]").expect("a file");
+    assert_refused(&a.ask(&["reload"]), "no seed can be used");
+    assert!((0..20).any(|_| a.log("message").to_string().contains("not reloaded")));
+    fs::write(&file, format!("join = [\"127.0.0.1:99999\", {:?}]", a.addr)).expect("a file");
     assert_eq!(a.ask(&["reload"]).code, 0);
     let mut before = (0..20).map(|_| a.log("message").to_string()).take_while(|line| !line.contains("reloaded"));
     assert!(before.any(|line| line.contains("a port is a number up to 65535")));
+}
+
+#[test]
+fn keys_from_a_pipe_are_read_once() {
+    let control = scratch("reload-pipe").join("a.sock");
+    let (key, options) = (bruit(&["keygen"], "").stdout, ["--bind", "127.0.0.1:0", "--key-file", "/dev/stdin"]);
+    assert_eq!(bruit(&[&["config", "check"], &options[..]].concat(), &key).code, 0);
+    let (reader, mut writer) = std::io::pipe().expect("a pipe");
+    writer.write_all(key.as_bytes()).expect("room");
+    drop(writer);
+    let mut started = command(&["agent", "--name", "a", "--log-format", "json", "--control", text(&control)]);
+    started.args(options).stdin(reader);
+    let a = Agent::run(started, text(&control).to_owned());
+    assert_eq!(a.ask(&["reload"]).stdout, "reloaded; nothing has changed\n");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use bruit::net::seeds::{ANSWER_WITHIN, Failures, Found, PAUSE_MAX, PAUSE_MIN, Resolver};
-use bruit_config::{Seed, Settings};
+use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
 
 use super::args::Args;
@@ -73,11 +73,7 @@ fn first(
     if settings.join.is_empty() {
         return Ok(Ok(Found::default()));
     }
-    if seeds.is_empty() {
-        // If the agent went on without a usable seed, the node would found a cluster of its own.
-        let wrong: Vec<String> = settings.join.iter().filter_map(|seed| seed.parse::<Seed>().err()).collect();
-        return Err(Failure::new(Code::Invalid, format_args!("no seed can be used: {}", wrong.join("; "))));
-    }
+    seeds::check(settings)?;
     let began = Instant::now();
     let mut logged = Failures::default();
     let mut pause = PAUSE_MIN;

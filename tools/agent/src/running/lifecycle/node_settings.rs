@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use bruit::net::{Loop, Options};
+use bruit::net::{Loop, Options, StartError, reaches};
 use bruit::{BootId, Identity, Instant, Node, Params};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
@@ -19,6 +19,10 @@ use crate::running::network::interfaces::Interfaces;
 pub fn check(settings: &Settings) -> Result<(), Failure> {
     settings.net.check().map_err(|error| bruit_config::invalid(&error))?;
     let mut addr = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &[]).addr;
+    // The default address gives way to `[::]` if that is needed.
+    if settings.advertise.is_some() && !settings.bind.ip().is_unspecified() && !reaches(settings.bind, addr) {
+        return Err(Failure::new(Code::Invalid, StartError::FamiliesDiffer { bind: settings.bind, advertised: addr }));
+    }
     if addr.port() == 0 {
         // The kernel will choose the port. Any number stands for it in this check.
         addr.set_port(1);

@@ -72,6 +72,7 @@ pub fn reload_seeds(args: &Args, settings: &mut Settings, gate: &Gate, log: &Log
 fn read(args: &Args, log: &Log) -> Result<Settings, Failure> {
     let resolved = args.resolve()?;
     resolved.warnings.iter().for_each(|why| log.say(Level::Warn, why));
+    seeds::check(&resolved.settings)?;
     Ok(resolved.settings)
 }
 

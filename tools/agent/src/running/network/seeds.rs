@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bruit::net::seeds::{Found, Host, LastLookup, Orders, Seeds};
 use bruit::net::{CommandError, Handle};
 use bruit_config::{Seed, Settings};
-use bruit_terminal::failure::Failure;
+use bruit_terminal::failure::{Code, Failure};
 
 use super::address;
 use super::advertising::Advertising;
@@ -21,6 +21,15 @@ use crate::running::threads::no_thread;
 /// Returns the configured seeds, without those that cannot be parsed.
 pub fn of(settings: &Settings) -> Vec<Seed> {
     settings.join.iter().filter_map(|seed| seed.parse().ok()).collect()
+}
+
+/// Refuses a list in which no seed can be parsed. The node would found a cluster of its own.
+pub fn check(settings: &Settings) -> Result<(), Failure> {
+    if settings.join.is_empty() || !of(settings).is_empty() {
+        return Ok(());
+    }
+    let wrong: Vec<String> = settings.join.iter().filter_map(|seed| seed.parse::<Seed>().err()).collect();
+    Err(Failure::new(Code::Invalid, format_args!("no seed can be used: {}", wrong.join("; "))))
 }
 
 /// Logs that the name of a seed has no address.

@@ -103,6 +103,9 @@ impl Drop for EventProgram {
 fn run(children: &Mutex<Children>, command: &str, line: &str, control: &Path, limit: Duration) -> Result<(), String> {
     let Event { event } = serde_json::from_str(line).map_err(|error| format!("cannot be told of {line}: {error}"))?;
     let mut shell = shell(command, &event);
+    // The program may change its folder. The path of a socket has little more than 100 bytes.
+    let absolute = std::path::absolute(control).ok().filter(|path| path.as_os_str().len() <= 100);
+    let control = absolute.as_deref().unwrap_or(control);
     // The agent may write its log as JSON to standard output, so the program's output goes to standard error.
     shell.env("BRUIT_CONTROL", control).stdout(io::stderr());
     let input =
