@@ -38,5 +38,5 @@ jobs:
           name: passed-${{ github.run_attempt }}
           path: .ci/passed
           include-hidden-files: true
-      # Fails if this machine had to leave a check out.
+      # Fails if this machine had to leave a check out. Commit the record of that section from another one (docs/releasing.md).
       - run: sudo env "PATH=$PATH" .ci/run passed

@@ -23,7 +23,7 @@ pub enum LaterRequest {
 
 impl LaterRequest {
     /// Parses a line. Returns `None` if it names none of these requests.
-    pub(crate) fn parse(line: &str) -> Option<Result<Self, Failure>> {
+    pub fn parse(line: &str) -> Option<Result<Self, Failure>> {
         #[derive(Deserialize)]
         struct Named {
             cmd: String,
