@@ -543,6 +543,7 @@ fn set_field(config: &mut Config, text: &str) -> Result<(), String> {
             Ok(())
         }
         "kernel_evidence" => value.parse().map(|b| config.kernel_evidence = b).map_err(|_| "yes or no?".to_owned()),
+        "helper_nacks" => value.parse().map(|b| config.helper_nacks = b).map_err(|_| "yes or no?".to_owned()),
         "state_mode" => Mode::from_name(value).map(|m| config.state_mode = m).ok_or("no such mode".to_owned()),
         "helpers" => number(value).map(|n| config.helpers = n),
         "max_datagram" => number(value).map(|n| config.max_datagram = n),

@@ -20,6 +20,13 @@ impl Members {
         self.zones.get(suspect).filter(|zone| is_open && zone.received_at < self.suspicion(suspect).since)
     }
 
+    /// Whether the route to the suspect's site may be bad. Members without a zone need not share a route, so one never
+    /// vouches for another.
+    pub(in crate::members) fn is_site_silent(&self, suspect: MemberSlot) -> bool {
+        self.silent_zone_of(suspect).is_some()
+            || self.zones.position(suspect).is_none() && self.zones.position(LOCAL_SLOT).is_some()
+    }
+
     /// If the suspect's zone is silent, probes two other members of it, to learn whether helpers reach the zone.
     pub(super) fn check_silent_zone(&mut self, cx: &mut Context, suspect: MemberSlot) {
         if self.silent_zone_of(suspect).is_some() {
@@ -42,7 +49,9 @@ impl Members {
     /// Returns a helper that did not respond and is in neither this node's zone nor the target's. Returns one only if
     /// the target's zone is silent and all nacks came from this node's zone, whose members may share one bad route.
     fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<MemberSlot> {
-        self.silent_zone_of(probe.target)?;
+        if !self.is_site_silent(probe.target) {
+            return None;
+        }
         let (own, theirs) = (self.zones.position(LOCAL_SLOT), self.zones.position(probe.target));
         let is_confirmed = probe.nack_senders().any(|helper| self.zones.position(helper) != own);
         let is_third = |helper: &MemberSlot| ![own, theirs].contains(&self.zones.position(*helper));
@@ -59,8 +68,8 @@ impl Members {
 
     /// Whether a helper outside this node's and the target's zone was silent although its zone is alive. The ping
     /// request was then lost on the way.
-    pub(super) fn lacks_route_to_third_site(&self, probe: &Probe) -> bool {
+    pub(super) fn lacks_route_to_third_site(&self, cx: &Context, probe: &Probe) -> bool {
         let zone = self.silent_helper_at_third_site(probe).and_then(|helper| self.zones.get(helper));
-        zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)
+        cx.params.helper_nacks && zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)
     }
 }

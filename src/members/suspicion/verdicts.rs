@@ -245,7 +245,7 @@ impl Members {
         let before = self.suspicion(probe.target).evidence;
         match before {
             Evidence::Hearsay | Evidence::ProbeFailed => Evidence::ProbeFailed,
-            Evidence::LastProbe if self.may_be_cut_off(cx, probe) || self.lacks_route_to_third_site(probe) => {
+            Evidence::LastProbe if self.may_be_cut_off(cx, probe) || self.lacks_route_to_third_site(cx, probe) => {
                 cx.counters.probes_unheard += 1;
                 Evidence::LastProbe
             }
