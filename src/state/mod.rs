@@ -107,6 +107,7 @@ pub(crate) struct States {
     pub chores: Chores,
     garbage: Garbage,
     forgetting: Forgetting,
+    reconciling: spread::reconciling::Reconciling,
     pub resets: Resets,
     scrub: Scrub,
     /// The slot at which the search for an empty log continues.
@@ -191,6 +192,7 @@ impl States {
             chores: Chores::new(Store::log_slots(limits)),
             garbage: Garbage::new(Store::log_slots(limits)),
             forgetting: Forgetting::default(),
+            reconciling: spread::reconciling::Reconciling::new(),
             resets: Resets::default(),
             scrub: Scrub::new(),
             next_released: LogSlot::FIRST,

@@ -6,7 +6,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::chores::{Chore, Step, Todo};
 use crate::state::cleanup::reset::{RESET_KEY, forget_versions};
-use crate::state::store::{Budget, EntryStage, MAYBE_REMOVED};
+use crate::state::store::{Budget, EntryStage, LogKind, MAYBE_REMOVED};
 use crate::types::{Class, Phase};
 
 impl States {
@@ -74,9 +74,13 @@ impl States {
             forget_versions(&mut self.store, &mut self.gaps, log);
         } else if todo.has(Chore::DropOmitted) && entry.sends == MAYBE_REMOVED {
             budget.spend_on(&self.store, slot);
-            match self.gaps.find(self.store.log(log).owner, self.store.log(log).generation) {
+            let id = self.store.log(log).id();
+            let is_attribute = id.kind() == LogKind::Named && !entry.is_shared();
+            match self.gaps.find(id.owner, id.generation) {
                 // The log has new gaps, which may have a later write of the key.
-                Some(index) => self.gaps.get_mut(index).has_maybe_removed = true,
+                Some(index) => self.gaps.get_mut(index).note_omission(is_attribute),
+                None if self.store.has_waiting_successor(slot) => {}
+                None if is_attribute && !is_up && self.reconciling.goes_on(now, id.owner) => {}
                 None => self.drop_omitted(cx, slot),
             }
         } else if entry.is_shared() {

@@ -36,9 +36,12 @@ pub(in crate::state) struct IncompleteLog {
     /// gaps of this log were recorded, and that go on after this version.
     pub floor: u64,
     /// Whether a peer no longer has some entries of the log, which stay here until all missing versions have arrived.
-    pub has_maybe_removed: bool,
+    has_maybe_removed: bool,
+    /// Whether some of these are only gone if the rest of the same peer's log has no later write of their key.
+    needs_whole_log: bool,
     fallback: Fallback,
-    has_changed_supplier: bool,
+    /// Whether the pages may not show one state of the log, because the supplier or its entries have changed.
+    may_miss_keys: bool,
 }
 
 /// Whether to ask the owner of a log as soon as one request to the supplier times out.
@@ -53,6 +56,17 @@ enum Fallback {
 }
 
 impl IncompleteLog {
+    /// Notes that a page has omitted an entry.
+    pub const fn note_omission(&mut self, may_have_successor: bool) {
+        self.has_maybe_removed = true;
+        self.needs_whole_log |= may_have_successor;
+    }
+
+    /// Whether the entries that pages have omitted are gone, once all gaps are filled.
+    pub const fn proves_removals(&self) -> bool {
+        self.has_maybe_removed && !(self.needs_whole_log && self.may_miss_keys)
+    }
+
     /// Whether the log is known only from a peer's digest, which has just a part of its owner's id.
     const fn is_known_from_listing(&self) -> bool {
         self.owner.as_u64() & UNLISTED == 0
@@ -148,8 +162,9 @@ impl Gaps {
                 known_upto: upto,
                 floor: u64::MAX,
                 has_maybe_removed: false,
+                needs_whole_log: false,
                 fallback: Fallback::None,
-                has_changed_supplier: false,
+                may_miss_keys: false,
             };
             self.logs.push(log);
             return self.add_gap(self.logs.len() - 1, after, upto);
@@ -244,7 +259,12 @@ impl Gaps {
     /// all have it under some version.
     pub fn comes_whole_from(&self, index: usize, sender: Option<MemberSlot>) -> bool {
         let log = &self.logs[index];
-        log.held_upto == 0 && sender == Some(log.supplier) && !log.has_changed_supplier
+        log.held_upto == 0 && sender == Some(log.supplier) && !log.may_miss_keys
+    }
+
+    /// Notes that the running comparisons of an owner's logs may miss a key.
+    pub fn doubt_comparisons(&mut self, owner: NodeId) {
+        self.logs.iter_mut().filter(|log| log.owner == owner).for_each(|log| log.may_miss_keys = true);
     }
 
     /// Whether writes of a later generation of a log's owner may be missing.
@@ -269,6 +289,8 @@ impl Gaps {
     ) {
         let is_compared = self.logs[index].held_upto == 0 && log.id().kind() == LogKind::Named && base < log.complete;
         let is_other = sender.unwrap_or(MemberSlot::NONE) != self.logs[index].supplier;
+        // Versions above the watermark are taken from any member, and no owner is there to make up for a hole.
+        self.logs[index].may_miss_keys |= !log.owner_is_up && upto > log.complete;
         if is_compared && is_other && self.is_any_missing(index, (base, upto.min(log.complete))) {
             base = log.complete;
         }
@@ -355,7 +377,7 @@ impl Gaps {
     pub fn change_supplier(&mut self, from: MemberSlot, to: MemberSlot) {
         debug_assert_ne!(from, to, "another member is asked");
         for log in self.logs.iter_mut().filter(|log| log.supplier == from) {
-            (log.supplier, log.has_changed_supplier) = (to, true);
+            (log.supplier, log.may_miss_keys) = (to, true);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::state::States;
 use crate::state::repair::missing_versions::Gaps;
 use crate::state::store::{LogKind, MAYBE_REMOVED, SENDS_DONE, Store};
 use crate::types::Instant;
-use crate::wire::{Draft, LogDigest, StateHead, WholePage};
+use crate::wire::{Draft, LogDigest, State, StateHead, WholePage};
 
 /// The maximum number of entries that one page removes, besides one for each entry that it has.
 const OMITTED_MAX: usize = 64;
@@ -38,6 +38,7 @@ impl States {
         let gaps = self.gaps.find(head.owner, head.life);
         let complete = self.store.log(log).complete;
         let mut shows_all = None;
+        let mut differs = false;
         let mut drafts = page.entries().map(|entry| entry.draft).peekable();
         let mut next = self.store.first_after(log, head.base);
         while let Some(slot) = next {
@@ -48,7 +49,7 @@ impl States {
                 break;
             }
             while let Some(draft) = drafts.next_if(|draft| draft.version < version) {
-                note_unheld(&mut self.store, log, &draft, reused_versions);
+                differs |= note_unheld(&mut self.store, log, &draft, reused_versions);
             }
             match drafts.next_if(|draft| draft.version == version) {
                 Some(draft) => {
@@ -60,8 +61,10 @@ impl States {
                 }
                 None if head.lost || entry.is_ephemeral() && head.partial => continue,
                 None if version > head.floor && self.store.log(log).id().kind() != LogKind::Named => continue,
-                // The key is not gone: the page has a later write of it.
-                None if self.store.is_replaced_by(slot, log, page) => continue,
+                // The key is not gone: the page has a later write of it, or one waits here.
+                None if self.store.is_replaced_by(slot, log, page) || self.store.has_waiting_successor(slot) => {
+                    continue;
+                }
                 None => {}
             }
             // A wrong estimate of its age may have kept an entry that has expired.
@@ -74,7 +77,8 @@ impl States {
             let may_have_successor = !may_be_expired && self.store.may_have_successor(slot, &head, is_former);
             let is_whole = may_have_successor
                 && *shows_all.get_or_insert_with(|| {
-                    shows_all_keys(&self.store, (&self.gaps, gaps), members, sender, log, &head)
+                    !(self.reconciling.goes_on(cx.now(), head.owner) && may_have_ended(&self.store, members, log))
+                        && shows_all_keys(&self.store, (&self.gaps, gaps), members, sender, log, &head)
                 });
             if may_have_successor && !(is_whole && self.store.get(slot).is_overdue()) {
                 if is_whole && self.store.get_mut(slot).note_omission() {
@@ -87,17 +91,27 @@ impl States {
                 // A later write of the key may be in a gap. Keep the entry until the gap is filled, so that the key
                 // does not seem to be removed in the meantime.
                 self.store.get_mut(slot).sends = MAYBE_REMOVED;
-                self.gaps.get_mut(index).has_maybe_removed = true;
+                self.gaps.get_mut(index).note_omission(may_have_successor);
                 continue;
             }
             self.drop_omitted(cx, slot);
         }
         if head.base < complete {
             for draft in drafts.take_while(|draft| draft.version <= complete) {
-                note_unheld(&mut self.store, log, &draft, reused_versions);
+                differs |= note_unheld(&mut self.store, log, &draft, reused_versions);
             }
         }
+        if differs && may_have_ended(&self.store, members, log) {
+            self.reconciling.note_difference(cx.now(), members.settle_time(), head.owner);
+            self.gaps.doubt_comparisons(head.owner);
+        }
     }
+}
+
+/// Whether the generation that has written a log is not up, or is suspected.
+fn may_have_ended(store: &Store, members: &Members, log: LogSlot) -> bool {
+    let is_suspect = |owner| members.table.get(owner).state == State::Suspect;
+    !store.log(log).owner_is_up || members.table.find(store.log(log).owner).is_some_and(is_suspect)
 }
 
 /// Whether a page is part of a comparison in which this node sees all attributes that the sender has of the owner. `index`
@@ -129,11 +143,13 @@ fn end_of_wait(store: &Store, cx: &Context, members: &Members, slot: EntrySlot) 
 }
 
 /// Handles an entry of a page whose version is not held here. The watermark may have passed it, since another page has
-/// omitted it.
-fn note_unheld(store: &mut Store, log: LogSlot, draft: &Draft<'_>, reused_versions: &mut ReusedVersions) {
-    if draft.version <= store.log(log).complete && store.weigh_other_write(log, draft) {
+/// omitted it. Returns whether it shows that members still hold different writes of an attribute.
+fn note_unheld(store: &mut Store, log: LogSlot, draft: &Draft<'_>, reused_versions: &mut ReusedVersions) -> bool {
+    let is_later = if draft.version <= store.log(log).complete { store.weigh_other_write(log, draft) } else { None };
+    if is_later == Some(true) {
         reused_versions.push(draft.version);
     }
+    is_later.is_some()
 }
 
 /// Returns the beginning of a page that omits at most [`OMITTED_MAX`] of the entries that are held here. Any beginning

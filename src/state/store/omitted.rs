@@ -63,7 +63,10 @@ impl Store {
         }
         // A higher floor usually shows a missed tombstone. But it also rises when a later generation overwrites a value.
         // A crowded store forgets tombstones early, and has no room for doubt.
-        let is_crowded = !self.has_room_for(self.len() as usize, self.bytes_used());
+        // Waiting entries give way to others, so their room counts as free.
+        let (used, waiting) = (self.used_by_writes(), self.waiting.used);
+        let is_crowded =
+            !self.has_room_for(used.entries.saturating_sub(waiting.entries), used.bytes.saturating_sub(waiting.bytes));
         let has_followed = self
             .last_up_to(entry.log(), head.floor)
             .map(|last| self.get(last))
@@ -71,15 +74,15 @@ impl Store {
         !entry.is_tombstone() && !is_crowded && (has_followed || is_former())
     }
 
-    /// Compares a peer's entry, which is not held here, with the held one of its attribute. Returns whether it is later.
-    /// If it is earlier, the key is not gone at the peer, so the next omission of the held entry means nothing.
-    pub fn weigh_other_write(&mut self, log: LogSlot, draft: &Draft<'_>) -> bool {
+    /// Compares a peer's entry, which is not held here, with the held one of its attribute. Returns whether it is later, or
+    /// `None` if none is held. If it is earlier, the key is not gone at the peer, so the next omission of the held entry means nothing.
+    pub fn weigh_other_write(&mut self, log: LogSlot, draft: &Draft<'_>) -> Option<bool> {
         let held = if draft.nature.shared { None } else { self.find(self.log(log).owner, draft.key) };
-        let Some(slot) = held else { return false };
+        let slot = held?;
         let is_later = self.stamp_of(slot) < self.log(log).id().at(draft.version);
         if !is_later && self.get(slot).stage() == EntryStage::Settled {
             self.get_mut(slot).sends = AHEAD;
         }
-        is_later
+        Some(is_later)
     }
 }

@@ -48,6 +48,12 @@ impl Store {
         self.key_index.find(key_hash(owner, key), is_it)
     }
 
+    /// Whether a later value of an attribute waits beside this one.
+    pub fn has_waiting_successor(&self, slot: EntrySlot) -> bool {
+        !self.get(slot).is_shared()
+            && self.find_waiting(self.stamp_of(slot).owner, self.key(slot)).is_some_and(|waiting| waiting != slot)
+    }
+
     /// Returns as many waiting entries as one call may drop.
     pub fn some_waiting(&self) -> arrayvec::ArrayVec<EntrySlot, 64> {
         self.waiting.slots.iter().take(64).collect()
