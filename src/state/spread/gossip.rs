@@ -195,7 +195,8 @@ impl States {
             self.drop_corrupt(cx, members, slot);
         }
         let record = self.store.log(log);
-        let &Log { owner, generation, partial, lost, .. } = record;
+        let &Log { owner, generation, partial, .. } = record;
+        let lost = self.reconciling.may_omit_keys(now, record);
         let (floor, upto) = (record.floor.min(record.complete), extent.upto);
         if upto <= base || !(StateHead { owner, life: generation, base, upto, floor, partial, lost }).write(writer) {
             return None;

@@ -101,8 +101,8 @@ impl States {
                 differs |= note_unheld(&mut self.store, log, &draft, reused_versions);
             }
         }
-        if differs && may_have_ended(&self.store, members, log) {
-            self.reconciling.note_difference(cx.now(), members.settle_time(), head.owner);
+        if (differs || head.lost) && may_have_ended(&self.store, members, log) {
+            self.reconciling.note_difference(cx.now(), members.settle_time(), head.owner, !reused_versions.is_empty());
             self.gaps.doubt_comparisons(head.owner);
         }
     }

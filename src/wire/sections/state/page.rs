@@ -30,8 +30,8 @@
 //!
 //! - 1, PARTIAL: the sender has dropped ephemeral entries, because it considered the owner gone. So ephemeral entries
 //!   may be missing.
-//! - 2, LOST: the sender is the owner, and a memory error has destroyed one of its entries. So any entry may be
-//!   missing.
+//! - 2, LOST: the sender is the owner, and a memory error has destroyed one of its entries. Or the owner has
+//!   gone, and the sender is still collecting its last writes. So any entry may be missing.
 
 use core::mem::{offset_of, size_of};
 
@@ -97,7 +97,8 @@ pub struct StateHead {
     pub floor: u64,
     /// Whether the page may lack ephemeral entries, because the sender dropped them when the owner seemed gone.
     pub partial: bool,
-    /// Whether entries may be missing in the page, because its sender is the owner and has lost one to a memory error.
+    /// Whether entries may be missing in the page, because of a memory error at the owner, or because the sender is still
+    /// collecting the last writes of an owner that has gone.
     pub lost: bool,
 }
 
