@@ -99,7 +99,8 @@ impl Members {
         // slow the last probe before the target is declared dead. So add one only if the target's zone is near and
         // silent.
         let is_last = self.suspicion(target).is_in_last_probe();
-        let is_near_and_silent = !self.zones.is_far(target) && self.is_site_silent(target);
+        let is_near_and_silent =
+            !self.zones.is_far(target) && (self.silent_zone_of(target).is_some() || self.zones.is_apart(target));
         if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
             self.topology().add_helper_in_third_zone(cx, target, helpers);
         }

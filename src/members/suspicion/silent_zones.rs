@@ -20,13 +20,6 @@ impl Members {
         self.zones.get(suspect).filter(|zone| is_open && zone.received_at < self.suspicion(suspect).since)
     }
 
-    /// Whether the route to the suspect's site may be bad. Members without a zone need not share a route, so one never
-    /// vouches for another.
-    pub(in crate::members) fn is_site_silent(&self, suspect: MemberSlot) -> bool {
-        self.silent_zone_of(suspect).is_some()
-            || self.zones.position(suspect).is_none() && self.zones.position(LOCAL_SLOT).is_some()
-    }
-
     /// If the suspect's zone is silent, probes two other members of it, to learn whether helpers reach the zone.
     pub(super) fn check_silent_zone(&mut self, cx: &mut Context, suspect: MemberSlot) {
         if self.silent_zone_of(suspect).is_some() {
@@ -49,7 +42,7 @@ impl Members {
     /// Returns a helper that did not respond and is in neither this node's zone nor the target's. Returns one only if
     /// the target's zone is silent and all nacks came from this node's zone, whose members may share one bad route.
     fn silent_helper_at_third_site(&self, probe: &Probe) -> Option<MemberSlot> {
-        if !self.is_site_silent(probe.target) {
+        if self.silent_zone_of(probe.target).is_none() && !self.zones.is_apart(probe.target) {
             return None;
         }
         let (own, theirs) = (self.zones.position(LOCAL_SLOT), self.zones.position(probe.target));

@@ -128,6 +128,11 @@ impl Zones {
         self.index(slot).checked_sub(1).map(usize::from)
     }
 
+    /// Whether a member has no zone although this node has one. No other member then shows that the route to it works.
+    pub fn is_apart(&self, slot: MemberSlot) -> bool {
+        self.position(slot).is_none() && self.position(LOCAL_SLOT).is_some()
+    }
+
     /// Returns a mutable reference to the zone of a member, or `None` if the member is in no zone.
     pub fn get_mut(&mut self, slot: MemberSlot) -> Option<&mut Zone> {
         let at = usize::from(self.index(slot).checked_sub(1)?);
