@@ -221,7 +221,8 @@ impl States {
     /// Makes the checkpoint count in place of all that is doomed.
     fn switch_to(&mut self, cx: &Context, install: &mut Install) {
         let (new, former) = (install.new, self.installed.id());
-        install.is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == former;
+        let has_dropped_early = core::mem::take(&mut self.garbage.has_dropped_early);
+        install.is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == former && !has_dropped_early;
         self.garbage.changed_checkpoint = if install.is_expected { None } else { former };
         if let (Some(former), true) = (former, install.is_rival) {
             self.folds.dropped.note_rival(cx.now(), former);

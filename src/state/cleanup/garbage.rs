@@ -14,12 +14,20 @@ pub(in crate::state) struct Garbage {
     unreported: Marks<LogSlot>,
     /// The former checkpoint, if the present one may have other totals.
     pub changed_checkpoint: Option<LogId>,
+    /// Whether a page has removed an entry of a shared key from a log under a member's name. Its sender may have merged
+    /// that entry, so the next checkpoint can change a value even if it is expected.
+    pub has_dropped_early: bool,
     next_ghost: EntrySlot,
 }
 
 impl Garbage {
     pub fn new(logs: usize) -> Self {
-        Self { unreported: Marks::new(logs), changed_checkpoint: None, next_ghost: EntrySlot::FIRST }
+        Self {
+            unreported: Marks::new(logs),
+            changed_checkpoint: None,
+            has_dropped_early: false,
+            next_ghost: EntrySlot::FIRST,
+        }
     }
 
     pub const fn memory_bytes(logs: usize) -> usize {

@@ -11,7 +11,7 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
-use crate::state::store::{AHEAD, Aside, Born, EntryStage, Full, SENDS_DONE, Stamp, Store};
+use crate::state::store::{AHEAD, Aside, Born, EntryStage, Full, LogKind, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
@@ -217,6 +217,8 @@ impl States {
         if self.store.get(slot).is_shared() || !self.store.get(slot).is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
+        self.garbage.has_dropped_early |=
+            self.store.get(slot).is_shared() && self.store.stamp_of(slot).log().kind() == LogKind::Named;
         self.drop_targets(cx, &[slot], None);
         self.drop_entry(cx.now(), slot);
     }
