@@ -7,6 +7,7 @@ use core::ops::Range;
 
 use crate::bounded::boxed_slice;
 use crate::types::{Instant, NodeId, RumorId};
+use crate::wire::RawSequence;
 
 /// The number of cache entries for each slot of the table of origins. Each restart of a node needs another entry.
 const ENTRIES_PER_ORIGIN: usize = 2;
@@ -21,7 +22,9 @@ pub(super) struct ForgottenOrigin {
     /// The lower half of the origin's boot id, which is random for each process.
     boot: u32,
     /// The watermark: all rumors up to this sequence number had arrived or were given up.
-    complete: u64,
+    complete: RawSequence,
+    /// Whether this node has only adopted the entry, so that it has neither delivered nor reported these rumors.
+    is_hearsay: bool,
     /// The time at which the last rumor was published.
     published_at: Instant,
 }
@@ -37,7 +40,7 @@ pub struct End {
     pub published_at: Instant,
 }
 
-const _: () = assert!(size_of::<ForgottenOrigin>() == 28, "an entry has no padding");
+const _: () = assert!(size_of::<ForgottenOrigin>() == 28, "an entry is packed");
 
 impl ForgottenOrigin {
     const fn is_of(self, id: NodeId, boot: u32) -> bool {
@@ -61,7 +64,13 @@ impl ForgottenOrigins {
     /// Creates an empty cache. `origins` is the number of origins that this node can store at the same time.
     #[must_use]
     pub fn new(origins: usize) -> Self {
-        let unused = ForgottenOrigin { id: NodeId::from_u64(0), boot: 0, complete: 0, published_at: Instant::ZERO };
+        let unused = ForgottenOrigin {
+            id: NodeId::from_u64(0),
+            boot: 0,
+            complete: RawSequence::new(0),
+            is_hearsay: false,
+            published_at: Instant::ZERO,
+        };
         Self { entries: boxed_slice(entries_for(origins), unused), dropped_until: None }
     }
 
@@ -76,7 +85,7 @@ impl ForgottenOrigins {
     #[must_use]
     pub fn watermark(&self, id: NodeId, boot: u32) -> u64 {
         let set = &self.entries[self.set(id, boot)];
-        set.iter().find(|entry| entry.is_of(id, boot)).map_or(0, |entry| entry.complete)
+        set.iter().find(|entry| entry.is_of(id, boot)).map_or(0, |entry| entry.complete.get())
     }
 
     /// Like [`Self::watermark`], but returns 0 unless the origin's last rumor was published before the given time.
@@ -85,7 +94,7 @@ impl ForgottenOrigins {
         let set = &self.entries[self.set(id, boot)];
         set.iter()
             .find(|entry| entry.is_of(id, boot) && { entry.published_at } < time)
-            .map_or(0, |entry| entry.complete)
+            .map_or(0, |entry| entry.complete.get())
     }
 
     /// Remembers that all rumors of an origin up to the sequence number `complete` have arrived or were given up,
@@ -97,21 +106,34 @@ impl ForgottenOrigins {
         let last = set.len() - 1;
         let at = set.iter().position(|entry| entry.is_of(id, boot)).unwrap_or(last);
         let replaced = set[at];
-        if replaced.complete > 0 && !replaced.is_of(id, boot) {
+        if replaced.complete.get() > 0 && !replaced.is_of(id, boot) {
             self.dropped_until = self.dropped_until.max(Some(replaced.published_at));
         }
         set.copy_within(..at, 1);
-        set[0] = ForgottenOrigin { id, boot, complete, published_at };
+        set[0] = ForgottenOrigin {
+            id,
+            boot,
+            complete: RawSequence::new(complete.min(RawSequence::MAX)),
+            is_hearsay: false,
+            published_at,
+        };
     }
 
     /// Like [`Self::remember`], for an origin that this node knows only from others. It displaces no entry, and is the
     /// first to be displaced. Returns whether anything has changed.
     pub fn adopt(&mut self, RumorId { origin: id, boot, sequence }: RumorId, published_at: Instant) -> bool {
         let range = self.set(id, boot);
-        let place = self.entries[range].iter_mut().find(|entry| entry.is_of(id, boot) || entry.complete == 0);
-        let Some(entry) = place.filter(|entry| entry.complete < sequence) else { return false };
-        *entry = ForgottenOrigin { id, boot, complete: sequence, published_at };
+        let place = self.entries[range].iter_mut().find(|entry| entry.is_of(id, boot) || entry.complete.get() == 0);
+        let Some(entry) = place.filter(|entry| entry.complete.get() < sequence) else { return false };
+        let is_hearsay = entry.is_hearsay || entry.complete.get() == 0;
+        *entry = ForgottenOrigin { id, boot, complete: RawSequence::new(sequence), is_hearsay, published_at };
         true
+    }
+
+    /// Returns whether an origin was only [adopted](Self::adopt). From now on, it counts as known.
+    pub fn take_hearsay(&mut self, id: NodeId, boot: u32) -> bool {
+        let range = self.set(id, boot);
+        self.entries[range].iter_mut().any(|entry| entry.is_of(id, boot) && core::mem::take(&mut entry.is_hearsay))
     }
 
     /// Returns the latest publication time among the entries evicted from this cache, or `None` if none was evicted.
@@ -124,9 +146,9 @@ impl ForgottenOrigins {
     /// around.
     pub fn published_after(&self, time: Instant, first: usize) -> impl Iterator<Item = End> + Clone {
         (first..self.entries.len()).chain(0..first).filter_map(move |index| {
-            let ForgottenOrigin { id, boot, complete, published_at } = self.entries[index];
-            let last = RumorId { origin: id, boot, sequence: complete };
-            (complete > 0 && time < published_at).then_some(End { index, last, published_at })
+            let ForgottenOrigin { id, boot, complete, published_at, .. } = self.entries[index];
+            let last = RumorId { origin: id, boot, sequence: complete.get() };
+            (last.sequence > 0 && time < published_at).then_some(End { index, last, published_at })
         })
     }
 

@@ -56,6 +56,9 @@ impl Rumors {
         };
         if window.complete() > 0 {
             self.skipped_at = now;
+            if self.forgotten.take_hearsay(id, boot) {
+                self.before_join.doubt_end(cx, members, self.origins.get(slot), slot);
+            }
         }
         let (used, max) = (self.origins.len(), cx.params.limits.origins);
         cx.warn_once(Capacity::Origins, used - 1, used, max);

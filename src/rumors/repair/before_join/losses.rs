@@ -102,6 +102,14 @@ impl BeforeJoin {
         has_missing
     }
 
+    /// Handles an origin that turns up after this node has adopted its end. The age of that end may have been a guess,
+    /// so the rumors up to it are only presumed to be from before the join.
+    pub fn doubt_end(&mut self, cx: &mut Context, members: &Members, record: &Origin, origin: OriginSlot) {
+        if self.presumed_old.add((record.id, record.boot), 1, record.window.complete()) {
+            self.revoke_presumption(cx, members, record, origin);
+        }
+    }
+
     /// If an origin is up although its rumors were presumed to be from before the join, asks it which of them are.
     pub fn revoke_presumption(&mut self, cx: &mut Context, members: &Members, record: &Origin, origin: OriginSlot) {
         let instance = (record.id, record.boot);
