@@ -49,8 +49,10 @@ impl Store {
     }
 
     /// Whether a later value of an attribute waits beside this one.
+    #[inline]
     pub fn has_waiting_successor(&self, slot: EntrySlot) -> bool {
-        !self.get(slot).is_shared()
+        self.waiting.used.entries > 0
+            && !self.get(slot).is_shared()
             && self.find_waiting(self.stamp_of(slot).owner, self.key(slot)).is_some_and(|waiting| waiting != slot)
     }
 
