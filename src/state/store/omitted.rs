@@ -62,16 +62,18 @@ impl Store {
             return true;
         }
         // A higher floor usually shows a missed tombstone. But it also rises when a later generation overwrites a value.
-        // A crowded store forgets tombstones early, and has no room for doubt.
-        // Waiting entries give way to others, so their room counts as free.
-        let (used, waiting) = (self.used_by_writes(), self.waiting.used);
-        let is_crowded =
-            !self.has_room_for(used.entries.saturating_sub(waiting.entries), used.bytes.saturating_sub(waiting.bytes));
         let has_followed = self
             .last_up_to(entry.log(), head.floor)
             .map(|last| self.get(last))
             .is_some_and(|last| last.version() == head.floor || last.stage() == EntryStage::Settling);
-        !entry.is_tombstone() && !is_crowded && (has_followed || is_former())
+        !entry.is_tombstone() && (has_followed || is_former()) && !self.is_crowded()
+    }
+
+    /// Whether the store is more than half full. It then forgets tombstones early, and has no room for doubt.
+    fn is_crowded(&self) -> bool {
+        // Waiting entries give way to others, so their room counts as free.
+        let (used, waiting) = (self.used_by_writes(), self.waiting.used);
+        !self.has_room_for(used.entries.saturating_sub(waiting.entries), used.bytes.saturating_sub(waiting.bytes))
     }
 
     /// Compares a peer's entry, which is not held here, with the held one of its attribute. Returns whether it is later, or
