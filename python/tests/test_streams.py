@@ -124,8 +124,10 @@ def test_a_stream_goes_on_after_a_timeout(a: bruit.Node) -> None:
         socket.setdefaulttimeout(None)
     with pytest.raises(TimeoutError):
         changes.receive(0.01)
-    threading.Timer(0.1, a.set, ["k", "v"]).start()
+    (writer := threading.Timer(0.1, a.set, ["k", "v"])).start()
     assert next(changes).key == "k"
+    # The change can arrive before the writer has read its reply.
+    writer.join(LONG)
 
 
 def test_a_dropped_stream_frees_its_topic(a: bruit.Node) -> None:
