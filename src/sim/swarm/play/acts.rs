@@ -82,6 +82,7 @@ impl Player<'_> {
         let at = addr.map_or_else(String::new, |addr| format!(" at {addr}"));
         self.script.push_command(&format!("restart n{number}{at}{}", join_option(&seeds)));
         self.subscribe(number, host);
+        self.note_out_of_reach(number);
         Some(())
     }
 

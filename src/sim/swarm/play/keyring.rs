@@ -19,6 +19,8 @@ pub(super) struct KeyFiles {
     newest: u8,
     /// The processes that have followed the last `remove`.
     followers: Vec<BootId>,
+    /// For each host, the hosts from which it was cut off at its last restart.
+    out_of_reach: BTreeMap<u32, Vec<u32>>,
 }
 
 impl KeyFiles {
@@ -29,6 +31,7 @@ impl KeyFiles {
             files: BTreeMap::new(),
             newest: 1,
             followers: Vec::new(),
+            out_of_reach: BTreeMap::new(),
         })
     }
 
@@ -57,8 +60,17 @@ impl Player<'_> {
         self.edit_files(&stuck, |file| file.sort_by_key(|key| *key != first))
     }
 
-    /// Repeats `use` at a member if all agents that had followed it have restarted without the old key. Nobody else can
-    /// tell the members of the change. A single member follows by itself, if it knows one of them.
+    /// Remembers the hosts that a host cannot reach while it restarts.
+    pub(super) fn note_out_of_reach(&mut self, number: u32) -> Option<()> {
+        let (network, own) = (&self.stage.world.network, self.hosts.get(&number)?.id);
+        let cut_off = self.hosts.iter().filter(|(_, host)| !network.connects(own, host.id));
+        self.keys.as_mut()?.out_of_reach.insert(number, cut_off.map(|(other, _)| *other).collect());
+        Some(())
+    }
+
+    /// Repeats `use` at a member if all agents that had followed it have restarted without the old key, or if both sides
+    /// have restarted during a partition. Nobody else can tell the members of the change. A single member follows by
+    /// itself, if it knows one of them.
     pub(super) fn repeat_lost_use(&mut self) -> Option<()> {
         let (keys, world) = (self.keys.as_ref()?, &self.stage.world);
         let node = |number: &u32| self.host_if(*number, &[ProcessState::Up]).and_then(|host| world.node(host));
@@ -72,7 +84,11 @@ impl Player<'_> {
         let has_followed = |number: &u32| node(number).is_some_and(|node| keys.followers.contains(&node.me().boot));
         let are_replaced = in_phase(Phase::Joined).any(has_only_newest) && !self.hosts.keys().any(has_followed);
         let have_restarted = are_replaced || in_phase(Phase::Joining).any(has_only_newest);
-        let is_lost = have_restarted && !in_phase(Phase::Joined).any(can_tell);
+        let has_missed = |a: &u32, b: &u32| keys.out_of_reach.get(a).is_some_and(|hosts| hosts.contains(b));
+        let is_stranger = |other: &u32| has_missed(by, other) && has_missed(other, by);
+        let have_never_met = in_phase(Phase::Joined).any(has_only_newest)
+            && in_phase(Phase::Joined).filter(|other| has_only_newest(other)).all(is_stranger);
+        let is_lost = (have_restarted || have_never_met) && !in_phase(Phase::Joined).any(can_tell);
         let follows = in_phase(Phase::Joined).count() == 1 && in_phase(Phase::Joining).any(|other| knows(by, other));
         (is_lost && !follows).then_some(())?;
         self.use_key(*by)
