@@ -189,6 +189,7 @@ def test_a_slow_reader_skips_the_views_in_its_socket(a: bruit.Node) -> None:
 def test_timeouts_hold_while_the_agent_hangs(a: bruit.Node) -> None:
     pid = a.request("info")["pid"]
     os.kill(pid, signal.SIGSTOP)
+    os.waitpid(pid, os.WUNTRACED)
     with ThreadPoolExecutor(5) as pool:
         try:
             calls: list[Future[object]] = [
