@@ -176,10 +176,9 @@ impl Args {
         if load.spin > SPIN_MAX {
             return usage(format!("{} is too long to spin", self.spin), "--spin can be at most 1h");
         }
-        // Check the length of the payload only if the nodes run in this process. An agent checks it against its own
-        // limit.
-        let max = Limits::default().rumor_payload;
-        if self.control.is_empty() && !self.cluster && self.size > max {
+        // An agent checks the length against its own limit, but none takes more than a datagram holds.
+        let max = if self.control.is_empty() && !self.cluster { Limits::default().rumor_payload } else { 1 << 16 };
+        if self.size > max {
             return usage(
                 format!("a payload of {} bytes is too long", self.size),
                 &format!("--size can be at most {max}"),

@@ -268,7 +268,7 @@ impl Report {
                 row(name, format!("{}, at most {}", bytes(mean), bytes(most)), PLAIN);
             }
             let (cost, took) = (bytes(hosts.overhead.bytes), micros((hosts.overhead.took_ms * 1e3) as u64));
-            row("bytes for questions and reports, per host", format!("{cost} in {took}"), PLAIN);
+            row("bytes for questions and reports, publisher", format!("{cost} in {took}"), PLAIN);
         }
         table
     }

@@ -88,10 +88,11 @@ fn load_table_fits_the_terminal() {
 
 #[test]
 fn invalid_load_options_are_refused() {
-    let cases: [&[&str]; 17] = [
+    let cases: [&[&str]; 18] = [
         &["--nodes", "1"],
         &["--size", "7"],
         &["--size", "1025"],
+        &["--size", "1000000000", "--control", "none"],
         &["--nodes", "3", "--publishers", "4"],
         &["--duration", "0s"],
         &["--rate", "1000000", "--duration", "1h"],

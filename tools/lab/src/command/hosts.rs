@@ -148,7 +148,7 @@ fn report(args: &Args, machine: &Machine, (network, dropped): (&Network, u64), l
     figures.text_row(["sent, per host".to_owned(), megabytes(mean(sum("sent_bytes")))]);
     figures.text_row(["received, per host".to_owned(), megabytes(mean(sum("received_bytes")))]);
     let overhead = load["overhead"]["bytes"].as_f64().unwrap_or_default();
-    figures.text_row(["for questions and reports, per host".to_owned(), megabytes(overhead)]);
+    figures.text_row(["for questions and reports, publisher".to_owned(), megabytes(overhead)]);
     figures.text_row(["cores busy".to_owned(), format!("{:.2}", load["cores_busy"].as_f64().unwrap_or_default())]);
     figures.text_row(["datagrams lost on purpose".to_owned(), dropped.to_string()]);
     figures.text_row(["lost because this machine was too busy".to_owned(), network.missed().to_string()]);

@@ -98,12 +98,17 @@ impl Count {
         Some(self.published?.saturating_sub(self.heard.delivered + self.heard.lost))
     }
 
+    /// Returns the number of lost rumors of the load test. The reported ranges can include rumors of other topics.
+    fn lost(&self) -> u64 {
+        self.heard.lost.min(self.published.unwrap_or(u64::MAX).saturating_sub(self.heard.delivered))
+    }
+
     /// Returns the figures that this agent has counted in the load test so far.
     pub fn figures(&self, handle: &Handle) -> Figures {
         let span = self.arrived.map_or(Duration::ZERO, |(first, last)| last.duration_since(first));
         Figures {
             delivered: self.heard.delivered,
-            lost: self.heard.lost,
+            lost: self.lost(),
             // Some deliveries were lost because the agent read too slowly. Count at most as many of them as rumors of
             // the load test are missing, because the rest were other rumors.
             unread: self.missing().map_or(self.heard.unread, |missing| missing.min(self.heard.unread)),
@@ -163,5 +168,7 @@ mod tests {
         assert!(count.is_complete(begin, begin + QUIET_FOR), "they were among the unread ones");
         count.take(&lost(5, 9));
         assert!(count.is_complete(begin, begin));
+        count.learn(&Run { published: Some(6), ..run });
+        assert_eq!(count.lost(), 6, "the other three had other topics");
     }
 }

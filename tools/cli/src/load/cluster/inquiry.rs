@@ -147,16 +147,17 @@ impl<'a> Inquiry<'a> {
         if self.lead.renew()? { self.older.iter_mut().try_for_each(Older::announce) } else { Ok(()) }
     }
 
-    /// Waits until the publisher sends no more rumors, so that the reports do not compete with them. Stops waiting
-    /// after the time limit for the last rumors. Returns the publisher's counters.
+    /// Waits until the publisher sends no more rumors, so that the reports do not compete with them. Stops waiting if
+    /// other programs publish too. The wait counts toward the time limit for the last rumors. Returns the publisher's
+    /// counters.
     pub fn settle(&mut self) -> Result<Stat, Failure> {
-        let sent = |stat: &Stat| -> u64 {
-            let of = ["rumors_pushed", "rumors_told", "rumors_supplied"];
-            of.iter().filter_map(|name| stat.counters.get(name)).sum()
-        };
+        let sum = |stat: &Stat, of: &[&str]| -> u64 { of.iter().filter_map(|name| stat.counters.get(name)).sum() };
+        let sent = |stat: &Stat| sum(stat, &["rumors_pushed", "rumors_told", "rumors_supplied"]);
+        let known = |stat: &Stat| sum(stat, &["rumors_published", "rumors_new"]);
         let end = Instant::now() + Duration::from_millis(self.lead.run.patience_ms);
         let (mut last, mut quiet_since) = (self.stat()?, Instant::now());
-        while quiet_since.elapsed() < QUIET_FOR && Instant::now() < end {
+        let known_at_first = known(&last);
+        while quiet_since.elapsed() < QUIET_FOR && Instant::now() < end && known(&last) == known_at_first {
             std::thread::sleep(LOOK_EVERY);
             let stat = self.stat()?;
             if sent(&stat) != sent(&last) {
@@ -165,6 +166,8 @@ impl<'a> Inquiry<'a> {
             last = stat;
             self.renew()?;
         }
+        let left = end.saturating_duration_since(Instant::now());
+        self.lead.run.patience_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         Ok(last)
     }
 

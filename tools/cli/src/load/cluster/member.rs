@@ -32,6 +32,7 @@ impl Host {
     pub fn gone(&self, members: &Members) -> Option<String> {
         match members.members.iter().find(|member| member.name == self.name) {
             None => Some("it is no member any more".to_owned()),
+            Some(member) if member.unreachable => Some("its zone is unreachable".to_owned()),
             Some(member) if !is_up(member) => Some(format!("it is {}", member.state)),
             Some(member) if member.boot_id != self.boot => Some("it was restarted during the run".to_owned()),
             Some(_) => None,

@@ -56,6 +56,7 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, 
     }
     let (before, start) = (inquiry.stat()?, Instant::now());
     let told = publish(&mut inquiry, control, publishing)?;
+    let published_in = start.elapsed();
     let (settled, reports) = (inquiry.settle()?, Instant::now());
     let Replies { answers, silent: late } = inquiry.report(ready, &told)?;
     let (after, end) = (inquiry.stat()?, Instant::now());
@@ -71,12 +72,13 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, 
     let names = [inquiry.info.name.clone()].into_iter().chain(answers.iter().map(|(host, ..)| host.name.clone()));
     let names: Vec<String> = names.collect();
     let counted = answers.iter().filter_map(|(_, reply, _)| reply.figures).fold(own, counters::sum);
+    let heard = arrivals(&answers);
     let measured = Measured {
         agents: Some(names.clone()),
-        elapsed: reports - start,
+        elapsed: published_in.max(heard.last).max(load.duration),
         cpu: Some(Duration::from_micros(counted.cpu_us)),
         counted,
-        heard: Some(arrivals(&answers)),
+        heard: Some(heard),
         allocations: None,
         hosts: Some(Hosts::new(&inquiry.info.name, &own, &told, &answers, silent, overhead)),
         published: told,
