@@ -102,6 +102,7 @@ async function updateLinks() {
   $("#links").hidden = status.members.filter(m => m.state !== "left").length < 2;
   const tested = $("#links").hidden || document.hidden ? null : await load("/links.json");
   if (tested) links(tested);
-  linkFaults = tested?.picture?.findings ?? [];
+  // The last findings stand until there is a new picture.
+  linkFaults = $("#links").hidden ? [] : tested?.picture?.findings ?? linkFaults;
   problems();
 }
