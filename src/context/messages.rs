@@ -137,6 +137,8 @@ messages! {
     StateWant { want: StateWant } Alone,
     /// Pages with the entries that an owner has written after a certain version. The receiver lacks them.
     StateReply { want: StateWant } Alone,
+    /// The same pages, with this node's new writes for another zone. They are no repair, and do not use its budget.
+    OwnWrites { want: StateWant } Alone,
     /// Requested pages of replicated state. `index` identifies the request among those that this node is serving.
     StatePart { index: u8 } Alone,
     /// Requests the replicated state of the whole cluster from the point `from` on, in at most `datagrams` datagrams.

@@ -202,10 +202,12 @@ impl Members {
     }
 
     /// Probes a member that forwards for this node in another zone, after data was sent to it. Does nothing if the
-    /// member was heard recently, or if its zone does not answer.
+    /// member was heard recently, or if its zone does not answer. Leaves the last entry of `limits.probes` to regular
+    /// probes.
     pub(crate) fn check_bridge(&mut self, cx: &mut Context, slot: MemberSlot) {
         let is_silent = cx.now().since(self.table.get(slot).heard_at) > cx.params.probe_interval / 2;
-        if cx.phase() == Phase::Joined && is_silent && self.zones.route(slot) == Route::Direct {
+        let has_room = self.probes.len() + 1 < cx.params.limits.probes.max(2);
+        if cx.phase() == Phase::Joined && is_silent && has_room && self.zones.route(slot) == Route::Direct {
             self.probe(cx, slot);
         }
     }

@@ -10,10 +10,13 @@ use crate::bounded::MemberSlot;
 use crate::context::{Message, Timer};
 use crate::node::Node;
 use crate::state::Stamp;
+use crate::types::Span;
 use crate::wire::StateWant;
 
 /// Writes are sent to other zones at most this many times in a gossip interval. Writes in between are batched.
 const SENDS_IN_INTERVAL: u32 = 16;
+/// With many zones, batches are rarer, so that they take at most `datagrams_per_second` divided by this number.
+const BUDGET_PART: u32 = 4;
 /// When a member that relays writes into another zone has failed, this node resends at least this many of its last
 /// writes to that zone.
 const LAST_WRITES: u64 = 8;
@@ -34,8 +37,10 @@ impl Node {
             self.cx.arm_earlier(Timer::StatePush, self.states.own_writes.send_at);
             return;
         }
-        self.states.own_writes.send_at = now + self.cx.params.gossip_interval / SENDS_IN_INTERVAL;
         let bridges = self.members.bridges(&self.cx);
+        let datagrams = (bridges.len() * self.states.own_writes.unsent.len()) as u32;
+        let within_budget = Span::secs(1) * (datagrams * BUDGET_PART) / self.cx.params.datagrams_per_second;
+        self.states.own_writes.send_at = now + within_budget.max(self.cx.params.gossip_interval / SENDS_IN_INTERVAL);
         for want in core::mem::take(&mut self.states.own_writes.unsent) {
             self.send_writes(&bridges, want);
         }
@@ -44,7 +49,7 @@ impl Node {
     /// Sends the writes that `want` selects to the given members, which relay them into their zones.
     fn send_writes(&mut self, bridges: &[MemberSlot], want: StateWant) {
         for slot in bridges.iter().copied() {
-            self.cx.push(self.members.table.outgoing(slot, Message::StateReply { want }));
+            self.cx.push(self.members.table.outgoing(slot, Message::OwnWrites { want }));
             self.members.check_bridge(&mut self.cx, slot);
         }
     }

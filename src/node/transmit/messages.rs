@@ -113,7 +113,9 @@ impl Node {
                 self.states.write_state_listing(&mut self.cx, outgoing, (first, back), writer)
             }
             Message::StateWant { .. } => self.states.write_state_wants(&mut self.cx, outgoing, writer),
-            Message::StateReply { .. } => self.states.write_state_reply(&mut self.cx, &self.members, outgoing, writer),
+            Message::StateReply { .. } | Message::OwnWrites { .. } => {
+                self.states.write_state_reply(&mut self.cx, &self.members, outgoing, writer);
+            }
             Message::StatePart { index } => self.states.write_state_part(&mut self.cx, &self.members, index, writer),
             Message::StateWalk { from, datagrams } => {
                 self.states.write_state_walk(&mut self.cx, (from, datagrams), writer)

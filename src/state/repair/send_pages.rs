@@ -134,17 +134,18 @@ impl States {
         outgoing: &Outgoing,
         writer: &mut Writer<'_>,
     ) {
-        let now = cx.now();
-        if !cx.budgets.repair.spend(now, 1) {
+        if matches!(outgoing.message, Message::StateReply { .. }) && !cx.budgets.repair.spend(cx.now(), 1) {
             cx.counters.budget_held += 1;
             return;
         }
         let mut next = Some(*outgoing);
-        while let Some(Message::StateReply { want }) = next.map(|next| next.message) {
+        while let Some(message @ (Message::StateReply { want } | Message::OwnWrites { want })) =
+            next.map(|next| next.message)
+        {
             if let Some(log) = self.store.find_log(want.owner, want.life) {
                 if !self.write_reply_pages(cx, members, writer, log, want.after) {
                     // The page needs a datagram of its own. It is queued again, after the messages that already wait.
-                    push_answer(cx, Outgoing { message: Message::StateReply { want }, ..*outgoing });
+                    push_answer(cx, Outgoing { message, ..*outgoing });
                     return;
                 }
             }
