@@ -107,6 +107,8 @@ impl Members {
     pub(in crate::members) fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         let supports_zones = self.table.get(slot).supports_zones();
         let was_own = self.zones.is_entered(slot) && self.zones.is_own(slot);
+        let detour = self.zones.get(slot).filter(|zone| zone.reach.route() == Route::Detour);
+        let detour = detour.map(|zone| (zone.name, zone.reach));
         let mut regrouped = self.zones.leave(slot);
         let zone = self.table.texts(slot).1;
         if is_up {
@@ -118,6 +120,12 @@ impl Members {
                 ZoneLink { interval, fanout: link.fanout, bytes_per_second }
             });
             regrouped = if entered == Regrouped::AllMembers { entered } else { regrouped };
+        }
+        // A zone that was small only between `leave` and `enter` keeps its detour.
+        if let (Some((name, reach)), Some(zone)) = (detour, self.zones.get_mut(slot)) {
+            if zone.name == name && zone.is_large() {
+                zone.reach = reach;
+            }
         }
         self.zones.update_ring(&self.table, slot);
         self.graph.note_change_in_zone(self.table.get(slot).id, was_own, is_up && self.zones.is_own(slot));

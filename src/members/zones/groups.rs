@@ -18,6 +18,8 @@ impl Zones {
     /// Updates the ring after the state or the zone of a member has changed.
     pub(in crate::members) fn update_ring(&mut self, table: &Table, slot: MemberSlot) {
         self.ring.set(table, slot, self.group_for(table, slot));
+        // The choice of bridges depends on who is suspected.
+        self.version = self.version.wrapping_add(1);
         if let (Some(zone), State::Alive) = (self.get_mut(slot), table.get(slot).state) {
             zone.last_alive = slot;
         }

@@ -63,7 +63,7 @@ pub struct Zones {
     /// The members that did not answer this node, each with the time of the ping.
     silent: ArrayVec<(MemberSlot, Instant), SILENT_MAX>,
     /// Incremented whenever the cached choice of the members that forward for this node may be out of date.
-    version: u32,
+    pub(super) version: u32,
     /// The number of members for which [`Zones::is_unreachable`] holds.
     unreachable_len: u32,
     /// The slot at which [`Zones::next_outdated_mark`] has stopped.

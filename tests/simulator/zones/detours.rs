@@ -200,3 +200,15 @@ fn a_zone_that_is_small_for_a_moment_loses_no_member_to_bad_routes() {
         assert_eq!(eu.iter().chain(&us).map(deaths_heard).sum::<u64>(), 0, "seed {seed}");
     }
 }
+
+#[test]
+fn a_new_tag_in_a_zone_of_three_ends_no_detour() {
+    let (mut world, [eu, us]) = sites(1, [("eu", 4), ("us", 3)], &params(20));
+    cut(&mut world, &eu[..1], &us);
+    world.run_for(Span::secs(90));
+    world.set_tags(us[0], &[("version", "2")]).expect("a good tag");
+    world.run_for(Span::secs(60));
+    world.network.heal();
+    world.run_for(Span::secs(5));
+    assert_eq!(zone_notices(&world, eu[0]), ["zone_detour", "zone_direct"]);
+}
