@@ -39,6 +39,7 @@ impl Members {
         // Usually the member's own zone informs the other zones, but it may be gone.
         if self.zones.uses_bridges() {
             self.push.include_zones();
+            self.gossip.for_zones.keep(cx, slot, false);
         }
     }
 }

@@ -84,6 +84,7 @@ impl Members {
         }
         if self.topology().forwards_to_other_zones(cx, slot) {
             self.push.include_zones();
+            self.gossip.for_zones.keep(cx, slot, form == Form::Profile);
         }
         self.push.note(from, !state.is_up());
     }
@@ -92,12 +93,15 @@ impl Members {
     /// member of each far zone.
     pub(in crate::members) fn repeat_refutation(&mut self, cx: &mut Context) {
         self.announce_with_priority(cx, LOCAL_SLOT, Form::Claim, UpdatePriority::Refutation, None);
+        self.gossip.for_zones.keep(cx, LOCAL_SLOT, false);
         for at in (0..self.zones.all().len()).filter(|at| self.zones.is_far_zone(*at)) {
             let Some(slot) = self.topology().random_in(&mut cx.rng, self.zones.groups_at(at), |_| true) else {
                 continue;
             };
             if cx.budgets.eager.spend(cx.now(), 1) {
                 cx.push(self.table.outgoing(slot, Message::Gossip { continues: false }));
+            } else {
+                self.push.hold_for_zones();
             }
         }
     }

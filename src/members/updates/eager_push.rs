@@ -99,6 +99,11 @@ impl PendingPush {
         self.is_for_zones = true;
     }
 
+    /// Makes the next gossip round go to the other zones too.
+    pub(super) const fn hold_for_zones(&mut self) {
+        self.is_held_for_zones = true;
+    }
+
     /// Returns whether updates for other zones wait for a gossip round, which now sends them.
     pub(crate) const fn take_held_for_zones(&mut self) -> bool {
         core::mem::replace(&mut self.is_held_for_zones, false)

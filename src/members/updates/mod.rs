@@ -4,6 +4,7 @@ mod announcements;
 pub(crate) mod apply;
 pub(crate) mod eager_push;
 pub(crate) mod fast_push;
+mod for_zones;
 pub(crate) mod piggyback;
 pub(crate) mod precedence;
 mod push_graph;

@@ -19,6 +19,8 @@ pub(crate) enum UpdateClass {
     Claims,
     /// The profiles of members that are new or have begun another generation.
     Profiles,
+    /// The updates that this node forwards to other zones, even if they have left the queue. They have no share.
+    ForZones,
 }
 
 impl UpdateClass {
@@ -62,6 +64,14 @@ impl Members {
             UpdateClass::Refutation => self.fill_refutations(cx, writer, receiver, limits),
             UpdateClass::Claims => self.fill_form(cx, writer, Form::Claim, reserved, limits),
             UpdateClass::Profiles => self.fill_form(cx, writer, Form::Profile, reserved, limits),
+            UpdateClass::ForZones => {
+                for (slot, is_profile) in self.gossip.for_zones.clone().due(cx.now()) {
+                    let form = if is_profile { Form::Profile } else { Form::Claim };
+                    if !self.gossip.is_in_burst(slot) && !self.sweeps.is_withdrawing() {
+                        self.write_update(cx, writer, slot, form, 0, limits);
+                    }
+                }
+            }
         }
     }
 

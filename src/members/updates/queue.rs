@@ -3,6 +3,7 @@
 //! The queue holds slots of the member table, not bytes. The content of an update is read from the table when it is
 //! sent. So a newer claim replaces an older one without any change of the queue.
 
+use super::for_zones::ForZones;
 use crate::bounded::{MemberSlot, TransmitQueue};
 use crate::config::SENDS_MAX;
 use crate::types::Incarnation;
@@ -80,6 +81,7 @@ pub struct UpdateQueue {
     waiting: TransmitQueue<{ Form::COUNT }, MemberSlot>,
     /// The peak number of queued claims since the last time that none was queued.
     claims_together: u32,
+    pub(in crate::members) for_zones: ForZones,
 }
 
 impl UpdateQueue {
@@ -95,6 +97,7 @@ impl UpdateQueue {
             quiet_after: 0,
             piggyback_start: 0,
             claims_together: 0,
+            for_zones: ForZones::default(),
         }
     }
 
@@ -175,6 +178,7 @@ impl UpdateQueue {
     /// Removes the update about the member at a slot from the queue.
     pub fn forget(&mut self, slot: MemberSlot) {
         self.waiting.remove(slot);
+        self.for_zones.forget(slot);
     }
 
     /// Begins a burst: one datagram, or several in succession to one peer. No update is written twice into one burst.
@@ -261,7 +265,7 @@ impl UpdateQueue {
         let Some(status) = self.get(slot) else { return };
         match self.after_count(status, limits, priority) {
             Some((form, times)) => self.waiting.put(slot, form as usize, times),
-            None => self.forget(slot),
+            None => self.waiting.remove(slot),
         }
     }
 

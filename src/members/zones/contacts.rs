@@ -127,7 +127,12 @@ impl Members {
         let is_far = self.zones.is_far(slot);
         match index.and_then(|index| self.probes.get_mut(index.into())) {
             Some(probe) => probe.needs_ack = is_far,
-            None => self.contact_by(cx, at, cx.now() + cx.params.probe_interval),
+            None if is_accusing => self.contact_by(cx, at, cx.now() + cx.params.probe_interval),
+            None => {
+                // All probes are in flight. A fixed wait would keep this zone in step with those that have taken them.
+                let wait = cx.params.probe_interval.permille(500 + u64::from(cx.rng.below(500)));
+                self.contact_by(cx, at, cx.now() + wait);
+            }
         }
     }
 

@@ -16,6 +16,7 @@ use crate::wire::StateWant;
 /// Writes are sent to other zones at most this many times in a gossip interval. Writes in between are batched.
 const SENDS_IN_INTERVAL: u32 = 16;
 /// With many zones, batches are rarer, so that they take at most `datagrams_per_second` divided by this number.
+/// There is still one in each gossip interval.
 const BUDGET_PART: u32 = 4;
 /// When a member that relays writes into another zone has failed, this node resends at least this many of its last
 /// writes to that zone.
@@ -37,10 +38,16 @@ impl Node {
             self.cx.arm_earlier(Timer::StatePush, self.states.own_writes.send_at);
             return;
         }
-        let bridges = self.members.bridges(&self.cx);
+        let mut bridges = self.members.bridges(&self.cx);
+        if bridges.len() as u32 >= self.cx.params.limits.probes {
+            // Not all can be checked at once, so they take turns.
+            let first = self.cx.rng.below(bridges.len() as u32);
+            bridges.rotate_left(first as usize);
+        }
         let datagrams = (bridges.len() * self.states.own_writes.unsent.len()) as u32;
         let within_budget = Span::secs(1) * (datagrams * BUDGET_PART) / self.cx.params.datagrams_per_second;
-        self.states.own_writes.send_at = now + within_budget.max(self.cx.params.gossip_interval / SENDS_IN_INTERVAL);
+        let interval = self.cx.params.gossip_interval;
+        self.states.own_writes.send_at = now + within_budget.clamp(interval / SENDS_IN_INTERVAL, interval);
         for want in core::mem::take(&mut self.states.own_writes.unsent) {
             self.send_writes(&bridges, want);
         }

@@ -41,6 +41,10 @@ impl Node {
         if content.updates || content.rumors || content.state {
             self.fill_with(writer, receiver, message, content);
         }
+        if !is_near && matches!(message, Message::Gossip { .. }) {
+            let (room, limits) = (writer.remaining(), self.members.sends(&self.cx));
+            self.members.fill_class(&mut self.cx, writer, UpdateClass::ForZones, receiver, room, limits);
+        }
     }
 
     /// Adds the content of the given kinds. Each kind first fills its own share, and then the room that the others

@@ -20,6 +20,11 @@ impl Node {
             self.members.repeat_latest_deaths(&mut self.cx);
         }
         self.rumors.begin_round(&mut self.cx, &self.members);
+        if self.members.push.take_held_for_zones() && self.cx.is_member() {
+            for slot in self.members.bridges(&self.cx) {
+                self.cx.push(self.members.table.outgoing(slot, Message::Gossip { continues: false }));
+            }
+        }
         let is_alone = self.members.roster.up_len() + self.members.roster.down_len() == 0;
         let has_data = self.rumors.has_rumors_to_send() || self.states.gossip.has_any(&self.cx);
         let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.gossip.pulls(&self.cx));
@@ -34,11 +39,6 @@ impl Node {
         let found = self.members.roster.sample(&mut self.cx.rng, &mut peers[..wanted], |_| true);
         if asks {
             self.states.gossip.pull_from(&mut self.cx, &self.members, &peers[..found]);
-        }
-        if self.members.push.take_held_for_zones() {
-            for slot in self.members.bridges(&self.cx) {
-                self.cx.push(self.members.table.outgoing(slot, Message::Gossip { continues: false }));
-            }
         }
         for slot in &peers[..found] {
             let datagrams = if idle { 0 } else { self.datagrams_needed(*slot) };

@@ -3,6 +3,7 @@
 mod cuts;
 mod detours;
 mod lost;
+mod many;
 mod sites;
 mod slow_links;
 mod support;

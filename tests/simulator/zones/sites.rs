@@ -42,7 +42,7 @@ pub fn params(down_after: u64) -> Params {
 
 /// Returns a quiet cluster with this many members in each zone, and the hosts of each zone. Zones are 20 ms apart.
 pub fn sites<const N: usize>(seed: u64, zones: [(&str, usize); N], params: &Params) -> (Sites, [Vec<HostId>; N]) {
-    let mut world = World::watched(seed, Bounds { hosts: 64, ..Bounds::default() }, Listeners::default());
+    let mut world = World::watched(seed, Bounds { hosts: 128, ..Bounds::default() }, Listeners::default());
     let mut specs = Vec::new();
     for (zone, count) in zones {
         specs.extend((0..count).map(|nth| in_zone(&format!("{zone}-{seed}-{nth}"), zone, params)));

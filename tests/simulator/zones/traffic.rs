@@ -1,9 +1,8 @@
 //! Tests how much travels between zones while all of them can be reached.
 
 use bruit::sim::Spec;
-use bruit::{Class, Node, SharedOp, SharedWrite, Span, Write, ZoneLinks};
+use bruit::{Class, Node, Span, Write, ZoneLinks};
 
-use super::sites::{params, sites};
 use super::support::{agree, all_have, delays, link, linked_zones, publish, write};
 
 /// The number of members of each zone: as many as the goals name in optimized builds, fewer in others.
@@ -159,15 +158,4 @@ fn steady_writes_reach_all_zones_without_repair() {
         assert!(nth < 50 || all_have(&world, &key(nth - 50), b"1"), "write {nth}");
     }
     assert_eq!(world.node(hosts[0]).expect("it runs").counters().budget_held, 0);
-}
-
-#[test]
-fn a_write_reaches_each_of_many_zones_at_once() {
-    let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m"];
-    let (mut world, zones) = sites(1, names.map(|name| (name, 3)), &params(20));
-    let write = SharedWrite { key: b"k", op: SharedOp::Set(b"1"), rule: None, class: Class::Urgent, wall_ms: 0 };
-    world.write_shared(zones[0][0], write).expect("room");
-    world.run_for(Span::millis(150));
-    assert_eq!(world.running().filter(|(_, node)| node.shared(b"k").is_none()).count(), 0);
-    assert_eq!(world.node(zones[0][0]).expect("it runs").counters().probes_skipped, 0);
 }
