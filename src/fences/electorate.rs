@@ -169,7 +169,8 @@ impl Electorate {
     /// Notes that the operator has removed all voters that the member table has forgotten.
     pub fn remove_forgotten(&mut self, members: &Members) {
         for voter in &mut self.remembered {
-            voter.is_gone |= members.table.find(voter.id).is_none();
+            // One that is still missing has failed after the command.
+            voter.is_gone |= members.table.find(voter.id).is_none() && !members.missing.is_missing(voter.id);
         }
     }
 

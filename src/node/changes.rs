@@ -99,11 +99,12 @@ impl Node {
     #[cold]
     fn serve_waiting_requests(&mut self) {
         let MemberRequests { raise_above, copied, removed } = core::mem::take(&mut self.states.requests);
-        for id in removed {
-            if id == EVERY_MISSING_MEMBER {
-                self.give_up_missing();
-            } else {
+        for (id, given_at) in removed {
+            if id != EVERY_MISSING_MEMBER {
                 self.members.give_up_absent(&self.cx, id);
+            } else if given_at >= self.cx.me.started_at {
+                // A later process cannot tell who was missing at the time of the command.
+                self.give_up_missing(given_at);
             }
         }
         if let Some(generation) = raise_above {

@@ -259,8 +259,8 @@ pub(crate) struct MemberRequests {
     pub raise_above: Option<u32>,
     /// Set if this node has ended its first copy of the state, so that it can become a member.
     pub copied: Option<Copied>,
-    /// Absent members that an operator has removed at another member.
-    pub removed: ArrayVec<NodeId, 64>,
+    /// Absent members that an operator has removed at another member, and when.
+    pub removed: ArrayVec<(NodeId, Instant), 64>,
 }
 
 impl MemberRequests {

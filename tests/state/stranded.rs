@@ -271,3 +271,54 @@ fn the_seats_of_voters_survive_a_restart() {
         .run_until(LONG, |world| hosts.iter().all(|host| has_fence(world, *host)))
         .expect("a power cut ends no cluster");
 }
+
+#[test]
+fn an_earlier_removal_spares_those_that_a_new_process_misses() {
+    let fenced = small().with_fence(Voters::new(5).expect("not 0"), Duration::from_secs(2)).expect("a good time");
+    for (params, seats) in [(small(), 0), (fenced, 5)] {
+        let (mut world, hosts) = with_folders(14, 5, &params);
+        world.remove_missing(hosts[0]).expect("it is a member");
+        world.run_for(Span::secs(1));
+        world.network.partition(&[&hosts[..2]]);
+        world.run_until(Span::secs(20), |world| stranded(world, hosts[0]) == Some((2, 5))).expect("it notices");
+        restart(&mut world, hosts[1], hosts[0]);
+        world.run_for(Span::secs(10));
+        for host in &hosts[..2] {
+            assert_eq!(stranded(&world, *host), Some((2, 5)));
+            assert_eq!(world.node(*host).expect("it runs").seated_voters().len(), seats);
+        }
+    }
+}
+
+#[test]
+fn a_removal_that_arrives_late_spares_those_that_have_failed_since() {
+    let (mut world, hosts) = small_stores(15, 7);
+    world.network.partition(&[&hosts[1..3]]);
+    world.remove_missing(hosts[0]).expect("it is a member");
+    world.run_until(Span::secs(25), |world| stranded(world, hosts[1]).is_some()).expect("it notices");
+    world.network.partition(&[&hosts[..3]]);
+    world.run_for(Span::secs(30));
+    assert_eq!([0, 1].map(|nth| stranded(&world, hosts[nth])), [Some((3, 7)); 2]);
+}
+
+#[test]
+fn a_new_generation_repeats_no_command() {
+    let (mut world, hosts) = small_stores(16, 5);
+    world.remove_missing(hosts[0]).expect("it is a member");
+    world.reset_state(hosts[0]).expect("it is a member");
+    world.run_for(Span::secs(1));
+    world.network.partition(&[&hosts[..2]]);
+    world.run_until(Span::secs(20), |world| stranded(world, hosts[1]) == Some((2, 5))).expect("it notices");
+    world.set_tags(hosts[0], &[("version", "2")]).expect("a good tag");
+    world.run_for(Span::secs(10));
+    let resets = world.node(hosts[1]).expect("it runs").counters().state_resets;
+    assert_eq!((stranded(&world, hosts[1]), resets), (Some((2, 5)), 1));
+
+    // A command that has not spread yet is not lost.
+    world.network.cut(hosts[0], hosts[1]);
+    world.reset_state(hosts[0]).expect("it is a member");
+    world.set_tags(hosts[0], &[("version", "3")]).expect("a good tag");
+    world.network.heal();
+    world.run_for(Span::secs(10));
+    assert_eq!(world.node(hosts[1]).expect("it runs").counters().state_resets, 2);
+}

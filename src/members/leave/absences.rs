@@ -260,10 +260,10 @@ impl Absences {
         debug_assert!(self.list.iter().all(|absence| absence.id != id), "no instance is awaited any more");
     }
 
-    /// Stops waiting for all processes outside the member table.
-    pub(super) fn remove_all(&mut self) {
-        self.list.clear();
-        self.unlisted = None;
+    /// Stops waiting for all processes outside the member table that were absent at `at`.
+    pub(super) fn remove_all(&mut self, at: Instant) {
+        self.list.retain(|absence| absence.since > at);
+        self.unlisted.take_if(|(_, since)| *since <= at);
     }
 }
 

@@ -111,9 +111,9 @@ impl Members {
     }
 
     /// Stops waiting for all processes outside the member table, and counting missing members: an operator has removed them.
-    pub(crate) fn give_up_all_absent(&mut self) {
-        self.absences.remove_all();
-        self.missing.remove_all();
+    pub(crate) fn give_up_all_absent(&mut self, at: Instant) {
+        self.absences.remove_all(at);
+        self.missing.remove_all(at);
     }
 
     /// Updates the missing members after the entry at `slot` has changed.

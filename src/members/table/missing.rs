@@ -122,6 +122,11 @@ impl MissingMembers {
         self.find(id).is_ok_and(|at| self.entries[at].departure.is_gone)
     }
 
+    /// Whether a member is known to be missing.
+    pub fn is_missing(&self, id: NodeId) -> bool {
+        self.find(id).is_ok_and(|at| !self.entries[at].departure.is_gone)
+    }
+
     /// Notes that a member is up that was not.
     pub fn note_up(&mut self, id: NodeId) {
         self.has_met_anybody = true;
@@ -171,12 +176,15 @@ impl MissingMembers {
         found.is_some_and(|departure| self.put(now, Departure::left(id, departure.incarnation)))
     }
 
-    /// Stops counting all missing members, because an operator has removed them.
-    pub fn remove_all(&mut self) {
-        for Entry { departure, .. } in self.entries.iter_mut().filter(|entry| !entry.departure.is_gone) {
+    /// Stops counting all members that were missing at `at`, when an operator removed them.
+    pub fn remove_all(&mut self, at: Instant) {
+        for Entry { departure, .. } in self.entries.iter_mut().filter(|entry| entry.was_missing_for(Span::ZERO, at)) {
             *departure = Departure::left(departure.id, departure.incarnation);
         }
-        (self.named, self.unnamed) = (0, 0);
+        self.named = self.named().count() as u32;
+        if self.latest_at <= at {
+            self.unnamed = 0;
+        }
         self.note_change();
     }
 

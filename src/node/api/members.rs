@@ -133,7 +133,7 @@ impl Node {
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
         // Even if the member is up, another instance with its name may block the compaction of shared keys.
         let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
-        let is_missing = is_forgotten && self.members.missing.named().any(|missing| missing.id == id);
+        let is_missing = is_forgotten && self.members.missing.is_missing(id);
         if is_missing || is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
             self.members.give_up_absent(&self.cx, id);
             result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));

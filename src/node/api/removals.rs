@@ -78,7 +78,7 @@ impl Node {
                 }
                 if is_last {
                     if zone.is_none() {
-                        self.give_up_missing();
+                        self.give_up_missing(self.cx.now());
                     }
                     return Ok(Some(removed));
                 }

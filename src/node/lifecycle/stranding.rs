@@ -40,9 +40,9 @@ impl Node {
         self.remove_at_once(now, None).map(drop)
     }
 
-    /// Stops counting and awaiting all members that are not up, because an operator has removed them.
-    pub(in crate::node) fn give_up_missing(&mut self) {
-        self.members.give_up_all_absent();
+    /// Stops counting and awaiting all members that were not up at `at`, when an operator removed them.
+    pub(in crate::node) fn give_up_missing(&mut self, at: Instant) {
+        self.members.give_up_all_absent(at);
         self.with_fences(|fences, cx, members| fences.remove_forgotten_voters(cx, members));
     }
 

@@ -43,6 +43,7 @@ mod votes;
 mod voting;
 
 pub(crate) use removed::EVERY_MISSING_MEMBER;
+pub(super) use removed::REMOVED_PREFIX;
 
 use super::disk::Ticket;
 use super::installed::Installed;

@@ -4,6 +4,7 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::checkpoints::REMOVED_PREFIX;
 use crate::state::chores::{Chore, Step, Todo};
 use crate::state::cleanup::reset::{RESET_KEY, forget_versions};
 use crate::state::store::{Budget, EntryStage, LogKind, MAYBE_REMOVED};
@@ -39,11 +40,15 @@ impl States {
         let stays = entry.is_shared() || entry.is_tombstone() && !entry.is_ephemeral();
         if todo.has(Chore::Renew) && !stays && cx.phase() == Phase::Joined {
             budget.spend(2 * Budget::CHANGE);
-            if !self.write_again(cx, members, slot) {
+            // The members would take a new entry for another command of the operator. That is harmless only while the
+            // first one still spreads.
+            let is_command = self.store.key(slot) == RESET_KEY || self.store.key(slot).starts_with(REMOVED_PREFIX);
+            let is_spent = is_command && entry.born.age(now) >= members.settle_time();
+            if is_spent || !self.write_again(cx, members, slot) {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
                 // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
                 // values.
-                if !entry.is_tombstone() {
+                if !entry.is_tombstone() && !is_spent {
                     cx.counters.state_refused += 1;
                     self.listeners.report(cx, self.store.state_ref(slot, true));
                 }

@@ -68,7 +68,7 @@ impl States {
             self.store.set_aside(slot, Aside::HeldBack, true);
         }
         if from.is_some() {
-            self.apply_removal(slot);
+            self.apply_removal(cx, slot);
             self.apply_reset(cx, members, slot);
         }
     }
