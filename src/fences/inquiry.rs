@@ -7,6 +7,8 @@ use crate::types::{Instant, NodeId, Span};
 
 /// The number of members whose release is remembered.
 const REMEMBERED: usize = 32;
+/// How much longer a member keeps its turn while some voters have not been asked about it.
+const UNFINISHED_TURN: Span = Span::secs(1);
 
 /// The member that the program has last asked about, and the members that are known to hold no fence.
 #[derive(Debug)]
@@ -38,7 +40,11 @@ impl Inquiry {
     /// repeated only after twice that time, so that other members get their turn.
     pub fn begin(&mut self, now: Instant, id: NodeId, answer_time: Span) -> bool {
         let is_repeated = self.is_about(id);
-        let pause = if is_repeated { answer_time * 2 } else { answer_time };
+        let pause = match (is_repeated, self.poll.begins_anew()) {
+            (true, _) => answer_time * 2,
+            (false, true) => answer_time,
+            (false, false) => answer_time * 2 + UNFINISHED_TURN,
+        };
         if self.asked.is_some_and(|(_, at)| now < at + pause) {
             return false;
         }
@@ -87,6 +93,17 @@ mod tests {
         }
         inquiry.note_release(NodeId::from_u64(2), at(1_000));
         assert!(inquiry.begin(at(301), NodeId::from_u64(1), Span::millis(100)), "the answer has come");
+    }
+
+    #[test]
+    fn a_turn_lasts_until_all_voters_were_asked() {
+        let (mut inquiry, mut asked) = (Inquiry::new(70), Vec::new());
+        for (now, id) in (0..10).flat_map(|step| [(step * 100, 1), (step * 100, 2)]) {
+            if inquiry.begin(at(now), NodeId::from_u64(id), Span::millis(100)) {
+                asked.push((id, inquiry.poll.next_voters(70).end));
+            }
+        }
+        assert_eq!(asked, [(1, 32), (1, 64), (1, 70), (2, 32), (2, 64), (2, 70)]);
     }
 
     #[test]
