@@ -246,10 +246,17 @@ impl Recall {
     }
 
     /// Drops the members that were found, hands those that are given up to `forgotten`, and returns the next ones.
-    pub(super) fn next_round(&mut self, cx: &Context, table: &Table, forgotten: &mut ForgottenMembers) -> Round {
+    /// The list of targets has `room` for so many.
+    pub(super) fn next_round(
+        &mut self,
+        cx: &Context,
+        table: &Table,
+        forgotten: &mut ForgottenMembers,
+        room: usize,
+    ) -> Round {
         debug_assert!(self.is_restored());
         let (now, params) = (cx.now(), &cx.params);
-        let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize);
+        let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize).min(room.max(1));
         let late_rounds = self.rounds.saturating_sub(EAGER_ROUNDS + (self.missing.len() / at_once) as u32);
         let (is_late, is_over) = match self.stage {
             Stage::Joined(at) if late_rounds > 0 => (true, now.since(at) >= params.down_retention),
@@ -281,6 +288,18 @@ mod tests {
     use crate::members::tests::{Fixture, addr, at, boot, id};
 
     #[test]
+    fn all_addresses_get_their_turn_beside_many_seeds() {
+        let (fx, mut forgotten) = (Fixture::new(Phase::Joining, 0), ForgottenMembers::new(1));
+        let mut recall = Recall::restored(&fx.cx.params.limits, Predecessors::default());
+        let (incarnation, presence) = (Incarnation::default(), Presence::Dead);
+        for n in 1..=4 {
+            recall.add(Known { id: id(n), incarnation, boot: boot(n), addr: addr(n), presence });
+        }
+        let mut round = || recall.next_round(&fx.cx, &fx.table, &mut forgotten, 2).addrs.to_vec();
+        assert_eq!([round(), round()], [[addr(1), addr(2)], [addr(3), addr(4)]]);
+    }
+
+    #[test]
     fn a_member_gives_recalled_ones_up_after_its_eager_rounds() {
         let retention = Fixture::new(Phase::Joined, 0).cx.params.down_retention;
         let cases = [
@@ -308,7 +327,7 @@ mod tests {
             recall.restart(at(0), phase);
             assert_eq!(recall.may_found(), phase == Phase::Joining, "{why}");
             fx.set_now(at(0) + after);
-            let rounds = (0..20).take_while(|_| recall.next_round(&fx.cx, &fx.table, &mut forgotten).wait.is_some());
+            let rounds = (0..20).take_while(|_| recall.next_round(&fx.cx, &fx.table, &mut forgotten, 8).wait.is_some());
             assert_eq!(rounds.count() as u32, if is_given_up { EAGER_ROUNDS + 1 } else { 20 }, "{why}");
             assert_eq!(forgotten.get(id(1)).is_some(), is_given_up, "{why}");
         }

@@ -82,7 +82,9 @@ impl Joining {
         if self.awaits_seeds(cx, table) {
             return cx.arm(Timer::Recall, cx.now() + cx.params.hello_interval);
         }
-        let Round { addrs, wait } = self.recall.next_round(cx, table, forgotten);
+        let room =
+            self.targets.capacity() - self.targets.iter().filter(|target| target.kind == TargetKind::Seed).count();
+        let Round { addrs, wait } = self.recall.next_round(cx, table, forgotten, room);
         self.targets.retain(|target| target.kind != TargetKind::Recalled || addrs.contains(&target.addr));
         let Some(wait) = wait else { return };
         for addr in addrs {
