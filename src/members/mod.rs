@@ -27,7 +27,7 @@ pub(crate) mod suspicion;
 pub(crate) mod sweeps;
 pub(crate) mod table;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod updates;
 mod whois;
 pub(crate) mod zones;

@@ -28,7 +28,7 @@ pub(in crate::rumors) fn report_lost(
 ) {
     let from = from.max(record.maybe_before_join + 1);
     if from <= to {
-        counters.rumors_lost += to - from + 1;
+        counters.rumors_lost = counters.rumors_lost.saturating_add(to - from + 1);
         events.emit(Event::RumorsLost { origin: record.id, boot: record.boot, from, to }, counters);
     }
 }
@@ -105,8 +105,13 @@ impl BeforeJoin {
     /// Handles an origin that turns up after this node has adopted its end. The age of that end may have been a guess,
     /// so the rumors up to it are only presumed to be from before the join.
     pub fn doubt_end(&mut self, cx: &mut Context, members: &Members, record: &Origin, origin: OriginSlot) {
-        if self.presumed_old.add((record.id, record.boot), 1, record.window.complete()) {
+        let end = record.window.complete();
+        if self.presumed_old.add((record.id, record.boot), 1, end) {
             self.revoke_presumption(cx, members, record, origin);
+        } else if self.deferred.add(origin, 1, end) {
+            self.begin_inquiries(cx);
+        } else {
+            report_lost(&mut cx.events, &mut cx.counters, record, 1, end);
         }
     }
 
@@ -174,5 +179,31 @@ impl BeforeJoin {
     pub(super) fn report_deferred(&mut self, cx: &mut Context, record: &Origin, origin: OriginSlot) {
         self.deferred
             .take(origin, |run| report_lost(&mut cx.events, &mut cx.counters, record, *run.start(), *run.end()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::Me;
+    use crate::members::tests::{Fixture, at, id};
+    use crate::rumors::origins::SequenceWindow;
+    use crate::types::{Phase, Rng};
+
+    #[test]
+    fn no_doubtful_end_is_dropped_for_lack_of_room() {
+        let fx = Fixture::new(Phase::Joined, 0);
+        let (params, me) = ((*fx.cx.params).clone(), Me { counter: 0, ..*fx.cx.me });
+        let (mut cx, _, access) = Context::new(params, me, Rng::from_seed(1), (1, 2));
+        let members = Members::new(&cx, access, 0, (1, 2));
+        let (mut before_join, mut origins) = (BeforeJoin::new(4), Origins::new(400, 64));
+        for n in 1..400 {
+            let slot = origins.add(id(n), 1, SequenceWindow::starting_after(3), at(0)).expect("room");
+            let lost = cx.counters.rumors_lost;
+            before_join.doubt_end(&mut cx, &members, origins.get(slot), slot);
+            let is_kept = before_join.presumed_old.has((id(n), 1)) || before_join.defers(slot);
+            assert_eq!(cx.counters.rumors_lost - lost, if is_kept { 0 } else { 3 }, "origin {n}");
+        }
+        assert!(cx.counters.rumors_lost > 0);
     }
 }
