@@ -20,6 +20,10 @@ impl Members {
         let member = self.table.get_mut(slot);
         self.heard_anybody_at = now;
         self.join.names.seniority.note_heard(now);
+        if counter >> 32 > member.counter >> 32 {
+            // The other event loops need the upper half too.
+            self.changed.insert(slot);
+        }
         member.counter = member.counter.max(counter);
         if member.state == State::Dead && silent_for > cx.params.ack_prior {
             // The member is alive although it was declared dead. The ping carries that claim, so that it can refute.

@@ -29,11 +29,9 @@ impl Members {
         let was = self.table.get(slot).state;
         let copy = self.table.get_mut(slot);
         (copy.state, copy.incarnation, copy.has_acked) = (state, member.incarnation, member.verified);
-        if copy.counter == 0 || copy.counter >> 32 < u64::from(counter_high) {
-            // Only the upper half of the counter is copied. Start in the middle of the lower half, from where
-            // `whole_counter` can expand any value in a header.
-            copy.counter = u64::from(counter_high) << 32 | 1 << 31;
-        }
+        // Only the upper half of the counter is copied. Go to the middle of the lower half, from where `whole_counter`
+        // can expand any value in a header.
+        copy.counter = copy.counter.max(u64::from(counter_high) << 32 | 1 << 31);
         match state {
             _ if state == was => {}
             State::Alive | State::Suspect => self.list_up(cx, slot),

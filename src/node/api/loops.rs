@@ -38,6 +38,15 @@ impl Node {
         };
     }
 
+    /// Advances the packet counter, as if the node had sent so many datagrams.
+    #[cfg(all(test, feature = "sim"))]
+    pub(crate) fn skip_packets(&mut self, count: u64) {
+        self.cx.me.get_mut(&self.access).counter += count;
+        if let Some(of_all_loops) = &self.cx.division.packet_counter {
+            of_all_loops.fetch_add(count, core::sync::atomic::Ordering::Relaxed);
+        }
+    }
+
     /// Returns and clears the bitmask of the other event loops to which the last datagram must be passed.
     #[doc(hidden)]
     pub const fn take_needed_by(&mut self) -> u32 {

@@ -43,7 +43,7 @@ impl Node {
             Message::Rumors => self.rumors.receiving_loop(),
             _ => 0,
         };
-        let unknown = slot.is_none_or(|slot| self.members.may_be_unknown_to(self.cx.now(), slot));
+        let unknown = slot.is_none_or(|slot| self.members.may_be_unknown_to(&self.cx, slot));
         let counter = self.cx.next_packet_counter();
         let header = self.header(message, unknown, boot, counter);
         let room = self.members.paths.datagram_room(&self.cx, &self.members.table, slot, message);

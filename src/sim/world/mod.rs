@@ -7,6 +7,8 @@ mod inputs;
 mod inspect;
 mod install;
 mod moving;
+#[cfg(test)]
+mod old_age;
 mod rumor_loops;
 mod running;
 pub(crate) mod shortage;

@@ -19,7 +19,7 @@ use crate::wire::Datagram;
 #[derive(Debug)]
 pub(in crate::sim) struct RumorLoops {
     /// The event loops with the indexes from 1 on.
-    nodes: Vec<Node>,
+    pub(super) nodes: Vec<Node>,
     /// The member in each slot of the first event loop, when it was last copied.
     copied: Vec<Option<NodeId>>,
 }
