@@ -456,6 +456,15 @@ fn missing_rumors_of_a_restarted_member_are_reported() {
 }
 
 #[test]
+fn an_origin_may_be_met_after_a_year_of_rumors() {
+    let (mut desk, late) = (Desk::new(limits()), 100_000 * 86_400 * 365);
+    desk.pass(40);
+    desk.come(&[late, late + 1, 1 << 47], 8);
+    desk.pass(40);
+    assert_eq!((desk.node.counters().rumors_delivered, desk.node.counters().rumors_implausible), (2, 1));
+}
+
+#[test]
 fn claims_about_own_rumors_are_ignored() {
     let mut desk = Desk::new(limits());
     let [anna, berta, ..] = CAST;

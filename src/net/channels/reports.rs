@@ -98,7 +98,7 @@ impl Figures {
 
 /// Adds each counter of `some` to the counter at the same index of `all`.
 fn add_counts<T>(all: &mut [(T, u64)], some: &[(T, u64)]) {
-    all.iter_mut().zip(some).for_each(|((_, all), (_, some))| *all += some);
+    all.iter_mut().zip(some).for_each(|((_, all), (_, some))| *all = all.saturating_add(*some));
 }
 
 fn summary(next: &mut impl FnMut() -> u64) -> Summary {

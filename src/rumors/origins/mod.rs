@@ -28,9 +28,9 @@ use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawDigest;
 use stream_links::StreamLinks;
 
-/// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt: even
-/// an origin that publishes 100,000 rumors a second needs half a day to get so far ahead.
-pub(super) const PLAUSIBLE_AHEAD: u64 = 1 << 32;
+/// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt. A
+/// node may meet an origin at any age, and one that publishes 200,000 rumors a second needs 11 years to get so far.
+pub(super) const PLAUSIBLE_AHEAD: u64 = 1 << 46;
 
 /// The first gap in the sequence numbers of an origin: rumors are missing, although later ones have arrived or are
 /// known from a digest.

@@ -172,14 +172,18 @@ const fn span(bits: &[u64]) -> u64 {
     bits.len() as u64 * 64
 }
 
+fn word_of(bits: &[u64], n: u64) -> usize {
+    (n / 64 % bits.len() as u64) as usize
+}
+
 fn get(bits: &[u64], n: u64) -> bool {
-    bits[(n / 64) as usize % bits.len()] >> (n % 64) & 1 == 1
+    bits[word_of(bits, n)] >> (n % 64) & 1 == 1
 }
 
 /// Clears the equal bits from that of `first` on, up to that of `last` or the end of the word. Returns their value and
 /// their count.
 fn take_run(bits: &mut [u64], first: u64, last: u64) -> (bool, u64) {
-    let (word, shift) = (&mut bits[(first / 64) as usize % bits.len()], first % 64);
+    let (word, shift) = (&mut bits[word_of(bits, first)], first % 64);
     let (rest, is_set) = (*word >> shift, *word >> shift & 1 == 1);
     let len = u64::from(if is_set { rest.trailing_ones() } else { rest.trailing_zeros() });
     let len = len.min(64 - shift).min(last - first + 1);
@@ -188,7 +192,7 @@ fn take_run(bits: &mut [u64], first: u64, last: u64) -> (bool, u64) {
 }
 
 fn set(bits: &mut [u64], n: u64, on: bool) {
-    let word = &mut bits[(n / 64) as usize % bits.len()];
+    let word = &mut bits[word_of(bits, n)];
     *word = *word & !(1 << (n % 64)) | u64::from(on) << (n % 64);
 }
 
