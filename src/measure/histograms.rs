@@ -15,7 +15,7 @@ const DIGITS: u8 = 2;
 
 /// A distribution of durations in microseconds, from 1 µs to 60 s.
 #[derive(Clone)]
-pub struct Histogram(Hdr<u32>);
+pub struct Histogram(Hdr<u64>);
 
 /// Prints the [`Summary`] instead of the hundreds of counts behind it.
 impl fmt::Debug for Histogram {
@@ -80,7 +80,7 @@ impl Histogram {
     /// Returns the number of bytes that the counts of one histogram take.
     #[must_use]
     pub fn memory_bytes() -> usize {
-        Self::new().0.distinct_values() * size_of::<u32>()
+        Self::new().0.distinct_values() * size_of::<u64>()
     }
 
     /// Records one duration.
@@ -90,7 +90,7 @@ impl Histogram {
 
     /// Records the same duration `count` times.
     pub(crate) fn record_many(&mut self, span: Span, count: u32) {
-        self.0.saturating_record_n(span.as_micros().max(1), count);
+        self.0.saturating_record_n(span.as_micros().max(1), count.into());
     }
 
     /// Returns a summary of the durations recorded so far.
@@ -117,7 +117,7 @@ impl Histogram {
     pub(super) fn steps(&self) -> impl Iterator<Item = (u64, u64, u64)> + '_ {
         self.0.iter_recorded().map(|step| {
             let longest = step.value_iterated_to();
-            (self.0.lowest_equivalent(longest), longest, u64::from(step.count_at_value()))
+            (self.0.lowest_equivalent(longest), longest, step.count_at_value())
         })
     }
 }
@@ -147,4 +147,16 @@ const _: () = assert!(size_of::<NodeHistograms>() == NodeHistograms::COUNT * siz
 impl NodeHistograms {
     /// The number of histograms.
     pub(crate) const COUNT: usize = 2 + Class::ALL.len();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentiles_hold_after_billions_of_durations() {
+        let mut histogram = Histogram::new();
+        (0..4).for_each(|_| histogram.record_many(Span::micros(50), u32::MAX));
+        assert_eq!((histogram.summary().p50, histogram.summary().p999), (50, 50));
+    }
 }
