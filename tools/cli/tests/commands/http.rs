@@ -277,3 +277,20 @@ fn pages_of_other_sites_get_no_documents() {
     assert_eq!(status("/targets.json", "cross-site"), 403);
     assert_eq!(status("/", "cross-site"), 200, "a link may lead to the page");
 }
+
+#[test]
+fn settled_conflicts_hide_no_others() {
+    let dir = scratch("many-conflicts");
+    let [a, b] = ["a", "b"].map(|name| Agent::start(&dir, name, &[]));
+    for (agent, value) in [(&a, "left"), (&b, "right")] {
+        agent.wait(&["--members", "1"]);
+        (0..34).for_each(|n| assert_eq!(agent.ask(&["set", &format!("k{n}"), value]).code, 0));
+    }
+    assert_eq!(b.ask(&["join", &a.addr]).code, 0);
+    let listed = || a.ask(&["top", "--json"]).json()["conflicts"].as_array().expect("a list").clone();
+    until("the list is full", || listed().len() == 32);
+    for key in listed() {
+        assert_eq!(a.ask(&["set", key.as_str().expect("a key"), "up"]).code, 0);
+    }
+    until("the other two are listed", || listed().len() == 2);
+}

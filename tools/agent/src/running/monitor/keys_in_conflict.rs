@@ -3,11 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bruit::Event;
-use bruit::net::{Handle, Merged};
+use bruit::net::Merged;
 
-use crate::protocol::state::spelling::spelled;
+use crate::protocol::state::spelling::{read, shown, spelled};
+use crate::running::shared::Shared;
+use crate::running::state;
 use crate::running::threads::locked;
 
 /// The most keys that are remembered.
@@ -15,33 +19,49 @@ const KEYS_MAX: usize = 32;
 
 /// The shared keys that were in conflict when they were last read.
 #[derive(Debug, Default)]
-pub struct KeysInConflict(Mutex<BTreeSet<Vec<u8>>>);
+pub struct KeysInConflict {
+    keys: Mutex<BTreeSet<Vec<u8>>>,
+    /// Whether a key has found no room.
+    has_left_out: AtomicBool,
+}
 
 impl KeysInConflict {
     /// Notes an event, which may be a new conflict.
     pub fn note(&self, event: &Event) {
         if let Event::Conflict(changed) = event {
-            let mut keys = locked(&self.0);
-            if keys.len() < KEYS_MAX {
-                keys.insert(changed.key.as_bytes().to_vec());
-            }
+            self.add(changed.key.as_bytes());
         }
     }
 
-    /// Returns the keys that are still in conflict. Asks the event loop once for each remembered key.
-    pub fn still(&self, handle: &Handle) -> Vec<String> {
-        let keys: Vec<Vec<u8>> = locked(&self.0).iter().cloned().collect();
+    fn add(&self, key: &[u8]) {
+        let mut keys = locked(&self.keys);
+        if keys.len() < KEYS_MAX {
+            keys.insert(key.to_vec());
+        } else if !keys.contains(key) {
+            self.has_left_out.store(true, Relaxed);
+        }
+    }
+
+    /// Returns the keys that are still in conflict. Asks the event loop once for each remembered key. Looks through
+    /// all keys only if there is room again for one that was left out.
+    pub fn still(&self, shared: &Shared) -> Vec<String> {
+        let handle = &shared.cx.handle;
+        let keys: Vec<Vec<u8>> = locked(&self.keys).iter().cloned().collect();
         let is_settled =
             |key: &&Vec<u8>| handle.shared(key).is_ok_and(|key| key.is_none_or(|key| key.value != Merged::Conflict));
         let settled: Vec<&Vec<u8>> = keys.iter().filter(is_settled).collect();
         if !settled.is_empty() {
-            locked(&self.0).retain(|key| !settled.contains(&key));
+            locked(&self.keys).retain(|key| !settled.contains(&key));
+            if self.has_left_out.swap(false, Relaxed) {
+                let found = state::conflicts(&shared.replica).into_iter().flatten().flatten().take(KEYS_MAX + 1);
+                found.flat_map(|key| read(&shown(&key.key, key.key_hex.as_deref()))).for_each(|key| self.add(&key));
+            }
         }
-        keys.iter().filter(|key| !settled.contains(key)).map(|key| spelled(key)).collect()
+        self.last()
     }
 
     /// Returns the keys that were in conflict when they were last read. Does not ask the event loop.
     pub fn last(&self) -> Vec<String> {
-        locked(&self.0).iter().map(|key| spelled(key)).collect()
+        locked(&self.keys).iter().map(|key| spelled(key)).collect()
     }
 }

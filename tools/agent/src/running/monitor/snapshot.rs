@@ -74,7 +74,7 @@ impl Snapshot {
         let is_any_suspected = zones.iter().any(|zone| zone.suspect > 0);
         Self {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
-            conflicts: if answers { conflicts.still(handle) } else { conflicts.last() },
+            conflicts: if answers { conflicts.still(shared) } else { conflicts.last() },
             older: convert::older_members(handle),
             storage: storage::described(handle),
             fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
