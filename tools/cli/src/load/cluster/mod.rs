@@ -73,9 +73,12 @@ pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, 
     let names: Vec<String> = names.collect();
     let counted = answers.iter().filter_map(|(_, reply, _)| reply.figures).fold(own, counters::sum);
     let heard = arrivals(&answers);
+    // Agents that miss rumors go on with their repair until they report.
+    let have_all_arrived = heard.by_node[1..].iter().all(|delivered| *delivered >= told.published);
+    let elapsed = if have_all_arrived { published_in } else { (end - start).min(published_in + load.patience) };
     let measured = Measured {
         agents: Some(names.clone()),
-        elapsed: published_in.max(heard.last).max(load.duration),
+        elapsed: elapsed.max(heard.last).max(load.duration),
         cpu: Some(Duration::from_micros(counted.cpu_us)),
         counted,
         heard: Some(heard),
