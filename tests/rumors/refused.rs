@@ -99,3 +99,40 @@ fn full_origin_table_refuses_newcomers() {
     let refused = world.publish(hosts[3], publication(b"x", Class::Urgent));
     assert_eq!(refused, Err(Refusal::TooManyOrigins { max: 2 }));
 }
+
+#[test]
+fn a_rumor_that_all_others_have_blocks_no_publication() {
+    let limits = Limits { rumors: 64, ..Limits::for_members(8) };
+    for (nodes, class) in (2..=4).flat_map(|nodes| Class::ALL.iter().map(move |class| (nodes, *class))) {
+        let (mut world, hosts) = subscribers_with(1, nodes, &Config::default(), &limits, 0, Order::Arrival);
+        let last = hosts[hosts.len() - 1];
+        if nodes > 2 {
+            world.network.cut(hosts[0], last);
+        }
+        publish(&mut world, hosts[0], class);
+        world.run_for(Span::millis(300));
+        world.network.heal();
+        for _ in 0..100 {
+            world.run_for(Span::millis(300));
+            publish(&mut world, last, class);
+        }
+        let [before, after] = [20, 20].map(|seconds| {
+            world.run_for(Span::secs(seconds));
+            world.running().map(|(_, node)| node.counters().rounds).sum::<u64>()
+        });
+        assert_eq!(before, after, "the gossip rounds of {nodes} nodes go on after {class:?} rumors");
+    }
+}
+
+#[test]
+fn a_rumor_that_fits_no_path_blocks_nothing_once_it_has_expired() {
+    let config = Config { max_datagram: 4_000, ..Config::default() };
+    let limits = Limits { rumors: 64, rumor_payload: 3_000, ..Limits::for_members(8) };
+    let (mut world, hosts) = subscribers_with(1, 4, &config, &limits, 0, Order::Arrival);
+    world.network.set_mtu(Some(1_500));
+    world.publish(hosts[0], publication(&[7; 3_000], Class::Bulk)).expect("it is within the limit");
+    for _ in 0..100 {
+        world.run_for(Span::secs(1));
+        publish(&mut world, hosts[0], Class::Normal);
+    }
+}

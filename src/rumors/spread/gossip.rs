@@ -3,7 +3,7 @@
 //! Urgent rumors are sent here only if the queue of the eager push was full. Otherwise the rounds carry only their
 //! digests, and members request the few rumors that the push has missed.
 
-use crate::bounded::{MemberSlot, OriginSlot};
+use crate::bounded::{MemberSlot, OriginSlot, TransmitQueue};
 use crate::config::Sends;
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -11,6 +11,18 @@ use crate::members::updates::queue::ENDLESS;
 use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::Class;
 use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
+
+/// Leaves a rumor that was sent `times` times out of the present burst. If no member can use it, it leaves the queue,
+/// where it would block new publications once it is the oldest in a full store.
+fn pass_over(
+    queue: &mut TransmitQueue<{ Class::ALL.len() }>,
+    index: u32,
+    (class, times): (Class, u32),
+    is_useless: bool,
+) {
+    queue.add_to_burst(index);
+    if is_useless { queue.remove(index) } else { queue.put(index, class as usize, times) }
+}
 
 impl Rumors {
     /// Prepares a gossip round.
@@ -103,10 +115,11 @@ impl Rumors {
             let Some((index, times)) = self.gossip_queue.least_sent(class as usize) else { return };
             let entry = self.store.get(index);
             let origin = self.origins.get(entry.origin).id;
-            if entry.is_from(receiver) || members.table.get(receiver).id == origin {
-                // The receiver has this rumor already.
-                self.gossip_queue.add_to_burst(index);
-                self.gossip_queue.put(index, class as usize, times);
+            let has_it = |slot: &MemberSlot| entry.is_from(*slot) || members.table.get(*slot).id == origin;
+            if has_it(&receiver) {
+                // In a cluster or zone of two or three, all others may have it.
+                let is_useless = members.roster.near().iter().all(has_it);
+                pass_over(&mut self.gossip_queue, index, (class, times), is_useless);
                 skipped += 1;
                 continue;
             }
@@ -119,9 +132,13 @@ impl Rumors {
                     return;
                 }
                 // The rumor is too long for any datagram that reaches this receiver. It may fit into a datagram to
-                // another receiver.
-                self.gossip_queue.add_to_burst(index);
-                self.gossip_queue.put(index, class as usize, times);
+                // another receiver, until it expires.
+                pass_over(
+                    &mut self.gossip_queue,
+                    index,
+                    (class, times),
+                    now.since(entry.published_at) > cx.params.rumor_retention,
+                );
                 skipped += 1;
                 continue;
             }
