@@ -1,7 +1,7 @@
 //! Tests values that are too long for one datagram. They travel in pieces.
 
 use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
-use bruit::{Class, Config, Limits, Profile, SharedOp, SharedValue, SharedWrite, Span, Write};
+use bruit::{Class, Config, Limits, Profile, Publication, SharedOp, SharedValue, SharedWrite, Span, Topic, Write};
 
 use crate::common::clusters::{formed, numbered, short_link};
 use crate::common::params::params_with;
@@ -42,6 +42,30 @@ fn long_values_reach_all_members_whole() {
             assert!(bytes < u64::from(NODES * len) * 3 + 100_000, "{len} bytes, loss {loss}: {bytes}");
         }
         assert!(world.run_until(Span::secs(20), |world| converged(world, &hosts)).is_some(), "loss {loss}");
+    }
+}
+
+#[test]
+fn long_values_spread_by_gossip_beside_rumors() {
+    for len in [1_024, 2_000] {
+        let (mut world, hosts) = long_values(1, NODES, 0);
+        let set = |world: &mut Cluster, key: &[u8], value: &[u8]| {
+            let set = SharedWrite { key, op: SharedOp::Set(value), rule: None, class: Class::Normal, wall_ms: 0 };
+            world.write_shared(hosts[0], set).expect("room");
+        };
+        (0..500).for_each(|n| set(&mut world, format!("k{n}").as_bytes(), b"1"));
+        world.run_for(Span::secs(30));
+        for round in 0..16 {
+            if round == 10 {
+                set(&mut world, b"long", &value(0, len));
+            }
+            for host in &hosts[..5] {
+                let publication = Publication { topic: Topic::new("t"), class: Class::Urgent, payload: b"" };
+                world.publish(*host, publication).expect("room");
+            }
+            world.run_for(Span::millis(100));
+        }
+        assert!(has(&world, b"long", &value(0, len)), "{len} bytes");
     }
 }
 

@@ -25,7 +25,7 @@ impl Node {
                 self.cx.push(self.members.table.outgoing(slot, Message::Gossip { continues: false }));
             }
         }
-        let is_alone = self.members.roster.up_len() + self.members.roster.down_len() == 0;
+        let is_alone = self.members.roster.up_len() + self.members.roster.dead_len() == 0;
         let has_data = self.rumors.has_rumors_to_send() || self.states.gossip.has_any(&self.cx);
         let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.gossip.pulls(&self.cx));
         if idle && !asks || is_alone || !self.cx.is_member() {
@@ -40,8 +40,9 @@ impl Node {
         if asks {
             self.states.gossip.pull_from(&mut self.cx, &self.members, &peers[..found]);
         }
+        let extra = self.states.gossip.take_extra_datagrams();
         for slot in &peers[..found] {
-            let datagrams = if idle { 0 } else { self.datagrams_needed(*slot) };
+            let datagrams = if idle { 0 } else { (self.datagrams_needed(*slot) + extra).min(DATAGRAMS_IN_A_BURST) };
             for nth in 0..datagrams {
                 if has_data || self.members.spend_on_updates(&mut self.cx) {
                     self.cx.push(self.members.table.outgoing(*slot, Message::Gossip { continues: nth > 0 }));

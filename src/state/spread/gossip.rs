@@ -96,6 +96,7 @@ impl States {
                 // receiver requests the others. Then send the later entries of the log, if the receiver accepts pages
                 // after a gap. Otherwise continue with the next log.
                 if !writer.is_empty() {
+                    self.gossip.needs_own_datagram = true;
                     return false;
                 }
                 let first = extent.first.map(|slot| self.store.get(slot).version());
@@ -117,7 +118,11 @@ impl States {
             if extent.upto < upto && !continues && skip_older_changes(&mut self.store, cx, members, log) {
                 continue;
             }
-            let Some(page) = self.write_page_extent(cx, members, writer, log, base, extent) else { return false };
+            let Some(page) = self.write_page_extent(cx, members, writer, log, base, extent) else {
+                // Too little room for a short entry only means that the datagram is full.
+                self.gossip.needs_own_datagram |= room > writer.datagram_len() / 8;
+                return false;
+            };
             if page.upto < upto {
                 // The next datagram of the burst continues after this version.
                 let record = self.store.log_mut(log);

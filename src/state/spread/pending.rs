@@ -47,12 +47,21 @@ pub(crate) struct Gossip {
     /// The number of further gossip rounds in which this node asks other members for changes. Used only if this node
     /// pulls changes and does not push any.
     pull_rounds_left: u32,
+    /// Whether a long entry has not fitted beside the other content of a datagram since the last gossip round.
+    pub(super) needs_own_datagram: bool,
 }
 
 impl Gossip {
     pub fn new(logs: usize) -> Self {
         let queue = TransmitQueue::new(logs, LOGS_IN_A_DATAGRAM);
-        Self { queue, burst: 0, urgent_push: None, push_held_since: None, pull_rounds_left: 0 }
+        Self {
+            queue,
+            burst: 0,
+            urgent_push: None,
+            push_held_since: None,
+            pull_rounds_left: 0,
+            needs_own_datagram: false,
+        }
     }
 
     pub fn memory_bytes(logs: usize) -> usize {
@@ -97,6 +106,11 @@ impl Gossip {
     pub fn begin_burst(&mut self) {
         self.queue.begin_burst();
         self.burst = self.burst.wrapping_add(1);
+    }
+
+    /// Returns the number of datagrams that the next round needs for long entries, beyond [`Self::bytes_to_send`].
+    pub fn take_extra_datagrams(&mut self) -> usize {
+        core::mem::take(&mut self.needs_own_datagram).into()
     }
 
     /// Estimates the bytes that gossip rounds have to send: all unsettled entries, and a page head for each queued log.
