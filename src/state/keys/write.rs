@@ -28,7 +28,8 @@ pub struct Write<'a> {
     pub class: Class,
     /// Whether the cluster keeps the value after this node has stopped.
     pub durable: bool,
-    /// The time to live, in whole milliseconds, at least one. With `None` the value does not expire.
+    /// The time to live, in whole milliseconds, at least one. With `None` the value does not expire. A time above 2^32 ms
+    /// (49.7 days) counts as that.
     ///
     /// When the time is over, all members forget the write, and no tombstone remains. An older durable value of the
     /// key, from an earlier generation of this node, can then come back from a member that was disconnected until now.

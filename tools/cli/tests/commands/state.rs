@@ -563,13 +563,14 @@ fn invalid_state_commands_are_explained() {
         let out = a.ask(args);
         assert_eq!((out.code, out.stderr.contains(said)), (1, true), "{args:?}: {out:?}");
     }
-    let usage: [&[&str]; 13] = [
+    let usage: [&[&str]; 14] = [
         &["set", "", "x"],
         &["set", "k"],
         &["set", "k", "x", "--add", "1"],
         &["set", "n", "--add", "1", "--ttl", "1s"],
         &["set", "s", "--insert", "x", "--ttl", "1s"],
         &["set", "k", "x", "--ttl", "50days"],
+        &["set", "k", "x", "--mine", "--ttl", "50days"],
         &["set", "k", "x", "--ttl", "soon"],
         &["set", "k", "x", "--mine", "--rule", "max"],
         &["set", "k", "x", "--wait", "101%"],

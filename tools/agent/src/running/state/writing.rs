@@ -100,6 +100,11 @@ fn operation(asked: &asked::Set) -> Result<KeyOp, Failure> {
     if asked.ttl_ms == Some(0) {
         return Err(Failure::new(Code::Usage, "the time to live must be at least 1 ms"));
     }
+    if let Some(ms) = asked.ttl_ms.filter(|ms| *ms > TTL_MAX_MS) {
+        let days = ms / 86_400_000;
+        return Err(Failure::new(Code::Usage, format!("a key cannot have a time to live of {days} days"))
+            .advise("give at most 49 days, or none, and the key stays until it is unset"));
+    }
     if asked.bound && (!asked.mine || asked.durable) {
         return Err(Failure::new(Code::Usage, "only an attribute that is not durable can be bound to a connection")
             .advise("give mine, and leave out durable"));
@@ -160,11 +165,6 @@ fn checked(replica: &Replica, asked: &asked::Set) -> Result<KeyWrite, Failure> {
             "only attributes can be durable: a shared key always outlives its writers",
         )
         .advise("use --mine for an attribute of this agent"));
-    }
-    if let Some(ms) = asked.ttl_ms.filter(|ms| *ms > TTL_MAX_MS) {
-        let days = ms / 86_400_000;
-        return Err(Failure::new(Code::Usage, format!("a shared key cannot have a time to live of {days} days"))
-            .advise("give at most 49 days, or none, and the key stays until it is unset"));
     }
     let ttl = asked.ttl_ms.map(Span::millis);
     if ttl.is_some() && !matches!(op, KeyOp::Set(_) | KeyOp::SetBeside(_)) {
