@@ -213,9 +213,14 @@ impl States {
         let (kind, log) = (role.kind(), self.writers.log_to_write(cx, members, &self.store, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule, additions), ttl) {
             // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
-            // further additions into a new log.
+            // further additions into a new log. That also helps if the version of an element exceeds its 32 bits.
             Err(Refusal::ValueTooLong { .. })
-                if !rule.replaces() && self.reader().contribution_in(log, write.key).is_some() =>
+                if !rule.replaces()
+                    && (self.reader().contribution_in(log, write.key).is_some()
+                        || self
+                            .store
+                            .find_log(log.owner, log.generation)
+                            .is_some_and(|log| self.store.log(log).complete >= u32::MAX.into())) =>
             {
                 self.write_contribution(
                     cx,
