@@ -25,6 +25,7 @@ mod returns;
 mod shared;
 mod split_ring;
 mod spread;
+mod steady;
 mod stranded;
 mod support;
 mod survey;

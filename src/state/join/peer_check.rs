@@ -6,7 +6,8 @@
 //! unsettled ones.
 //!
 //! While many keys are written, two fingerprints are hardly ever equal. So a node is also ready if the member's listings
-//! differ only in logs that are being written, and that this node follows without a gap.
+//! differ only in logs that are being written, and that this node follows without a gap. For a handover, the member must
+//! also have their settled versions.
 
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Sender;
@@ -43,8 +44,11 @@ struct Check {
     began_at: Instant,
     /// The time of the member's last sign of life: an answer, or an open request for pages during a handover.
     answered_at: Option<Instant>,
-    /// The member's latest listings cover all owners below this id, and show nothing that this node lacks.
+    /// The member's latest listings cover all owners below this id, and show nothing that this node lacks or, in a
+    /// handover, that the member lacks.
     listed_below: u64,
+    /// Whether an earlier series of listings has covered all owners.
+    was_listed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +89,17 @@ impl PeerCheck {
         self.0.take_if(|check| (check.slot, check.boot) != (slot, boot));
         let check = self.0.get_or_insert_with(|| {
             let step = if scope == Scope::AlsoYoung { step_from(store, me, LogSlot::FIRST) } else { Step::Root };
-            Check { slot, boot, nonce: rng.next_u32(), scope, step, began_at: now, answered_at: None, listed_below: 0 }
+            Check {
+                slot,
+                boot,
+                nonce: rng.next_u32(),
+                scope,
+                step,
+                began_at: now,
+                answered_at: None,
+                listed_below: 0,
+                was_listed: false,
+            }
         });
         check.nonce
     }
@@ -162,14 +176,18 @@ impl PeerCheck {
     /// Handles a listing of the member, which covers the owners from `first` to `last`. Returns whether the check has
     /// succeeded by it.
     pub fn on_listing(&mut self, (first, last): (NodeId, NodeId), lacks_nothing: bool) -> bool {
-        let Some(check) = self.0.as_mut().filter(|check| check.scope == Scope::Settled) else { return false };
+        let Some(check) = self.0.as_mut().filter(|check| check.step == Step::Root) else { return false };
         let continues = lacks_nothing && (first.as_u64() == 0 || first.as_u64() == check.listed_below);
         let next = if continues { last.as_u64().checked_add(1) } else { Some(0) };
         match next {
             Some(next) => check.listed_below = next,
+            // A listing leaves out the buckets whose sums have the same 16 bits. That is too little to stop on.
+            None if check.scope == Scope::AlsoYoung && !check.was_listed => {
+                (check.listed_below, check.was_listed) = (0, true)
+            }
             None => check.step = Step::Agreed,
         }
-        next.is_none()
+        check.step == Step::Agreed
     }
 
     /// Restarts the questions about logs, because a [fold](crate::state::checkpoints) may have removed the present one.
@@ -217,7 +235,7 @@ mod tests {
             (Scope::Settled, 10, true, true, "the listings adjoin"),
             (Scope::Settled, 11, true, false, "a listing between them was lost"),
             (Scope::Settled, 10, false, false, "this node lacks entries"),
-            (Scope::AlsoYoung, 10, true, false, "a listing does not show unsettled entries"),
+            (Scope::AlsoYoung, 10, true, false, "a handover needs a second comparison"),
         ];
         let (store, id) = (Store::new(&Limits::for_members(4)), NodeId::from_u64);
         for (scope, first, lacks_nothing, agrees, reason) in cases {

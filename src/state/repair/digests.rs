@@ -62,6 +62,8 @@ pub(super) struct ListingResponse<'a> {
     pub may_show_namesake: bool,
     /// Whether the listed logs differ only in writes that this node is receiving anyway.
     pub lacks_nothing: bool,
+    /// Whether, in addition, the peer has all versions that have settled here.
+    pub neither_lacks: bool,
 }
 
 impl<'a> ListingResponse<'a> {
@@ -78,6 +80,7 @@ impl<'a> ListingResponse<'a> {
             diverged: ArrayVec::new(),
             may_show_namesake: false,
             lacks_nothing: false,
+            neither_lacks: false,
         }
     }
 
@@ -168,6 +171,7 @@ impl OwnLogs<'_> {
         let is_whole = theirs.len() < SURELY_LISTED
             || !is_one_prefix(ids_covered(listing.head, state_bucket_of(listing.head.last())));
         response.lacks_nothing = is_whole && differing.iter().all(is_followed);
+        response.neither_lacks = response.lacks_nothing && differing.iter().all(|theirs| self.covers_settled(theirs));
         for theirs in &differing {
             self.compare_log(response, theirs);
         }
@@ -185,10 +189,12 @@ impl OwnLogs<'_> {
         }
         for log in head.buckets().from(0).flat_map(|bucket| logs_covered(store, head, bucket)) {
             if response.pages.is_full() || response.needs_listing_back && !response.directions.sends {
+                response.neither_lacks = false;
                 return;
             }
             let record = store.log(log);
             if !response.is_listed(log) && !record.is_empty() && record.complete > 0 {
+                response.neither_lacks = false;
                 response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
             }
         }
@@ -270,6 +276,23 @@ impl OwnLogs<'_> {
         // An old entry arrives without its age, and then looks as if it had just settled.
         let is_current = last.stage() == EntryStage::Settling || theirs.complete <= record.complete;
         last.born.age(self.now) < recent && is_current && !self.gaps.has((record.owner, record.generation))
+    }
+
+    /// Whether a digest matches only one log, and its watermark covers the entries that have settled here.
+    fn covers_settled(&self, theirs: &LogDigest) -> bool {
+        let mut logs = self.logs_matching(theirs);
+        let (Some(log), None) = (logs.next(), logs.next()) else { return false };
+        let (store, record) = (self.store, self.store.log(log));
+        let is_young = |slot| store.get(slot).stage() == EntryStage::Settling;
+        match theirs.complete.cmp(&record.complete) {
+            Ordering::Greater => true,
+            // Without young entries, the difference may be a lost one.
+            Ordering::Equal => store.last_up_to(log, record.complete).is_some_and(is_young),
+            // A young entry may have replaced a settled one that the peer lacks.
+            Ordering::Less => store.first_after(log, theirs.complete).is_some_and(|slot| {
+                is_young(slot) && (record.ghosts == 0 || store.get(slot).version() == theirs.complete + 1)
+            }),
+        }
     }
 
     /// Returns the slots of the logs that match the shortened owner id and generation of a digest.

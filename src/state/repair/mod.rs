@@ -237,7 +237,9 @@ impl States {
         OwnLogs { store: &self.store, gaps: &self.gaps, chores: &self.chores, named, now, member_for, settle }
             .compare(listing, &mut response);
         let is_checked = !head.is_back() && self.peer_check.peer() == Some(slot);
-        if is_checked && self.peer_check.on_listing((head.first(), head.last()), response.lacks_nothing) {
+        let is_enough =
+            if self.peer_check.handover_peer().is_some() { response.neither_lacks } else { response.lacks_nothing };
+        if is_checked && self.peer_check.on_listing((head.first(), head.last()), is_enough) {
             cx.arm(Timer::StateCheck, now);
         }
         if response.may_show_namesake {

@@ -213,8 +213,8 @@ fn holds_all(keys: Reader<'_>, writes: &[Stamp]) -> bool {
     writes.iter().all(|last| keys.watermark(last.owner, last.life) >= last.version)
 }
 
-/// Counts a late answer, or sends a page to a member that reports too low a version although its fingerprint equals
-/// this node's. It lacks only entries that expired or were garbage-collected before they reached it, so anti-entropy
+/// Counts a late answer, or sends a page to a member that reports too low a version although the write has
+/// settled. It may lack only entries that expired or were garbage-collected before they reached it, so anti-entropy
 /// finds no difference. The page, even an empty one, tells it that these versions are not missing.
 fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
     cx.counters.late_answers += u64::from(reply == Reply::Late);
@@ -223,7 +223,8 @@ fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
     // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
     let has_settled =
         || store.last_up_to(log, version).is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled);
-    if root == store.root() && has_settled() {
+    // While entries settle, the fingerprints may never be equal.
+    if (root == store.root() || store.settling_count() > 0) && has_settled() {
         answer(cx, sender, Message::StateReply { want: StateWant { owner, life, after: complete } });
     }
 }
