@@ -36,6 +36,8 @@ struct Source {
     entry: AttributeEntry,
     /// The time since which the node has neither this entry nor a successor.
     missing_since: Option<Instant>,
+    /// The time at which a missing entry is given up. Unlike the other, it does not begin anew with a generation.
+    kept_until: Option<Instant>,
 }
 
 /// The attributes of one member.
@@ -144,14 +146,14 @@ impl Attributes {
             if !waits {
                 self.show(key, (!entry.is_tombstone).then(|| (*entry, value.clone())));
             } else if let Some(source) = self.sources.get_mut(key) {
-                source.missing_since = None;
+                (source.missing_since, source.kept_until) = (None, None);
             }
             return !waits;
         }
         let Some(source) = self.sources.get_mut(key) else { return true };
         let since = *source.missing_since.get_or_insert(moment.now);
         let has_agreed = moment.agreed_at >= since + moment.settle_time * SETTLE_TIMES;
-        if !is_final && !has_agreed && moment.now < since + KEPT_MAX {
+        if !is_final && !has_agreed && moment.now < *source.kept_until.get_or_insert(since + KEPT_MAX) {
             return false;
         }
         self.show(key, None);
@@ -161,9 +163,40 @@ impl Attributes {
 
     fn show(&mut self, key: &Key, value: Option<(AttributeEntry, ViewValue)>) {
         match &value {
-            Some((entry, _)) => self.sources.insert(Key::clone(key), Source { entry: *entry, missing_since: None }),
+            Some((entry, _)) => {
+                self.sources.insert(Key::clone(key), Source { entry: *entry, missing_since: None, kept_until: None })
+            }
             None => self.sources.remove(key),
         };
         self.shown.put(key, value.map(|(_, value)| value));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::Stamp;
+    use crate::types::NodeId;
+
+    #[test]
+    fn new_generations_keep_no_missing_value_for_ever() {
+        let (mut attributes, key) = (Attributes::default(), Key::from(&b"k"[..]));
+        let stamp = Stamp { owner: NodeId::from_u64(1), life: 1, version: 1 };
+        let entry = AttributeEntry {
+            stamp,
+            plain_hash: None,
+            is_tombstone: false,
+            is_durable: false,
+            is_after_gap: false,
+            expires: None,
+        };
+        attributes.insert(&key, EntrySlot::new(0), entry, b"v");
+        let shown = (1..100).take_while(|second| {
+            attributes.set_instance(Some((BootId::from_u64(1), *second)));
+            attributes.update(&Moment { now: Instant::ZERO + Span::secs((*second).into()), ..Moment::START }, false);
+            attributes.vacate(&key, EntrySlot::new(0));
+            attributes.sources.contains_key(&key)
+        });
+        assert_eq!(shown.count(), 61);
     }
 }
