@@ -13,9 +13,16 @@ const MAX_MICROS: u64 = 60_000_000;
 /// The number of significant digits with which durations are distinguished.
 const DIGITS: u8 = 2;
 
-/// A distribution of durations in microseconds, from 1 µs to 60 s.
+/// A distribution of durations in microseconds, from 1 µs to 60 s. Its percentiles begin anew after 2^32 of them.
 #[derive(Clone)]
-pub struct Histogram(Hdr<u64>);
+pub struct Histogram {
+    counts: Hdr<u32>,
+    /// The number of durations that were cleared from `counts`.
+    cleared: u64,
+    /// Their numbers in each range, and their sum.
+    #[cfg(feature = "net")]
+    pub(super) cleared_ranges: ([u64; 21], u64),
+}
 
 /// Prints the [`Summary`] instead of the hundreds of counts behind it.
 impl fmt::Debug for Histogram {
@@ -74,13 +81,18 @@ impl Histogram {
     pub fn new() -> Self {
         // `Hdr::new` makes a histogram that grows while it records. A histogram with fixed bounds never allocates
         // again.
-        Self(Hdr::new_with_bounds(1, MAX_MICROS, DIGITS).expect("constant bounds are valid"))
+        Self {
+            counts: Hdr::new_with_bounds(1, MAX_MICROS, DIGITS).expect("constant bounds are valid"),
+            cleared: 0,
+            #[cfg(feature = "net")]
+            cleared_ranges: Default::default(),
+        }
     }
 
     /// Returns the number of bytes that the counts of one histogram take.
     #[must_use]
     pub fn memory_bytes() -> usize {
-        Self::new().0.distinct_values() * size_of::<u64>()
+        Self::new().counts.distinct_values() * size_of::<u32>()
     }
 
     /// Records one duration.
@@ -90,24 +102,38 @@ impl Histogram {
 
     /// Records the same duration `count` times.
     pub(crate) fn record_many(&mut self, span: Span, count: u32) {
-        self.0.saturating_record_n(span.as_micros().max(1), count.into());
+        if self.counts.len() + u64::from(count) > u64::from(u32::MAX) {
+            self.clear();
+        }
+        self.counts.saturating_record_n(span.as_micros().max(1), count);
+    }
+
+    /// Empties the buckets, since a full one would make all percentiles wrong.
+    #[cold]
+    fn clear(&mut self) {
+        #[cfg(feature = "net")]
+        {
+            self.cleared_ranges = self.ranges();
+        }
+        self.cleared += self.counts.len();
+        self.counts.reset();
     }
 
     /// Returns a summary of the durations recorded so far.
     #[must_use]
     pub fn summary(&self) -> Summary {
-        if self.0.is_empty() {
+        if self.counts.is_empty() {
             return Summary::default();
         }
-        let at = |q| self.0.value_at_quantile(q);
+        let at = |q| self.counts.value_at_quantile(q);
         Summary {
-            count: self.0.len(),
-            min: self.0.min(),
+            count: self.cleared + self.counts.len(),
+            min: self.counts.min(),
             p50: at(0.5),
             p90: at(0.9),
             p99: at(0.99),
             p999: at(0.999),
-            max: self.0.max(),
+            max: self.counts.max(),
         }
     }
 
@@ -115,9 +141,9 @@ impl Histogram {
     /// bucket can hold, in microseconds, and the number of recorded durations in the bucket.
     #[cfg(feature = "net")]
     pub(super) fn steps(&self) -> impl Iterator<Item = (u64, u64, u64)> + '_ {
-        self.0.iter_recorded().map(|step| {
+        self.counts.iter_recorded().map(|step| {
             let longest = step.value_iterated_to();
-            (self.0.lowest_equivalent(longest), longest, step.count_at_value())
+            (self.counts.lowest_equivalent(longest), longest, u64::from(step.count_at_value()))
         })
     }
 }
@@ -158,5 +184,8 @@ mod tests {
         let mut histogram = Histogram::new();
         (0..4).for_each(|_| histogram.record_many(Span::micros(50), u32::MAX));
         assert_eq!((histogram.summary().p50, histogram.summary().p999), (50, 50));
+        assert_eq!(histogram.summary().count, 4 * u64::from(u32::MAX));
+        #[cfg(feature = "net")]
+        assert_eq!(histogram.ranges().0[2], 4 * u64::from(u32::MAX));
     }
 }

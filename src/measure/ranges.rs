@@ -16,7 +16,7 @@ impl Histogram {
     /// Returns the number of durations in each range, and the sum of all durations in microseconds. The bounds and the
     /// sum are accurate to within 1 %.
     pub(crate) fn ranges(&self) -> (Ranges, u64) {
-        let (mut ranges, mut sum) = ([0; BOUNDS.len() + 1], 0_u64);
+        let (mut ranges, mut sum) = self.cleared_ranges;
         for (shortest, longest, count) in self.steps() {
             ranges[BOUNDS.partition_point(|bound| *bound < shortest)] += count;
             sum = sum.saturating_add(count.saturating_mul(u64::midpoint(shortest, longest)));
