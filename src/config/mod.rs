@@ -314,7 +314,8 @@ pub struct Config {
     /// The time for which members can request a rumor that they miss. Default: 60 s (LAN), 5 min (WAN), 30 s (local). A
     /// rumor that is missing for longer is reported as lost. With a higher value, a member still receives all missed
     /// rumors after a longer absence, as far as [`Limits::rumors`] and
-    /// [`Limits::rumor_bytes`] allow.
+    /// [`Limits::rumor_bytes`] allow. Give all members the same value: after a longer absence, one with a lower value
+    /// also reports younger rumors as lost.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub rumor_retention: Duration,
     /// The first rumors that the node receives after it has joined: those that are published from then on (`now`), or
@@ -369,11 +370,11 @@ pub struct Config {
     /// The number of datagrams a second for answers to nodes that are not members: cookies, parts of the member list,
     /// and requests to introduce themselves. Default: 4,000 (LAN), 1,000 (WAN), 8,000 (local). With a higher value,
     /// larger join storms are served at once, and a flood from strangers causes more work. If a flood from some
-    /// networks uses up this rate, nodes of other networks can still join.
+    /// networks uses up this rate, nodes of other networks can still join. With 0, no node can join through this one.
     pub strangers_per_second: u32,
     /// The number of datagrams a second for repair: nodes compare their member tables and their state, and request
     /// missing data. Default: 200 (LAN), 50 (WAN), 200 (local). With a higher value, repair after a partition is faster
-    /// and causes more traffic.
+    /// and causes more traffic. With 0, what gossip has missed stays missing.
     pub repair_per_second: u32,
     /// The hard limit on datagrams a second: at least 100. It does not hold back probes, their answers, the messages of
     /// [fences](Params::with_fence), and those by which a node leaves. Default: 20,000 (LAN and local), 2,000 (WAN). A

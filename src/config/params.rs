@@ -130,7 +130,8 @@ impl Params {
         // A burst must have room for the longest datagram.
         let bytes_min = 10 * self.max_datagram as u32;
         self.bytes_per_second = (self.bytes_per_second / loops).max(bytes_min);
-        self.datagrams_per_second = (self.datagrams_per_second / loops).max(1);
+        // A burst is a fifth of this rate.
+        self.datagrams_per_second = (self.datagrams_per_second / loops).max(5);
     }
 
     /// Removes everything that an event loop does not need if it handles only rumors.
