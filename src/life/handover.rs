@@ -23,7 +23,7 @@ pub enum Handover {
     /// The handover is in progress.
     Running,
     /// Another member holds all keys that this node holds, or this node holds none that would outlive their owners.
-    /// The rumors of this node are sent.
+    /// The rumors of this node are sent, or have expired.
     Done,
     /// No other member has confirmed in time that it holds the keys, or [rumors are unsent](crate::Node::unsent_rumors).
     /// They may be lost when this node stops.

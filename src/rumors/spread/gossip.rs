@@ -118,7 +118,8 @@ impl Rumors {
             let has_it = |slot: &MemberSlot| entry.is_from(*slot) || members.table.get(*slot).id == origin;
             if has_it(&receiver) {
                 // In a cluster or zone of two or three, all others may have it.
-                let is_useless = members.roster.near().iter().all(has_it);
+                let may_be_missed = !cx.params.rumor_digests && members.roster.dead_len() > 0;
+                let is_useless = !may_be_missed && members.roster.near().iter().all(has_it);
                 pass_over(&mut self.gossip_queue, index, (class, times), is_useless);
                 skipped += 1;
                 continue;
