@@ -461,7 +461,12 @@ fn an_origin_may_be_met_after_a_year_of_rumors() {
     desk.pass(40);
     desk.come(&[late, late + 1, 1 << 47], 8);
     desk.pass(40);
-    assert_eq!((desk.node.counters().rumors_delivered, desk.node.counters().rumors_implausible), (2, 1));
+    assert_eq!(desk.node.counters().rumors_implausible, 1);
+    // No member has answered the requests for the earlier ones, so they were given up when they expired.
+    desk.pass(40);
+    let delivered = desk.node.counters().rumors_delivered;
+    desk.come(&[late + 2], 8);
+    assert_eq!(desk.node.counters().rumors_delivered, delivered + 1);
 }
 
 #[test]

@@ -40,6 +40,7 @@ impl Node {
     /// generation. They report it as [`Event::Up`](crate::Event::Up), never as a failure. Each member then receives a
     /// new profile of this node, and all of its replicated state again. So use tags for values that change a few times
     /// a day at most. For other values, [`Node::write`] costs less. A node that has left keeps its old tags.
+    /// After a million generations, a node needs a new name: members that do not know it refuse it.
     ///
     /// # Errors
     /// If a tag is too long or contains a control character, if there is no room for all tags, or if the node has a
