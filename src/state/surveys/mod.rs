@@ -222,9 +222,10 @@ fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
     let Some(log) = store.find_log(owner, life).filter(|log| store.log(*log).complete >= version) else { return };
     // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
     let has_settled =
-        || store.last_up_to(log, version).is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled);
-    // While entries settle, the fingerprints may never be equal.
-    if (root == store.root() || store.settling_count() > 0) && has_settled() {
+        |upto| store.last_up_to(log, upto).is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled);
+    // While other logs are written, the fingerprints may never be equal. A write of this one shows the gap by itself.
+    let are_others_busy = || store.settling_count() > 0 && has_settled(store.log(log).complete);
+    if (root == store.root() || are_others_busy()) && has_settled(version) {
         answer(cx, sender, Message::StateReply { want: StateWant { owner, life, after: complete } });
     }
 }
