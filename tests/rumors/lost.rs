@@ -1,7 +1,7 @@
 //! Tests rumors that no member stores any more. A member that missed them must report exactly their sequence numbers as
 //! lost.
 
-use bruit::sim::Spec;
+use bruit::sim::{Latency, Link, Spec};
 use bruit::{Class, Config, Limits, Order, Publication, Span, Topic};
 
 use super::support::{TOPIC, publish, subscribers, subscribers_with};
@@ -61,6 +61,36 @@ fn long_gaps_close_quickly() {
     world.run_for(Span::millis(800));
     assert_eq!(world.observer.order.get(&hosts[3]).map(Vec::len), Some(6_000));
     assert!(world.observer.lost.is_empty());
+}
+
+#[test]
+fn a_returning_member_outruns_the_evictions() {
+    let limits = Limits { rumors: 8_192, rumor_bytes: 1 << 21, rumor_window: 32_768, ..Limits::for_members(16) };
+    for (nodes, every_us) in [(2, 1_000), (3, 1_000), (3, 400), (8, 1_000)] {
+        let (mut world, hosts) = subscribers_with(4, nodes, &Config::default(), &limits, 0, Order::Arrival);
+        world.network.set_all(Link { latency: Latency::Constant(Span::millis(20)), ..Link::default() });
+        world.run_for(Span::secs(30));
+        world.network.partition(&[&hosts[1..2]]);
+        let mut evicted_at_return = None;
+        for sequence in 1..=24_000 {
+            if sequence == 10_000 {
+                world.network.heal();
+            }
+            publish(&mut world, hosts[0], Class::Urgent);
+            world.run_for(Span::micros(every_us));
+            if world.observer.order.contains_key(&hosts[1]) {
+                evicted_at_return.get_or_insert(sequence - u64::from(limits.rumors));
+            }
+        }
+        world.run_for(Span::secs(5));
+        let missed = 24_000 - world.observer.order[&hosts[1]].len() as u64;
+        // What is evicted in the first second may be lost.
+        let needless = missed - evicted_at_return.expect("it has returned");
+        assert!(
+            needless * every_us < 1_000_000,
+            "{nodes} nodes, a rumor in {every_us} µs: {needless} stored rumors were missed"
+        );
+    }
 }
 
 #[test]

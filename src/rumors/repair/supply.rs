@@ -34,12 +34,17 @@ impl Rumors {
 
     /// Writes a request for the first missing rumors of one origin. The request has at most [`RUNS_MAX`] groups of 64
     /// successive sequence numbers.
+    ///
+    /// With each refusal, all groups but the first move on through the gap. Otherwise full stores would evict the later
+    /// rumors while this node waits to give up the first ones.
     fn write_wants_of(&mut self, cx: &mut Context, origin: OriginSlot, writer: &mut Writer<'_>) {
         let Some(record) = self.origins.at(origin) else { return };
         let after = record.window.complete();
-        for (base, which) in
-            record.window.missing_groups(self.origins.bits(origin), after, after + RUNS_MAX as u64 * 64)
-        {
+        let (second, stride) = (after + 64, (RUNS_MAX as u64 - 1) * 64);
+        let strides = record.window.highest().saturating_sub(second).div_ceil(stride).max(1);
+        let later = second + u64::from(record.requests.refusals()) % strides * stride;
+        let groups = |after, last| record.window.missing_groups(self.origins.bits(origin), after, last);
+        for (base, which) in groups(after, second).chain(groups(later, later + stride)) {
             let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
             cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
         }
