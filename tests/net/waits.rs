@@ -79,6 +79,26 @@ fn a_long_wait_does_not_hold_up_another_kind() {
 }
 
 #[test]
+fn a_wait_ends_while_others_keep_arriving() {
+    let network = Network::new();
+    let [a, b] = ["a", "b"].map(|name| network.builder(name).start().expect("it starts"));
+    form(&[&a, &b]);
+    network.delay(Duration::from_millis(100));
+    let write_and_wait = || {
+        a.add("sum", 1).expect("there is room");
+        assert_eq!(a.wait_held(1.0, PATIENCE).expect("it runs").coverage.held, 2);
+    };
+    thread::scope(|scope| {
+        let first = scope.spawn(write_and_wait);
+        for _ in (0..300).take_while(|_| !first.is_finished()) {
+            scope.spawn(write_and_wait);
+            thread::sleep(Duration::from_millis(30));
+        }
+        assert!(first.is_finished(), "300 later waits have displaced the first");
+    });
+}
+
+#[test]
 fn waits_count_the_declared_voters_and_those_that_join() {
     let params = testing::params().with_voters(Voters::new(3).expect("not 0").with_tag("votes", "yes"));
     let network = Network::new();

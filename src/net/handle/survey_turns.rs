@@ -8,8 +8,8 @@ use std::time::Instant;
 
 use crate::net::error::CommandError;
 
-/// The time for which a waiter's first survey is not replaced. It doubles with each further one, so that it comes to
-/// exceed any round trip and any write to a disk.
+/// The time for which the first survey of a kind is not replaced. It doubles with each further one until a wait succeeds,
+/// so that it comes to exceed any round trip and any write to a disk.
 const FIRST_TURN: Duration = Duration::from_millis(50);
 const LONGEST_TURN: Duration = Duration::from_secs(5);
 
@@ -26,7 +26,6 @@ pub(super) struct Waiter {
     kind: Kind,
     /// Surveys from this number on cover the caller's writes.
     first: u64,
-    turn: Duration,
 }
 
 /// The next step of a waiter: it reads the present survey, begins one, or waits for its turn.
@@ -40,6 +39,7 @@ pub(super) enum Step {
 #[derive(Clone, Copy, Debug)]
 struct Running {
     kind: Kind,
+    began: Instant,
     /// The end of its turn.
     until: Instant,
     /// The number of waiters that it serves.
@@ -54,14 +54,19 @@ pub(super) struct SurveyTurns {
     running: Option<Running>,
     /// By [`Kind`].
     waiters: [usize; 2],
+    /// By [`Kind`]: the length of the last turn, or the part of it that a successful wait has needed.
+    needed: [Duration; 2],
     /// When the event loop has last failed to take or answer a waiter's call.
     hung: Option<(Instant, CommandError)>,
 }
 
 impl SurveyTurns {
     pub fn enter(&mut self, kind: Kind) -> Waiter {
+        if self.waiters[kind as usize] == 0 {
+            self.needed[kind as usize] = Duration::ZERO;
+        }
         self.waiters[kind as usize] += 1;
-        Waiter { kind, first: self.begun + 1, turn: FIRST_TURN }
+        Waiter { kind, first: self.begun + 1 }
     }
 
     /// Makes a waiter's calls, unless another waiter has found since `began` that the event loop hangs. Otherwise each
@@ -100,11 +105,19 @@ impl SurveyTurns {
     }
 
     /// Notes that a waiter has begun a survey.
-    pub fn note_begun(&mut self, now: Instant, waiter: &mut Waiter) {
+    pub fn note_begun(&mut self, now: Instant, waiter: &Waiter) {
         self.begun += 1;
         let readers = self.waiters[waiter.kind as usize];
-        self.running = Some(Running { kind: waiter.kind, until: now + waiter.turn, readers });
-        waiter.turn = LONGEST_TURN.min(waiter.turn * 2);
+        let turn = (self.needed[waiter.kind as usize] * 2).clamp(FIRST_TURN, LONGEST_TURN);
+        self.needed[waiter.kind as usize] = turn;
+        self.running = Some(Running { kind: waiter.kind, began: now, until: now + turn, readers });
+    }
+
+    /// Notes that the survey with this number has brought a waiter enough confirmations.
+    pub fn note_success(&mut self, now: Instant, number: u64) {
+        if let Some(running) = self.running.filter(|_| number == self.begun) {
+            self.needed[running.kind as usize] = now.duration_since(running.began);
+        }
     }
 
     /// Notes that the survey has ended, or that something else has replaced it.
@@ -139,8 +152,8 @@ mod tests {
     #[test]
     fn only_a_later_survey_of_the_same_kind_is_shared() {
         let (mut turns, now) = (SurveyTurns::default(), Instant::now());
-        let [mut first, second, stored] = [Kind::Held, Kind::Held, Kind::Stored].map(|kind| turns.enter(kind));
-        turns.note_begun(now, &mut first);
+        let [first, second, stored] = [Kind::Held, Kind::Held, Kind::Stored].map(|kind| turns.enter(kind));
+        turns.note_begun(now, &first);
         let late = turns.enter(Kind::Held);
         let steps = |at| [&first, &second, &stored, &late].map(|waiter| turns.next_step(at, waiter));
         assert_eq!(steps(now), [Step::Read, Step::Read, Step::Wait, Step::Wait]);
@@ -148,10 +161,25 @@ mod tests {
     }
 
     #[test]
+    fn turns_grow_until_a_wait_succeeds_although_newcomers_begin_them() {
+        let (mut turns, mut now) = (SurveyTurns::default(), Instant::now());
+        for factor in [1, 2, 4, 8, 6, 12] {
+            let newcomer = turns.enter(Kind::Held);
+            assert_eq!(turns.next_step(now, &newcomer), Step::Begin);
+            turns.note_begun(now, &newcomer);
+            if factor == 8 {
+                turns.note_success(now + FIRST_TURN * 3, turns.begun());
+            }
+            now += FIRST_TURN * factor;
+            assert_eq!(turns.running.map(|running| running.until), Some(now));
+        }
+    }
+
+    #[test]
     fn a_turn_ends_with_its_last_reader() {
         let (mut turns, now) = (SurveyTurns::default(), Instant::now());
-        let mut first = turns.enter(Kind::Held);
-        turns.note_begun(now, &mut first);
+        let first = turns.enter(Kind::Held);
+        turns.note_begun(now, &first);
         let second = turns.enter(Kind::Held);
         assert!(!turns.leave(&first));
         assert_eq!(turns.next_step(now, &second), Step::Begin);
