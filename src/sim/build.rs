@@ -20,11 +20,12 @@ pub struct Build {
     folder: bool,
     fast_interval: Option<Span>,
     step: Option<u32>,
+    packets_sent: u64,
 }
 
 impl Default for Build {
     fn default() -> Self {
-        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false, fast_interval: None, step: None }
+        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false, fast_interval: None, step: None, packets_sent: 0 }
     }
 }
 
@@ -62,6 +63,17 @@ impl Build {
     #[must_use]
     pub fn with_step(self, entries: Option<u32>) -> Self {
         Self { step: entries.map(|entries| entries.max(1)), ..self }
+    }
+
+    /// Lets the node begin as if it had sent this many datagrams, at most 2^48. A header has only 32 bits of that number.
+    #[must_use]
+    pub fn with_packets_sent(self, count: u64) -> Self {
+        Self { packets_sent: count.min(1 << 48), ..self }
+    }
+
+    /// Returns the value of [`Build::with_packets_sent`].
+    pub(super) const fn packets_sent(self) -> u64 {
+        self.packets_sent
     }
 
     /// Returns the value of [`Build::with_step`].
@@ -107,7 +119,7 @@ impl Build {
 
     /// Returns the parameters of the first event loop.
     pub(super) fn apply(self, params: &Arc<Params>) -> Arc<Params> {
-        if self.with_folder(false).with_step(None) == Self::default() {
+        if self.with_folder(false).with_step(None).with_packets_sent(0) == Self::default() {
             return Arc::clone(params);
         }
         let mut params = Params { newest_protocol: self.protocol, ..Params::clone(params) };

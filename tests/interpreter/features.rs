@@ -90,7 +90,8 @@ impl Interpreter {
                 let load = match *kind {
                     "rumors" => Load::Rumors(class_named(class)?),
                     "writes" => Load::Writes(class_named(class)?),
-                    _ => return Err("rumors or writes?".to_owned()),
+                    "many-writes" => Load::ManyWrites(class_named(class)?),
+                    _ => return Err("rumors, writes or many-writes?".to_owned()),
                 };
                 self.stage().add_traffic(host, load, span(every)?, number(count)?);
             }
@@ -102,12 +103,14 @@ impl Interpreter {
     }
 }
 
-/// Returns the program that the options `loops`, `protocol`, `folder`, `fast` and `step` describe.
+/// Returns the program that the options `loops`, `protocol`, `folder`, `fast`, `step` and `sent` describe.
 pub fn build(words: &[&str]) -> Result<Build, String> {
     let option = |name| after(words, name).map(small_number).transpose();
     let build = Build::default().with_folder(words.contains(&"folder"));
     let build = build.with_fast_interval(after(words, "fast").map(span).transpose()?);
     let build = build.with_step(after(words, "step").map(number).transpose()?);
+    let sent = after(words, "sent").map_or(Ok(0), str::parse).map_err(|_| "`sent` needs a number")?;
+    let build = build.with_packets_sent(sent);
     Ok(build.with_loops(option("loops")?.unwrap_or(1)).with_protocol(option("protocol")?.unwrap_or(build.protocol())))
 }
 

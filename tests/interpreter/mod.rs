@@ -9,9 +9,9 @@
 //!                                             HOST names a host; its node is called the same unless `name` is given
 //! crash A [silent]   restart A [at ADDR] [join B]   pause A   block A (its socket)   resume A   leave A
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
-//! install A [loops N] [protocol VERSION] [folder] [fast INTERVAL] [step ENTRIES] (for its next start)
+//! install A [loops N] [protocol VERSION] [folder] [fast INTERVAL] [step ENTRIES] [sent DATAGRAMS] (for its next start)
 //! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
-//! traffic A rumors|writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
+//! traffic A rumors|writes|many-writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
 //! traffic A questions EVERY COUNT   tally A COUNT (adds 1 to the counters tally0, tally1 ..)   remove-missing A
 //! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
 //! retag A VALUE (of the tag `version`)   disk A full|free|back-up|restore|damage (`crash A silent` cuts its power)

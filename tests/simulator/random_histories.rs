@@ -84,6 +84,8 @@ const FEATURES: &[&str] = &[
     "all_fast",
     "some_fast",
     "slow_steps",
+    "old_nodes",
+    "many_writes",
     "no_zones",
     "one_zone",
     "small_zones",

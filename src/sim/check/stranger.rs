@@ -113,9 +113,10 @@ impl Stranger {
             let is_for_node = header.receiver == Some(node.me().boot.short());
             return !is_for_node || opener.body(&request.bytes, &mut Vec::new()).is_none();
         }
-        let counter_high = header.intro.map_or(0, |(_, high)| high);
-        let binding = Binding { cluster: node.cluster(), sender, receiver: Some(node.me().boot), counter_high };
-        datagram.open(&binding).is_err()
+        opener.counter_highs(&header, sender).all(|counter_high| {
+            let binding = Binding { cluster: node.cluster(), sender, receiver: Some(node.me().boot), counter_high };
+            datagram.open(&binding).is_err()
+        })
     }
 }
 

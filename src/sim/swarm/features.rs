@@ -10,6 +10,8 @@ use crate::wire::NEWEST_PROTOCOL;
 const LARGE_ZONE: usize = 3;
 /// One in this many histories has fast suspicion.
 const FAST_ONE_IN: u32 = 16;
+/// One in this many histories has old nodes.
+const OLD_ONE_IN: u32 = 8;
 
 /// The features of a cluster that its [`Plan`] does not describe. The default adds nothing to the plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,6 +90,17 @@ impl Features {
         }
     }
 
+    /// Sometimes lets all hosts or some begin shortly before the half or the end of the packet counter's lower 32 bits.
+    pub(super) fn draw_ages(&mut self, rng: &mut Rng) {
+        if rng.below(OLD_ONE_IN) == 0 {
+            let of_four = one_of(rng, &[2, 4]);
+            for build in &mut self.builds {
+                let sent = (one_of(rng, &[1, 2, 2, 3, 4]) << 31) - one_of(rng, &[3, 30, 300, 1_000]);
+                *build = build.with_packets_sent(if rng.below(4) < of_four { sent } else { 0 });
+            }
+        }
+    }
+
     /// Returns whether any host has fast suspicion.
     #[must_use]
     pub fn has_fast_suspicion(&self) -> bool {
@@ -153,6 +166,8 @@ impl Features {
             ("all_fast", self.has_fast_suspicion() && all_are_fast),
             ("some_fast", self.has_fast_suspicion() && !all_are_fast),
             ("slow_steps", self.builds.iter().any(|build| build.slow_step().is_some())),
+            ("old_nodes", self.builds.iter().any(|build| build.packets_sent() > 0)),
+            ("many_zones", large > 3),
             ("crowded_stores", self.is_crowded),
             ("tiny_limits", self.has_tiny_limits),
             ("one_seed", self.seeds == Some(1)),
@@ -168,7 +183,7 @@ fn draw_zones(rng: &mut Rng, nodes: u32) -> Vec<Option<u8>> {
         0 => vec![None],
         1 => in_turn(1),
         2 => in_turn(nodes.div_ceil(2).min(6)),
-        3..6 => in_turn((nodes / LARGE_ZONE as u32).clamp(1, one_of(rng, &[2, 3]))),
+        3..6 => in_turn((nodes / LARGE_ZONE as u32).clamp(1, one_of(rng, &[2, u32::MAX]))),
         _ => {
             let others = one_of(rng, &[&[None][..], &[Some(2)], &[Some(2), Some(2)], &[None, Some(2)], &[None, None]]);
             let large = (0..nodes - others.len() as u32).map(|number| Some((number % 2) as u8));

@@ -34,6 +34,10 @@ const MISSED_WRITE_ONE_IN: u32 = 4;
 const MANY_GENERATIONS_ONE_IN: u32 = 6;
 /// One in so many of the rest ends with an owner that crashes amid overwrites.
 const OVERWRITES_ONE_IN: u32 = 5;
+/// One in so many of those that are still left ends with a fault amid steady writes, if the stores have room for these.
+const STEADY_WRITES_ONE_IN: u32 = 8;
+/// Gives the age of nodes random numbers of its own.
+const AGE_SALT: u64 = 0x0061_6765;
 /// Gives the pace of long work random numbers of its own.
 const STEPS_SALT: u64 = 0x7374_6570;
 /// Gives the unsets that take several entries random numbers of their own.
@@ -125,6 +129,7 @@ impl History {
             history.leave_room_for_shared_keys();
         }
         history.draw_questions(&mut Rng::from_seed(!seed ^ SALT));
+        history.features.draw_ages(&mut Rng::from_seed(seed ^ AGE_SALT << 32));
         if seed >= FAST_FROM_SEED {
             history.features.draw_fast_suspicion(&mut Rng::from_seed(seed ^ FAST_SALT << 32), &history.setting);
         }
@@ -164,6 +169,8 @@ impl History {
             self.steps.extend(Scenes::new(rng, &self.setting, &self.features).many_generations(end));
         } else if rng.below(OVERWRITES_ONE_IN) == 0 {
             self.steps.extend(Scenes::new(rng, &self.setting, &self.features).crash_amid_overwrites(end));
+        } else if rng.below(STEADY_WRITES_ONE_IN) == 0 && self.setting.limits.state_keys > CROWDED_KEYS {
+            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).amid_steady_writes(end));
         }
     }
 

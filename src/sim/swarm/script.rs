@@ -141,7 +141,8 @@ pub(super) fn build_options(build: Build) -> String {
     let folder = build.has_folder().then(|| " folder".to_owned());
     let fast = build.fast_interval().map(|interval| format!(" fast {}", time(interval)));
     let step = build.slow_step().map(|entries| format!(" step {entries}"));
-    [option("loops", Build::loops), option("protocol", Build::protocol), folder, fast, step]
+    let sent = (build.packets_sent() > 0).then(|| format!(" sent {}", build.packets_sent()));
+    [option("loops", Build::loops), option("protocol", Build::protocol), folder, fast, step, sent]
         .into_iter()
         .flatten()
         .collect()

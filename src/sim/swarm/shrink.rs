@@ -20,6 +20,7 @@ type Change = fn(&mut History);
 const SIMPLIFICATIONS: &[Change] = &[
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_fast_interval(None)),
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_step(None)),
+    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_packets_sent(0)),
     |history| history.features.encrypted = false,
     |history| history.features.fence = None,
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),

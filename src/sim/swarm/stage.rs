@@ -27,6 +27,8 @@ pub enum Load {
     Writes(Class),
     /// Random questions. From the first one on, most hosts answer.
     Questions,
+    /// New values of 64 of its own keys in turn, with this class. So each value lasts long enough to enter the digests.
+    ManyWrites(Class),
 }
 
 /// The background traffic of one host.
@@ -276,8 +278,9 @@ impl Stage {
                 }
             }
             Load::Questions => self.quiz.get_or_insert_with(|| Quiz::new(&self.world)).ask(&mut self.world, host),
-            Load::Writes(class) => {
-                let write = Write { key: b"busy", value: Some(&bytes), class, durable: false, ttl: None };
+            Load::Writes(class) | Load::ManyWrites(class) => {
+                let key = if load == Load::Writes(class) { "busy".to_owned() } else { format!("busy{}", left % 64) };
+                let write = Write { key: key.as_bytes(), value: Some(&bytes), class, durable: false, ttl: None };
                 let _accepted = self.world.write(host, write);
             }
         }

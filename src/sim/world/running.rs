@@ -78,6 +78,7 @@ impl World<dyn AnyObserver + '_> {
         let host = &mut self.hosts[id.index()];
         let others = (loops > 1).then(|| RumorLoops::beside(&mut node, &host.spec, loops, &mut self.rng, local));
         host.rumor_loops = others.transpose()?.map(Box::new);
+        node.skip_packets(build.packets_sent());
         self.observer.started(self.now, id, &node);
         self.observer.equipped(id, build);
         if build.has_folder() {

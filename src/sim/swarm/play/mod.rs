@@ -440,6 +440,10 @@ impl<'a> Player<'a> {
         let (kind, class) = match load {
             Load::Rumors(class) => ("rumors", class),
             Load::Writes(class) => ("writes", class),
+            Load::ManyWrites(class) => {
+                self.stage.world.observer.1.count("feature", "many_writes");
+                ("many-writes", class)
+            }
             Load::Questions => {
                 self.script.push_command(&format!("traffic n{number} questions {} {count}", time(every)));
                 return Some(());

@@ -7,6 +7,7 @@ mod hosts;
 mod keys;
 mod returns;
 mod small_sides;
+mod steady;
 
 use std::collections::BTreeSet;
 
