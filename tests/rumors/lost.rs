@@ -65,8 +65,9 @@ fn long_gaps_close_quickly() {
 
 #[test]
 fn a_returning_member_outruns_the_evictions() {
-    let limits = Limits { rumors: 8_192, rumor_bytes: 1 << 21, rumor_window: 32_768, ..Limits::for_members(16) };
-    for (nodes, every_us) in [(2, 1_000), (3, 1_000), (3, 400), (8, 1_000)] {
+    for (nodes, every_us, rumor_window) in [(2, 1_000, 32_768), (3, 400, 32_768), (8, 1_000, 32_768), (3, 1_000, 8_192)]
+    {
+        let limits = Limits { rumors: 8_192, rumor_bytes: 1 << 21, rumor_window, ..Limits::for_members(16) };
         let (mut world, hosts) = subscribers_with(4, nodes, &Config::default(), &limits, 0, Order::Arrival);
         world.network.set_all(Link { latency: Latency::Constant(Span::millis(20)), ..Link::default() });
         world.run_for(Span::secs(30));

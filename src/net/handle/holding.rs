@@ -30,8 +30,7 @@ impl Handle {
     ///
     /// Costs one datagram to each member and one back, and the same again every gossip interval for each member that
     /// does not hold the write yet. Afterwards no member is asked any more. A large set adds one question for about
-    /// 700 inserts or removals that a member has not confirmed before. Any number of threads may wait at once. They
-    /// take turns, so use one `share` for all: a stream of waits for few members can starve a wait for distant ones.
+    /// 700 inserts or removals that a member has not confirmed before. Any number of threads may wait at once.
     ///
     /// A write that has expired counts as held, although members that never had it still hold the value before it. So
     /// choose a `timeout` that ends before the time to live does.
@@ -114,8 +113,8 @@ impl Handle {
 
     fn wait_for_share(&self, kind: Kind, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
         let began = Instant::now();
-        let waiter = self.survey_turns().enter(kind);
-        let result = self.poll_share(&waiter, kind, share, began, timeout);
+        let mut waiter = self.survey_turns().enter(kind);
+        let result = self.poll_share(&mut waiter, kind, share, began, timeout);
         let mut turns = self.survey_turns();
         if turns.leave(&waiter) {
             // An error must not hide the result. The survey then ends by itself.
@@ -126,7 +125,7 @@ impl Handle {
 
     fn poll_share(
         &self,
-        waiter: &Waiter,
+        waiter: &mut Waiter,
         kind: Kind,
         share: f64,
         began: Instant,
@@ -139,7 +138,6 @@ impl Handle {
             if let Some((number, surveyed)) = step {
                 let surveyed = self.among_voters(surveyed);
                 if f64::from(surveyed.coverage.held) >= (share * f64::from(surveyed.coverage.of)).ceil() {
-                    self.survey_turns().note_success(Instant::now(), number);
                     return Ok(surveyed);
                 }
                 // A survey that has just replaced another one has fewer answers.
@@ -160,7 +158,7 @@ impl Handle {
     fn take_step(
         &self,
         turns: &mut SurveyTurns,
-        waiter: &Waiter,
+        waiter: &mut Waiter,
         kind: Kind,
     ) -> Result<Option<(u64, Surveyed)>, CommandError> {
         match turns.next_step(Instant::now(), waiter) {

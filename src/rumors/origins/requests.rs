@@ -39,7 +39,7 @@ pub struct RumorRequests {
     /// The time at which the next request is due.
     due: Instant,
     /// The last request covered the missing rumors up to this sequence number. 0 if there was no request, or if all of
-    /// these rumors have arrived.
+    /// these rumors have arrived. After a refusal, it may have left some out, which then wait for the retry timer.
     up_to: u64,
     /// The slot of the member that got the last request. It is never 0, which is the slot of the local node.
     asked: Option<NonZeroU32>,

@@ -41,7 +41,9 @@ impl Rumors {
         let Some(record) = self.origins.at(origin) else { return };
         let after = record.window.complete();
         let (second, stride) = (after + 64, (RUNS_MAX as u64 - 1) * 64);
-        let strides = record.window.highest().saturating_sub(second).div_ceil(stride).max(1);
+        // A rumor from beyond the window would make this node give up the first ones.
+        let in_window = u64::from(cx.params.limits.rumor_window).saturating_sub(64) / stride;
+        let strides = record.window.highest().saturating_sub(second).div_ceil(stride).min(in_window).max(1);
         let later = second + u64::from(record.requests.refusals()) % strides * stride;
         let groups = |after, last| record.window.missing_groups(self.origins.bits(origin), after, last);
         for (base, which) in groups(after, second).chain(groups(later, later + stride)) {
