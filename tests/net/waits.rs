@@ -84,17 +84,14 @@ fn a_wait_ends_while_others_keep_arriving() {
     let [a, b] = ["a", "b"].map(|name| network.builder(name).start().expect("it starts"));
     form(&[&a, &b]);
     network.delay(Duration::from_millis(100));
-    let write_and_wait = || {
-        a.add("sum", 1).expect("there is room");
-        assert_eq!(a.wait_held(1.0, PATIENCE).expect("it runs").coverage.held, 2);
-    };
+    let write_and_wait = |timeout| a.add("sum", 1).and_then(|_| a.wait_held(1.0, timeout));
     thread::scope(|scope| {
-        let first = scope.spawn(write_and_wait);
-        for _ in (0..300).take_while(|_| !first.is_finished()) {
-            scope.spawn(write_and_wait);
+        let first = scope.spawn(|| write_and_wait(PATIENCE));
+        while !first.is_finished() {
+            scope.spawn(|| write_and_wait(Duration::from_secs(2)));
             thread::sleep(Duration::from_millis(30));
         }
-        assert!(first.is_finished(), "300 later waits have displaced the first");
+        assert_eq!(first.join().expect("no panic").expect("it runs").coverage.held, 2);
     });
 }
 

@@ -32,6 +32,9 @@ impl Handle {
     /// does not hold the write yet. Afterwards no member is asked any more. A large set adds one question for about
     /// 700 inserts or removals that a member has not confirmed before. Any number of threads may wait at once.
     ///
+    /// They take turns, so use one `share` for all. A stream of waits for few members can starve a wait for distant ones,
+    /// and waits that keep failing can delay another one by five seconds.
+    ///
     /// A write that has expired counts as held, although members that never had it still hold the value before it. So
     /// choose a `timeout` that ends before the time to live does.
     ///
@@ -138,6 +141,7 @@ impl Handle {
             if let Some((number, surveyed)) = step {
                 let surveyed = self.among_voters(surveyed);
                 if f64::from(surveyed.coverage.held) >= (share * f64::from(surveyed.coverage.of)).ceil() {
+                    self.survey_turns().note_success(Instant::now(), number);
                     return Ok(surveyed);
                 }
                 // A survey that has just replaced another one has fewer answers.

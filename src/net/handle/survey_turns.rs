@@ -26,6 +26,8 @@ pub(super) struct Waiter {
     kind: Kind,
     /// Surveys from this number on cover the caller's writes.
     first: u64,
+    /// How long its next survey holds up the other kind.
+    turn: Duration,
 }
 
 /// The next step of a waiter: it reads the present survey, begins one, or waits for its turn.
@@ -40,8 +42,8 @@ pub(super) enum Step {
 struct Running {
     kind: Kind,
     began: Instant,
-    /// The end of its turn.
-    until: Instant,
+    /// The end of its turn, by the [`Kind`] of the waiter that wants to replace it.
+    until: [Instant; 2],
     /// The number of waiters that it serves.
     readers: usize,
 }
@@ -66,7 +68,7 @@ impl SurveyTurns {
             self.needed[kind as usize] = Duration::ZERO;
         }
         self.waiters[kind as usize] += 1;
-        Waiter { kind, first: self.begun + 1 }
+        Waiter { kind, first: self.begun + 1, turn: FIRST_TURN }
     }
 
     /// Makes a waiter's calls, unless another waiter has found since `began` that the event loop hangs. Otherwise each
@@ -101,16 +103,24 @@ impl SurveyTurns {
             return Step::Read;
         }
         let is_turn_of_others = running.kind == waiter.kind && self.waiters[1 - waiter.kind as usize] > 0;
-        if is_turn_of_others || running.readers > 0 && now < running.until { Step::Wait } else { Step::Begin }
+        if is_turn_of_others || running.readers > 0 && now < running.until[waiter.kind as usize] {
+            Step::Wait
+        } else {
+            Step::Begin
+        }
     }
 
     /// Notes that a waiter has begun a survey.
-    pub fn note_begun(&mut self, now: Instant, waiter: &Waiter) {
+    pub fn note_begun(&mut self, now: Instant, waiter: &mut Waiter) {
         self.begun += 1;
         let readers = self.waiters[waiter.kind as usize];
         let turn = (self.needed[waiter.kind as usize] * 2).clamp(FIRST_TURN, LONGEST_TURN);
         self.needed[waiter.kind as usize] = turn;
-        self.running = Some(Running { kind: waiter.kind, began: now, until: now + turn, readers });
+        // A stream of failing waits, as with a full disk, must not lengthen the waits of the other kind.
+        let mut until = [now + waiter.turn; 2];
+        until[waiter.kind as usize] = now + turn.max(waiter.turn);
+        self.running = Some(Running { kind: waiter.kind, began: now, until, readers });
+        waiter.turn = LONGEST_TURN.min(waiter.turn * 2);
     }
 
     /// Notes that the survey with this number has brought a waiter enough confirmations.
@@ -152,8 +162,8 @@ mod tests {
     #[test]
     fn only_a_later_survey_of_the_same_kind_is_shared() {
         let (mut turns, now) = (SurveyTurns::default(), Instant::now());
-        let [first, second, stored] = [Kind::Held, Kind::Held, Kind::Stored].map(|kind| turns.enter(kind));
-        turns.note_begun(now, &first);
+        let [mut first, second, stored] = [Kind::Held, Kind::Held, Kind::Stored].map(|kind| turns.enter(kind));
+        turns.note_begun(now, &mut first);
         let late = turns.enter(Kind::Held);
         let steps = |at| [&first, &second, &stored, &late].map(|waiter| turns.next_step(at, waiter));
         assert_eq!(steps(now), [Step::Read, Step::Read, Step::Wait, Step::Wait]);
@@ -164,22 +174,22 @@ mod tests {
     fn turns_grow_until_a_wait_succeeds_although_newcomers_begin_them() {
         let (mut turns, mut now) = (SurveyTurns::default(), Instant::now());
         for factor in [1, 2, 4, 8, 6, 12] {
-            let newcomer = turns.enter(Kind::Held);
+            let mut newcomer = turns.enter(Kind::Held);
             assert_eq!(turns.next_step(now, &newcomer), Step::Begin);
-            turns.note_begun(now, &newcomer);
+            turns.note_begun(now, &mut newcomer);
             if factor == 8 {
                 turns.note_success(now + FIRST_TURN * 3, turns.begun());
             }
+            assert_eq!(turns.running.map(|running| running.until), Some([now + FIRST_TURN * factor, now + FIRST_TURN]));
             now += FIRST_TURN * factor;
-            assert_eq!(turns.running.map(|running| running.until), Some(now));
         }
     }
 
     #[test]
     fn a_turn_ends_with_its_last_reader() {
         let (mut turns, now) = (SurveyTurns::default(), Instant::now());
-        let first = turns.enter(Kind::Held);
-        turns.note_begun(now, &first);
+        let mut first = turns.enter(Kind::Held);
+        turns.note_begun(now, &mut first);
         let second = turns.enter(Kind::Held);
         assert!(!turns.leave(&first));
         assert_eq!(turns.next_step(now, &second), Step::Begin);
