@@ -311,11 +311,11 @@ fn nohup_agents_outlive_their_terminal() {
     let (shown, inside) = terminal();
     let mut agent = agent_in(inside, &dir, "a", &["nohup"]);
     drop(shown);
+    let read = |file| fs::read_to_string(format!("/proc/{}/{file}", agent.pid())).expect("it runs");
+    // A process that another test is just starting can still hold the terminal open. The seventh field is `tty_nr`.
+    until("the terminal is closed", || read("stat").split(' ').nth(6) == Some("0"));
     // While one SIGHUP is pending, a second one would be lost.
-    until("the hang-up is delivered", || {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).expect("it runs");
-        status.contains("ShdPnd:\t0000000000000000")
-    });
+    until("the hang-up is delivered", || read("status").contains("ShdPnd:\t0000000000000000"));
     agent.signal("HUP");
     assert_eq!(agent.log("message")["message"], "reloaded; nothing has changed");
     assert_eq!(agent.ask(&["info"]).code, 0);
