@@ -18,7 +18,7 @@ use crate::state::shared::values::Share;
 use crate::state::store::Store;
 use crate::types::{Class, MergeRule};
 
-/// The number of entries that a step copies, if each has many elements or is compared with many others.
+/// The number of entries that a step copies, if each has many elements.
 const COSTLY_PER_STEP: usize = 8;
 /// The number of other entries that a step copies.
 const ENTRIES_PER_STEP: usize = 64;
@@ -49,8 +49,7 @@ fn read<T: Send + 'static, const N: usize>(
     let Some(key) = Key::new(key) else { return handle.state.call(|_| Items::new()) };
     let (size, rows) = handle.state.copy(move |turn, rows| {
         let (node, key) = (&*turn.node, key.as_bytes());
-        let is_costly = node.has_set(key) || node.has_many_unindexed(key);
-        let entries_per_step = if is_costly { COSTLY_PER_STEP } else { ENTRIES_PER_STEP };
+        let entries_per_step = if node.has_set(key) { COSTLY_PER_STEP } else { ENTRIES_PER_STEP };
         if node.has_more_entries(key, entries_per_step) {
             return Some(Size { slots: Store::entry_slots(node.params().limits()), entries_per_step });
         }

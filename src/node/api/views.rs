@@ -125,11 +125,6 @@ impl Node {
         done
     }
 
-    /// Whether each entry of a shared key has to be compared with many others.
-    pub(crate) fn has_many_unindexed(&self, key: &[u8]) -> bool {
-        self.states.store.has_many_unindexed(key)
-    }
-
     /// Whether any entry of a shared key is one of a set.
     pub(crate) fn has_set(&self, key: &[u8]) -> bool {
         self.states.store.contributions_with(key, |shape| shape.rule == Some(MergeRule::Set)).next().is_some()

@@ -126,11 +126,6 @@ impl<'a> Contribution<'a> {
         !self.stamps.is_empty()
     }
 
-    /// Returns the number of stamps, including the marks.
-    pub const fn stamp_count(&self) -> usize {
-        self.stamps.len() / Stamp::LEN
-    }
-
     /// Returns all stamps, including the marks: stamps with version 0, which identify no write.
     fn all_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
         self.stamps.chunks_exact(Stamp::LEN).filter_map(|stamp| stamp.first_chunk().map(Stamp::from_bytes))

@@ -11,6 +11,7 @@ use crate::members::Members;
 use crate::state::encoding::Dot;
 use crate::state::reader::Reader;
 use crate::state::store::{Budget, Mention, Stamp};
+use crate::wire::shared_hash;
 
 /// The number of additions that a removal takes at once. About as many fit into an entry.
 pub(crate) const CHUNK: usize = 64;
@@ -35,8 +36,8 @@ impl<'a> Reader<'a> {
         step: Budget,
     ) -> (Chunk, bool) {
         let (mut chunk, len_max) = (Chunk::new(), CHUNK.min(step.left().div_ceil(Budget::CHANGE).max(1) as usize));
-        for (at, slot) in self.store.mentioning_from(key, Mention::Element(element), *position) {
-            *position = at.or(*position);
+        for (at, slot) in self.store.mentioning_from((key, shared_hash(key)), Mention::Element(element), *position) {
+            *position = Some(at);
             for dot in self.held_at(slot).into_iter().flat_map(|held| self.additions_in(held, element)) {
                 if chunk.len() == len_max {
                     return (chunk, false);

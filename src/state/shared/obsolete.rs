@@ -119,11 +119,10 @@ impl<'a> Reader<'a> {
             return self.store.get(slot).is_tombstone();
         };
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
-        let has_outdated_copy =
-            |held: Held<'_>| held.slot != slot && held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
+        let has_outdated_copy = |held: Held<'_>| held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
         !unset.named_stamps().any(may_return)
             && self.targets_of(unset).next().is_none()
-            && !self.unindexed_namers(unset.key).any(has_outdated_copy)
+            && !self.store.takers_near(slot).filter_map(|taker| self.held_at(taker)).any(has_outdated_copy)
             && !self.decides_by_time(&unset)
     }
 
@@ -162,7 +161,7 @@ impl States {
         });
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
-        let copiers = store.contributions_with(key, Shape::has_unindexed_stamps).filter(has_copies);
+        let copiers = store.takers_near(settled).filter(has_copies);
         for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }

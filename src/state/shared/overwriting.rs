@@ -76,7 +76,7 @@ impl<'a> Reader<'a> {
         let timed = self.slots_ahead(key, head).filter_map(move |slot| self.held_at(slot));
         // A memory error may have changed the key of an entry, which no retraction could then overwrite.
         let ahead = timed.filter(move |held| held.key == key).filter_map(move |held| self.counted(held));
-        let all = self.first_counting(key, move |shape| must_name(&head, shape)).chain(ahead);
+        let all = self.each_counting(key, move |shape| must_name(&head, shape)).chain(ahead);
         all.filter(move |held| held.stamp.log() != log)
     }
 
@@ -105,7 +105,7 @@ impl Reader<'_> {
         let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
         let mut result = Overwritten { has_all: true, is_whole };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
-        if log.kind() == LogKind::Totals && self.first_counting(key, Shape::has_value).next().is_some() {
+        if log.kind() == LogKind::Totals && self.each_counting(key, Shape::has_value).next().is_some() {
             name_proposals(proposals, writer);
         }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
@@ -116,7 +116,7 @@ impl Reader<'_> {
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
         let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
-        let mut counting = self.first_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
+        let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
         result.has_all = counting.all(|held| name(&held, writer));
         result.is_whole &= result.has_all || relies_on_time(head);
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
@@ -188,7 +188,7 @@ impl Reader<'_> {
 
     /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
     pub(super) fn holds_write(self, key: &[u8], stamp: &Stamp) -> bool {
-        let mut copiers = self.unindexed_namers(key);
+        let mut copiers = self.takers_of(key, stamp.log());
         self.contribution_in(stamp.log(), key).is_some_and(|held| stamp.covers(&held.stamp))
             || copiers.any(|held| held.copied_stamps().any(|copy| stamp.covers(&copy)))
     }

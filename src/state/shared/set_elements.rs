@@ -16,7 +16,7 @@ use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind, Mention, Shape, Stamp};
-use crate::types::{MergeRule, NodeId};
+use crate::types::NodeId;
 use crate::wire::shared_hash;
 
 /// The maximum number of elements in one entry, rounded up.
@@ -91,15 +91,13 @@ impl<'a> Reader<'a> {
                         .for_each(|(nth, _)| removed.set(nth));
                 }
             };
-            let unindexed = self.shaped(holder.key, |shape| shape.has_removals() && !shape.is_indexed());
-            unindexed.for_each(|by| apply(&mut removed, by));
             // All members may have removed the same addition. One of them is enough, and often has the next ones too.
             let key = (holder.key, shared_hash(holder.key));
             for (nth, dot) in dots.iter().enumerate() {
                 if removed.get(nth) {
                     continue;
                 }
-                let removers = self.store.indexed_mentioning(key, Mention::Removal(*dot), None);
+                let removers = self.store.mentioning_from(key, Mention::Removal(*dot), None);
                 for by in removers.filter_map(|(_, slot)| self.held_at(slot)) {
                     apply(&mut removed, by);
                     if removed.get(nth) {
@@ -110,31 +108,25 @@ impl<'a> Reader<'a> {
             return removed;
         }
         // The elements were taken over from other logs.
-        for by in self
-            .store
-            .contributions_with(holder.key, |shape| shape.has_removals())
-            .filter_map(|slot| self.held_at(slot))
-        {
-            dots.iter()
-                .enumerate()
-                .filter(|(_, dot)| removes(&by, log.owner, **dot))
-                .for_each(|(nth, _)| removed.set(nth));
+        for (nth, dot) in dots.iter().enumerate() {
+            let aliases = [*dot, Dot { owner: log.owner, ..*dot }];
+            let mut removers = aliases.into_iter().flat_map(|it| self.mentioning(holder.key, Mention::Removal(it)));
+            if removers.any(|by| is_set(&by) && removes(&by, log.owner, *dot)) {
+                removed.set(nth);
+            }
         }
         removed
     }
 
     /// Returns the entries of a set that may have additions of a log: its own, and those that have taken some over.
     fn holders_of(self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        let others =
-            self.store.contributions_with(key, |shape| shape.rule == Some(MergeRule::Set) && !shape.is_indexed());
         let has_taken_over = move |held: &Held<'_>| {
-            held.stamp.log().kind() == LogKind::Named
+            is_set(held)
+                && held.stamp.log().kind() == LogKind::Named
                 && held.stamp.log() != log
                 && elements_of(held.stamp.owner, held.content).any(|(dot, _)| dot.log() == log)
         };
-        self.contribution_in(log, key)
-            .into_iter()
-            .chain(others.filter_map(move |slot| self.held_at(slot)).filter(has_taken_over))
+        self.contribution_in(log, key).into_iter().chain(self.takers_of(key, log).filter(has_taken_over))
     }
 
     /// Encodes the content of the set contribution with the stamp `next`, which removes `additions` unless another

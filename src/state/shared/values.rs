@@ -162,15 +162,14 @@ impl<'a> Reader<'a> {
             .find(|held| held.stamp.log() == log)
     }
 
-    /// Returns the entries of a shared key that may have a mention, some of them repeatedly.
+    /// Returns the entries of a shared key that may have a mention.
     pub(super) fn mentioning(self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
         self.store.mentioning(key, mention).filter_map(move |slot| self.held_at(slot))
     }
 
     /// Returns the entries that supersede a write to a shared key, some of them repeatedly.
     pub(super) fn superseders(self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = Held<'a>> + 'a {
-        let indexed = self.store.indexed_superseders(key, write).filter_map(move |slot| self.held_at(slot));
-        indexed.chain(self.unindexed_namers(key).filter(move |held| held.supersedes(&write)))
+        self.store.superseders(key, write).filter_map(move |slot| self.held_at(slot))
     }
 
     /// Returns the other entries that supersede `held`, some of them repeatedly.
@@ -186,19 +185,18 @@ impl<'a> Reader<'a> {
         last: Stamp,
         is_wanted: impl Fn(&Held<'a>) -> bool,
     ) -> Option<Target> {
-        let lists = self.store.indexed_namers(key, last.log()).filter(|(version, _)| *version <= last.version);
-        let indexed = lists.filter_map(|(version, slots)| {
+        let lists = self.store.namers(key, last.log()).filter(|(version, _)| *version <= last.version);
+        let named = lists.filter_map(|(version, slots)| {
             let mut targets =
                 slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted).flat_map(|held| held.targets());
             targets.find(|target| target.stamp == last.log().at(version))
         });
-        let others = self.unindexed_namers(key).filter(&is_wanted).flat_map(|held| held.targets());
-        indexed.chain(others.filter(|target| last.covers(&target.stamp))).max_by_key(|target| target.stamp)
+        named.max_by_key(|target| target.stamp)
     }
 
-    /// Returns the entries of a shared key whose stamps are not indexed. Only these can have [copies](super::copies).
-    pub(super) fn unindexed_namers(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.shaped(key, Shape::has_unindexed_stamps)
+    /// Returns the entries of a shared key that may have a [copy](super::copies) of a log's account, or its elements.
+    pub(super) fn takers_of(self, key: &'a [u8], log: LogId) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.mentioning(key, Mention::TakenFrom(log))
     }
 
     /// Returns the entries of a shared key that list any stamps.
@@ -219,12 +217,6 @@ impl<'a> Reader<'a> {
     /// Returns the entries of all writers of a shared key.
     pub(in crate::state) fn contributions_to(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.shaped(key, |shape| shape.may_count() || shape.has_stamps())
-    }
-
-    /// Returns the other entries of the shared key to which `held` belongs.
-    pub(in crate::state) fn others(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
-        let slot = held.slot;
-        self.contributions_to(held.key).filter(move |other| other.slot != slot)
     }
 
     /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
@@ -302,8 +294,9 @@ impl<'a> Reader<'a> {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
 
-    /// Like [`Self::counting`], but judges the entries one by one, and only those of the wanted shapes.
-    pub(super) fn each_counting(
+    /// Like [`Self::counting`], but judges the entries one by one, and only those of the wanted shapes. So a caller can take
+    /// the first few of thousands.
+    pub(in crate::state) fn each_counting(
         self,
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
@@ -311,20 +304,6 @@ impl<'a> Reader<'a> {
         // A memory error may have changed the key of an entry, which no retraction could then overwrite.
         let all = self.store.contributions_left(key, is_wanted).filter_map(move |slot| self.held_at(slot));
         all.filter(move |held| held.key == key).filter_map(move |held| self.counted(held))
-    }
-
-    /// Like [`Self::counting`], for a caller that takes only the first few or wants no [parts](Shape::is_part), of which
-    /// there may be thousands.
-    pub(in crate::state) fn first_counting(
-        self,
-        key: &'a [u8],
-        is_wanted: impl Fn(Shape) -> bool + Copy + 'a,
-    ) -> impl Iterator<Item = Held<'a>> + 'a {
-        let each = (!self.store.has_many_unindexed(key)).then(|| self.each_counting(key, is_wanted));
-        let together = each.is_none().then(|| self.counting(key)).into_iter().flatten();
-        each.into_iter()
-            .flatten()
-            .chain(together.filter(move |held| self.store.shape_of(held.slot).is_some_and(is_wanted)))
     }
 
     /// Whether an entry unsets a plain value, and its key has one. A conflict may end when it goes, even if it is hidden.
@@ -339,7 +318,7 @@ impl<'a> Reader<'a> {
 
     /// Whether any value of a key counts.
     pub(crate) fn has_shared_value(self, key: &'a [u8]) -> bool {
-        self.first_counting(key, Shape::has_value).next().is_some()
+        self.each_counting(key, Shape::has_value).next().is_some()
     }
 
     /// Returns the rules of the values of a key that count.
@@ -358,7 +337,7 @@ impl<'a> Reader<'a> {
         match (rules.next(), rules.next()) {
             (Some(_), Some(_)) => Some(MergeRule::Conflict),
             (Some(rule), None) => Some(rule),
-            (None, _) => self.first_counting(key, |shape| !shape.has_value()).next().map(|unset| unset.head.rule),
+            (None, _) => self.each_counting(key, |shape| !shape.has_value()).next().map(|unset| unset.head.rule),
         }
     }
 
@@ -376,9 +355,9 @@ impl<'a> Reader<'a> {
                 // Any one unset stands for all of its kind, unless they have times.
                 let unset = |of_totals| {
                     let is_wanted = move |it: Shape| !it.is_part() && !it.competes() && it.is_in_totals() == of_totals;
-                    self.first_counting(key, is_wanted).take(1)
+                    self.each_counting(key, is_wanted).take(1)
                 };
-                self.merge(self.first_counting(key, Shape::competes).chain(unset(true)).chain(unset(false)))
+                self.merge(self.each_counting(key, Shape::competes).chain(unset(true)).chain(unset(false)))
             }
         }
     }
@@ -477,7 +456,7 @@ impl Reader<'_> {
         let key = self.store.key(slot);
         let differs = || {
             let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
-            let few = self.first_counting(key, |shape| !shape.is_part() && !shape.is_in_totals()).take(FEW / 2);
+            let few = self.each_counting(key, |shape| !shape.is_part() && !shape.is_in_totals()).take(FEW / 2);
             matches!(self.merge(few.chain(new.and_then(|new| self.counted(new)))), Some((_, SharedValue::Conflict)))
         };
         let is_conflict = || match self.store.rules_of(key) {

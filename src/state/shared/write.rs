@@ -143,7 +143,7 @@ impl<'a> Reader<'a> {
             held.stamp.log() != log
                 && held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
         };
-        let all = self.contribution_in(log, key).into_iter().chain(self.unindexed_namers(key).filter(has_copy));
+        let all = self.contribution_in(log, key).into_iter().chain(self.takers_of(key, log).filter(has_copy));
         all.filter(move |held| held.head.rule == rule && !held.head.absent)
             .filter(move |held| !self.store.is_marked(held.slot) && !self.is_superseded(held))
     }

@@ -4,7 +4,8 @@
 //! where they are, so a reader must still check each entry that it finds.
 
 use super::Store;
-use super::siblings::{Aside, FEW, OVERWRITTEN};
+use super::names::Shelf;
+use super::siblings::{Aside, FEW, OVERWRITTEN, Shape};
 use crate::bounded::EntrySlot;
 
 impl Store {
@@ -16,18 +17,25 @@ impl Store {
         };
         let moves = !applies || self.list_from(slot).nth(FEW / 2).is_some();
         if moves {
-            if reason == Aside::HeldBack && shape.is_indexed() {
-                if applies {
-                    self.names.remove(slot);
-                } else if !self.add_names_again(slot) {
-                    shape = shape.unindexed();
-                }
-            }
             shape.aside ^= reason as u8;
+            self.shelve_names(slot, shape);
             shape.group = if shape.group == OVERWRITTEN { OVERWRITTEN } else { 0 };
             self.move_to(slot, shape, self.is_marked(slot));
         }
         moves
+    }
+
+    /// Moves the names of an entry to the shelf for its shape.
+    fn shelve_names(&mut self, slot: EntrySlot, shape: Shape) {
+        let shelf = if shape.is_aside(Aside::HeldBack) {
+            Shelf::None
+        } else if shape.is_aside(Aside::Doomed) {
+            Shelf::Doomed
+        } else {
+            Shelf::Usual
+        };
+        self.names.shows_doomed |= shelf == Shelf::Doomed && !self.hides(shape);
+        self.names.shelve(slot, shelf);
     }
 
     /// Panics if an entry is set aside for a reason that no longer applies. Reads would miss it.
@@ -85,9 +93,18 @@ mod tests {
                 store.set_aside(*slot, Aside::HeldBack, applies);
             }
             assert_eq!(store.contributions_left(KEY, |_| true).count(), found);
-            assert_eq!(store.indexed_superseders(KEY, old).count(), found);
+            assert_eq!(store.superseders(KEY, old).count(), found);
             assert_eq!(store.contributions(KEY).count(), WRITERS);
         }
+    }
+
+    #[test]
+    fn searches_find_doomed_entries_until_they_are_hidden() {
+        let (mut store, slots, old) = crowded();
+        slots.iter().for_each(|slot| store.set_doomed(*slot, true));
+        assert_eq!(store.superseders(KEY, old).count(), WRITERS);
+        store.hide_doomed();
+        assert_eq!(store.superseders(KEY, old).count(), FEW / 2);
     }
 
     #[test]

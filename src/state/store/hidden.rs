@@ -145,7 +145,7 @@ impl Store {
 
     /// Hides all doomed logs and entries.
     pub fn hide_doomed(&mut self) {
-        self.hidden.hides_doomed = true;
+        (self.hidden.hides_doomed, self.names.shows_doomed) = (true, false);
         if let Some(tracker) = &mut self.tracker {
             // A copy may have the hidden logs, and further records cannot take them back.
             tracker.is_spoiled |= !self.hidden.doomed_logs.is_empty();
@@ -158,7 +158,7 @@ impl Store {
     pub fn end_doom(&mut self) {
         let hidden = &mut self.hidden;
         debug_assert!(hidden.doomed_logs.is_empty() && hidden.doomed_entries.is_empty());
-        hidden.hides_doomed = false;
+        (hidden.hides_doomed, self.names.shows_doomed) = (false, false);
         hidden.update();
     }
 }

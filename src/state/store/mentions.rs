@@ -1,14 +1,13 @@
-//! Finds the entries of a shared key that have an element, or that remove an addition.
+//! Finds the entries of a shared key that have an element, that remove an addition, or that have taken over what another
+//! log has added.
 //!
-//! A large set takes many entries. So the store indexes all that these entries *mention*, among its [names](super::names). Other
-//! entries are few for each key, and are not indexed: a search returns all of them that have a fitting shape. The same
-//! happens to an entry for which the index has no room, so a full index costs only time.
+//! A large set takes many entries. So the store indexes all that its entries *mention*, among its [names](super::names).
 
 use super::names::{ListId, Names};
 use super::siblings::Shape;
-use super::{LogKind, Store};
+use super::{LogId, LogKind, Store};
 use crate::bounded::EntrySlot;
-use crate::state::encoding::{Contribution, Dot, Elements, Removals};
+use crate::state::encoding::{Contribution, Dot, Elements, Removals, elements_of};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::{Draft, shared_hash};
 
@@ -19,6 +18,8 @@ pub enum Mention<'a> {
     Element(&'a [u8]),
     /// An addition that the entry removes.
     Removal(Dot),
+    /// A log whose account the entry has [copied](crate::state::shared), or whose elements it has taken over.
+    TakenFrom(LogId),
 }
 
 impl Mention<'_> {
@@ -26,36 +27,46 @@ impl Mention<'_> {
         let own = match self {
             Self::Element(element) => shared_hash(element).as_u64(),
             Self::Removal(dot) => !dot.owner.as_u64() ^ (u64::from(dot.generation) << 32 | u64::from(dot.tag)),
+            Self::TakenFrom(log) => log.owner.as_u64().rotate_left(32) ^ u64::from(log.generation),
         };
         ListId::of_mention(own.wrapping_add(key_hash.as_u64()).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
-
-    /// Whether an entry of this shape can have such a mention.
-    fn fits(self, shape: Shape) -> bool {
-        match self {
-            Self::Element(_) => shape.rule == Some(MergeRule::Set),
-            Self::Removal(_) => shape.has_removals(),
-        }
-    }
 }
 
-/// Indexes all that the contribution in `slot` names or mentions. Returns `false` and adds nothing if there is no room.
-fn add_names(names: &mut Names, key_hash: NodeId, new: &Contribution<'_>, slot: EntrySlot) -> bool {
-    let set = if new.head.rule == MergeRule::Set { new.content } else { &[] };
-    // No mention takes fewer than nine bytes.
-    let has_room = set.len() / 9 + new.stamp_count() <= names.room();
-    if has_room {
-        new.named_stamps().for_each(|named| names.insert(ListId::of_write(key_hash, named), slot));
-        Elements::of(set).for_each(|(.., element)| names.insert(Mention::Element(element).list(key_hash), slot));
-        Removals::of(set).for_each(|dot| names.insert(Mention::Removal(dot).list(key_hash), slot));
+/// Returns the elements and removals of a contribution, which are none unless it is one to a set.
+fn set_in<'a>(contribution: &Contribution<'a>) -> &'a [u8] {
+    if contribution.head.rule == MergeRule::Set { contribution.content } else { &[] }
+}
+
+/// Returns the logs from which a contribution in `log` has taken something over, some of them repeatedly. Only members of
+/// protocol versions below 4 do that.
+fn sources<'a>(contribution: &Contribution<'a>, log: LogId) -> impl Iterator<Item = LogId> + use<'a> {
+    let set = if log.kind() == LogKind::Named { set_in(contribution) } else { &[] };
+    let adders = elements_of(log.owner, set).map(|(dot, _)| dot.log()).filter(move |adder| *adder != log);
+    contribution.copied_stamps().map(|stamp| stamp.log()).chain(adders)
+}
+
+/// Indexes all that the contribution in `slot` names or mentions. Returns whether it has taken anything over.
+fn add_names(names: &mut Names, key_hash: NodeId, (new, log): (&Contribution<'_>, LogId), slot: EntrySlot) -> bool {
+    let set = set_in(new);
+    if set.is_empty() && !new.has_stamps() {
+        return false;
     }
-    has_room
+    new.named_stamps().for_each(|named| names.insert(ListId::of_write(key_hash, named), slot));
+    Elements::of(set).for_each(|(.., element)| names.insert(Mention::Element(element).list(key_hash), slot));
+    Removals::of(set).for_each(|dot| names.insert(Mention::Removal(dot).list(key_hash), slot));
+    let mut is_taker = false;
+    for source in sources(new, log) {
+        names.insert(Mention::TakenFrom(source).list(key_hash), slot);
+        is_taker = true;
+    }
+    is_taker
 }
 
 impl Store {
-    /// Returns the slots of the entries of a shared key that may have a mention. A slot may occur repeatedly.
+    /// Returns the slots of the entries of a shared key that may have a mention.
     pub fn mentioning<'a>(&'a self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.mentioning_from(key, mention, None).map(|(_, slot)| slot)
+        self.mentioning_from((key, shared_hash(key)), mention, None).map(|(_, slot)| slot)
     }
 
     /// Returns `len` of the entries that may have a mention, or all if there are no more. `seed` selects them.
@@ -65,27 +76,15 @@ impl Store {
         mention: Mention<'a>,
         (len, seed): (usize, u32),
     ) -> impl Iterator<Item = EntrySlot> + 'a {
-        let list = mention.list(shared_hash(key));
+        let hash = shared_hash(key);
+        let list = mention.list(hash);
         let from = self.names.list_from(list, None).nth(len).and_then(|_| self.names.any_position(list, seed));
         let around = from.into_iter().flat_map(move |_| self.mentioning(key, mention));
-        self.mentioning_from(key, mention, from).map(|(_, slot)| slot).chain(around).take(len)
+        self.mentioning_from((key, hash), mention, from).map(|(_, slot)| slot).chain(around).take(len)
     }
 
-    /// Like [`Store::mentioning`], but from a [position](Names::list_from) on. The entries that are not
-    /// indexed come last, and have no position.
+    /// Like [`Store::mentioning`], for a key with its hash, and from a [position](Names::list_from) on.
     pub fn mentioning_from<'a>(
-        &'a self,
-        key: &'a [u8],
-        mention: Mention<'a>,
-        from: Option<u32>,
-    ) -> impl Iterator<Item = (Option<u32>, EntrySlot)> + 'a {
-        let indexed = self.indexed_mentioning((key, shared_hash(key)), mention, from);
-        let others = self.contributions_with(key, move |shape| !shape.is_indexed() && mention.fits(shape));
-        indexed.map(|(at, slot)| (Some(at), slot)).chain(others.map(|slot| (None, slot)))
-    }
-
-    /// Like [`Store::mentioning_from`], for the indexed entries of a key with this hash.
-    pub fn indexed_mentioning<'a>(
         &'a self,
         (key, hash): (&'a [u8], NodeId),
         mention: Mention<'a>,
@@ -97,50 +96,59 @@ impl Store {
         })
     }
 
+    /// Returns the entries of a shared key that may have taken over what a log has added.
+    pub fn takers_of<'a>(&'a self, key: &'a [u8], log: LogId) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.mentioning(key, Mention::TakenFrom(log))
+    }
+
+    /// Returns the entries with a copy or an element of another log that the entry in `slot` may outdate or remove, some of
+    /// them repeatedly. They are in a log to which it refers, or have taken something from such a log or from its own.
+    pub fn takers_near(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
+        let (key, own) = (self.key(slot), self.stamp_of(slot).log());
+        let logs = self.has_shape(key, Shape::is_taker).then(|| self.logs_named_by(slot).chain([own]));
+        let is_taker = move |other: &EntrySlot| *other != slot && self.shape_of(*other).is_some_and(Shape::is_taker);
+        let near = move |log: LogId| self.takers_of(key, log).chain(self.contributions_by(log.owner, key));
+        logs.into_iter().flatten().flat_map(near).filter(is_taker)
+    }
+
+    /// Returns the logs of the writes that the entry in `slot` names, and of the additions that it removes.
+    fn logs_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = LogId> {
+        Contribution::read(self.value(slot)).into_iter().flat_map(|contribution| {
+            let removed = Removals::of(set_in(&contribution)).map(|dot| dot.log());
+            contribution.named_stamps().map(|stamp| stamp.log()).chain(removed)
+        })
+    }
+
     /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly.
     pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
         let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
-        entry.map(|_| self.key_value(slot)).into_iter().flat_map(move |(key, value)| {
-            let logs = Contribution::read(value).into_iter().flat_map(|contribution| {
-                let content = (contribution.head.rule == MergeRule::Set).then_some(contribution.content);
-                let removed = content.into_iter().flat_map(Removals::of).map(|dot| dot.log());
-                contribution.named_stamps().map(|stamp| stamp.log()).chain(removed)
-            });
-            // The entries of protocol versions below 4 may have what other logs have added. They are not indexed.
-            let may_take = |shape: Shape| shape.rule == Some(MergeRule::Set) || shape.has_stamps();
-            let takers =
-                self.contributions_with(key, move |shape| shape.is_part() && may_take(shape) && !shape.is_indexed());
-            logs.flat_map(move |log| self.contributions_by(log.owner, key))
-                .chain(takers.filter(move |slot| self.stamp_of(*slot).log().kind() == LogKind::Named))
+        entry.map(|_| self.key(slot)).into_iter().flat_map(move |key| {
+            // Of equal copies only one counts. So if a taker is outdated, another one may count in its place.
+            let with_rivals = move |taker: EntrySlot| {
+                let copied = Contribution::read(self.value(taker)).into_iter().flat_map(|it| it.copied_stamps());
+                copied.flat_map(move |stamp| self.takers_of(key, stamp.log())).chain([taker])
+            };
+            let named = self.logs_named_by(slot).flat_map(move |log| self.contributions_by(log.owner, key));
+            named.chain(self.takers_near(slot).flat_map(with_rivals))
         })
     }
 
     /// Adds an entry of a shared key that has just been stored to the indexes of its key.
     pub(super) fn index_contribution(&mut self, slot: EntrySlot, draft: &Draft<'_>, key_hash: NodeId) {
         let contribution = if draft.nature.removed { None } else { Contribution::read(draft.value) };
-        let kind = self.log(self.get(slot).log()).id().kind();
-        let is_indexed = contribution.is_some_and(|new| {
-            let is_set = kind == LogKind::Values && new.head.rule == MergeRule::Set && !new.head.absent;
-            (is_set || new.has_stamps() && kind.is_of_writer()) && add_names(&mut self.names, key_hash, &new, slot)
-        });
-        if kind != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
+        let log = self.log(self.get(slot).log()).id();
+        let is_taker = contribution.is_some_and(|new| add_names(&mut self.names, key_hash, (&new, log), slot));
+        if log.kind() != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
             self.removals.insert(slot);
         }
-        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), kind, is_indexed));
-    }
-
-    /// Adds the names of an entry again, after they were removed. Returns whether there was room.
-    pub(super) fn add_names_again(&mut self, slot: EntrySlot) -> bool {
-        let (_, key, value) = self.records.content(slot);
-        Contribution::read(value).is_some_and(|it| add_names(&mut self.names, shared_hash(key), &it, slot))
+        self.add_sibling(slot, draft.key, key_hash, Shape::of(contribution.as_ref(), log.kind(), is_taker));
     }
 
     /// Takes an entry out of the indexes of its shared key, if it has one.
     pub(super) fn unindex_contribution(&mut self, slot: EntrySlot) {
-        let Some(shape) = self.shape_of(slot) else { return };
-        if shape.is_indexed() {
+        if self.shape_of(slot).is_some() {
             self.names.remove(slot);
+            self.remove_sibling(slot);
         }
-        self.remove_sibling(slot);
     }
 }

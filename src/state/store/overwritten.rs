@@ -1,13 +1,13 @@
 //! Keeps the overwritten entries of a shared key in [lists](super::siblings) of their own.
 //!
-//! When an entry of a writer log takes effect, the entries that it supersedes move to such a list, where the retractions are
+//! When an entry takes effect, the entries that it supersedes move to such a list, where the retractions are
 //! too. So a search for a value skips them without a look at them. The entries in the other lists may be superseded as well.
 //!
 //! They move back when that entry goes, unless another one is found that supersedes them. If its log is discarded, or is a
 //! folded log of totals, that happens a few steps after the log was hidden.
 
-use super::Store;
 use super::siblings::{FEW, OVERWRITTEN, Shape};
+use super::{LogKind, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::Contribution;
 
@@ -69,9 +69,9 @@ impl Store {
         self.shape_of(slot).is_some_and(|it| it.may_count() && (it.group == OVERWRITTEN) == is_overwritten)
     }
 
-    /// Whether an entry has stamps, and is in a writer log.
+    /// Whether an entry has stamps. Those in a checkpoint are malformed.
     fn is_namer(&self, slot: EntrySlot) -> bool {
-        self.shape_of(slot).is_some_and(Shape::has_stamps) && self.stamp_of(slot).log().kind().is_of_writer()
+        self.shape_of(slot).is_some_and(Shape::has_stamps) && self.stamp_of(slot).log().kind() != LogKind::Checkpoint
     }
 
     /// Whether an entry has taken effect, and is not about to be hidden.
@@ -79,10 +79,10 @@ impl Store {
         !self.is_held_back(slot) && !self.is_doomed(slot) && !self.is_in_doomed_log(slot)
     }
 
-    /// Whether one of the first few indexed entries that supersede the one in `slot` [lasts](Self::lasts), and is not `going`.
+    /// Whether one of the first few entries that supersede the one in `slot` [lasts](Self::lasts), and is not `going`.
     fn has_lasting_superseder(&self, slot: EntrySlot, going: EntrySlot) -> bool {
-        self.indexed_superseders(self.key(slot), self.stamp_of(slot))
+        self.superseders(self.key(slot), self.stamp_of(slot))
             .take(FEW)
-            .any(|other| other != slot && other != going && self.lasts(other))
+            .any(|other| other != slot && other != going && self.is_namer(other) && self.lasts(other))
     }
 }

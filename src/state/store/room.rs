@@ -117,7 +117,10 @@ impl Store {
         let arena = &self.records.arena;
         if self.held_count - replaced + self.reserved.entries as u32 >= self.entries_max {
             Err(Full::Entries)
-        } else if arena.has_room(freed, bytes) && bytes + self.reserved.bytes <= freed + arena.bytes_left() {
+        } else if arena.has_room(freed, bytes)
+            && bytes + self.reserved.bytes <= freed + arena.bytes_left()
+            && self.names.has_room()
+        {
             Ok(())
         } else {
             Err(Full::Bytes)

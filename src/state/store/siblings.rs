@@ -41,18 +41,18 @@ pub struct Shape {
 impl Shape {
     const STAMPS: u8 = 1;
     const REMOVALS: u8 = 2;
-    const INDEXED: u8 = 4;
+    const TAKER: u8 = 4;
     const MAY_COUNT: u8 = 8;
     const CLOCK: u8 = 16;
     const TOTALS: u8 = 32;
 
-    pub(super) fn of(contribution: Option<&Contribution<'_>>, kind: LogKind, is_indexed: bool) -> Self {
+    pub(super) fn of(contribution: Option<&Contribution<'_>>, kind: LogKind, is_taker: bool) -> Self {
         let Some(contribution) = contribution else { return Self::default() };
         let rule = (!contribution.head.absent).then_some(contribution.head.rule);
         let has_removals = rule == Some(MergeRule::Set) && Removals::any_in(contribution.content);
         let flags = (u8::from(contribution.has_stamps()) * Self::STAMPS)
             | (u8::from(has_removals) * Self::REMOVALS)
-            | (u8::from(is_indexed) * Self::INDEXED)
+            | (u8::from(is_taker) * Self::TAKER)
             | (u8::from(!contribution.head.retracts) * Self::MAY_COUNT)
             | (u8::from(contribution.head.rule == MergeRule::Latest) * Self::CLOCK)
             | (u8::from(kind == LogKind::Totals) * Self::TOTALS);
@@ -112,17 +112,9 @@ impl Shape {
         self.flags & Self::REMOVALS != 0
     }
 
-    /// Whether the indexes of [mentions](super::mentions) and [names](super::names) have the entry.
-    pub const fn is_indexed(self) -> bool {
-        self.flags & Self::INDEXED != 0
-    }
-
-    pub(super) const fn unindexed(self) -> Self {
-        Self { flags: self.flags & !Self::INDEXED, ..self }
-    }
-
-    pub const fn has_unindexed_stamps(self) -> bool {
-        self.has_stamps() && !self.is_indexed()
+    /// Whether the entry has [taken over](super::Mention::TakenFrom) what other logs have added.
+    pub const fn is_taker(self) -> bool {
+        self.flags & Self::TAKER != 0
     }
 
     /// Returns a number that orders the lists of a key.
@@ -212,13 +204,6 @@ impl Store {
     /// Whether a shared key has an entry of a wanted shape. Entries that are hidden or held back are included.
     pub fn has_shape(&self, key: &[u8], is_wanted: impl Fn(Shape) -> bool) -> bool {
         self.lists(shared_hash(key), key).any(|(_, shape)| is_wanted(shape))
-    }
-
-    /// Whether a shared key has values or unsets whose stamps are not [indexed](super::names), and that are best judged
-    /// together. They may all name each other. If the key has parts, that is worth it only for many.
-    pub fn has_many_unindexed(&self, key: &[u8]) -> bool {
-        let mut all = self.siblings(key, |it| it.has_unindexed_stamps() && it.may_count() && !it.is_part());
-        all.next().is_some() && (!self.has_shape(key, Shape::is_part) || all.nth(FEW - 1).is_some())
     }
 
     /// Whether a shared key has more entries than `count`. Those of hidden logs are included, since a search passes them.
