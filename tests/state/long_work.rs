@@ -87,13 +87,13 @@ fn with_latest_values(meter: &mut Entries, writers: usize) -> Network<'_> {
         network.share_by(1, "seen", LONG, Some(MergeRule::Latest), Node::write_shared);
         network.run(500);
     }
-    assert_eq!(counting(&network, 0), writers);
+    assert_eq!(counting(&network, 0, "seen"), writers);
     network.calls.clear();
     network
 }
 
-fn counting(network: &Network<'_>, number: usize) -> usize {
-    network.node(number).shared_contributions(b"seen").filter(|it| !it.dominated).count()
+fn counting(network: &Network<'_>, number: usize, key: &str) -> usize {
+    network.node(number).shared_contributions(key.as_bytes()).filter(|it| !it.dominated).count()
 }
 
 fn longest(network: &Network<'_>, method: &str) -> u64 {
@@ -123,7 +123,7 @@ fn a_slow_clock_overwrites_many_values_in_steps() {
         network.share_by(0, "seen", SharedOp::Set(b"slow"), Some(MergeRule::Latest), |node, now, write| {
             node.write_shared(now, SharedWrite { wall_ms: write.wall_ms - 3_600_000, ..write })
         });
-        assert_eq!((counting(&network, 0), network.refused), (1, 0));
+        assert_eq!((counting(&network, 0, "seen"), network.refused), (1, 0));
         network.agree();
         for number in 0..2 {
             assert!(matches!(network.node(number).shared(b"seen"), Some((_, SharedValue::Bytes(b"slow")))));
@@ -228,28 +228,107 @@ fn a_read_skips_the_values_that_have_lapsed() {
     network.agree();
     network.run(30_000);
     network.restore(1, 3_600_000);
-    assert_eq!(counting(&network, 1), 0);
+    assert_eq!(counting(&network, 1, "seen"), 0);
     let cost = cost_of_read(network.node(1), "seen");
     assert!(cost < 16, "a read touches {cost} entries");
     network.run(30_000);
-    assert_eq!(counting(&network, 1), 200, "they count again with their true ages");
+    assert_eq!(counting(&network, 1, "seen"), 200, "they count again with their true ages");
     network.share(1, "seen", SharedOp::Set(b"settled"));
-    assert_eq!(counting(&network, 1), 1);
+    assert_eq!(counting(&network, 1, "seen"), 1);
 }
 
 #[test]
-fn the_index_has_room_for_a_store_full_of_short_elements() {
-    let (mut meter, limits) = (Entries, Limits { state_bytes: 128 << 10, ..Limits::default() });
-    let mut network = Network::new(&mut meter, 1, &Config::default(), &limits);
+fn the_index_has_room_for_an_overfull_store_of_short_elements() {
+    let (mut meter, limits) = (Entries, Limits { state_bytes: 64 << 10, ..Limits::default() });
+    let mut network = Network::new(&mut meter, 2, &Config::default(), &limits);
     let mut elements = (0..u16::MAX).map(u16::to_le_bytes);
-    let [half, full] = [limits.state_bytes / 2, limits.state_bytes].map(|bytes| {
-        network.calls.clear();
-        while network.node(0).state_used().2 < bytes as usize {
-            network.share(0, "ports", SharedOp::Insert(&elements.next().expect("the store fills up")));
+    network.cut = 1;
+    for number in 0..2 {
+        let refused = network.refused;
+        while network.refused == refused {
+            network.share(number, "ports", SharedOp::Insert(&elements.next().expect("the store fills up")));
         }
+    }
+    let alone = longest(&network, "write_shared");
+    network.cut = 0;
+    network.agree();
+    assert!(network.node(0).state_used().2 > 5 * limits.state_bytes as usize / 2);
+    network.calls.clear();
+    network.share(0, "ports", SharedOp::Remove(&[0, 0]));
+    let overfull = longest(&network, "write_shared");
+    assert!(overfull <= alone, "a removal touches {overfull} entries, and an insertion {alone} before the cut healed");
+}
+
+#[test]
+fn the_writes_beside_an_older_member_are_indexed() {
+    let [small, large] = [12, 60].map(|count| {
+        let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, state_value: 128, ..Limits::default() };
+        let mut meter = Entries;
+        let mut network = Network::new(&mut meter, count, &Config::default(), &limits);
+        network.add_older_member();
+        for round in 0..2 {
+            for number in 0..count {
+                network.share(number, "leader", SharedOp::Set(&[round, number as u8]));
+                network.share(number, "hosts", SharedOp::Insert(&[round, number as u8]));
+                network.run(100);
+            }
+        }
+        network.agree();
+        assert_eq!(network.node(0).shared_elements(b"hosts").count(), 2 * count);
+        assert_eq!(network.node(0).state_used().1 as usize, count, "each writer has only the log of its name");
+        network.calls.clear();
+        network.share(0, "hosts", SharedOp::Remove(&[0, 1]));
+        network.share(0, "hosts", SharedOp::Insert(b"new"));
+        network.share(0, "leader", SharedOp::Set(b"last"));
+        assert_eq!(network.refused, 0);
         longest(&network, "write_shared")
     });
-    assert!(full <= half * 3 / 2, "an insertion touches {full} entries, and {half} in a store that is half full");
+    assert!(large <= 2 * small, "a write touches {large} entries, and {small} among few writers");
+}
+
+/// Returns a cluster in which one key has many concurrent values. Its entries are short, so that a retraction lists only
+/// two, and it has room for `spare` more.
+fn with_little_room(meter: &mut Entries, values: u32, spare: u32) -> Network<'_> {
+    // A value and the header of its log take two entries.
+    let held = 2 * values + spare;
+    let limits = Limits { state_keys: held.div_ceil(3), state_value: 48, state_owners: held, ..Limits::default() };
+    let mut network = Network::new(meter, 4, &Config::default(), &limits);
+    for nth in 0..values {
+        let write = |node: &mut Node, now, write| node.write_shared_beside(now, &write, None);
+        network.share_by(nth as usize % 4, "leader", SharedOp::Set(&nth.to_le_bytes()), None, write);
+    }
+    network.agree();
+    assert_eq!((counting(&network, 0, "leader"), network.refused), (values as usize, 0));
+    network.calls.clear();
+    network
+}
+
+#[test]
+fn an_overwrite_takes_steps_in_a_store_that_is_nearly_full() {
+    for (has_room, reason) in [(true, "the retractions just fit"), (false, "they do not")] {
+        let [small, large] = [60, 600].map(|values| {
+            let mut meter = Entries;
+            let mut network = with_little_room(&mut meter, values, if has_room { values + 6 } else { values - 6 });
+            network.share(0, "leader", SharedOp::Set(b"settled"));
+            network.run(100);
+            let expected = if has_room { (1, 0) } else { (values as usize, 1) };
+            assert_eq!((counting(&network, 0, "leader"), network.refused), expected, "{reason}");
+            longest(&network, "write_shared")
+        });
+        assert!(large <= 2 * small, "{reason}: a write touches {large} entries, and {small} among few values");
+    }
+}
+
+#[test]
+fn later_writes_leave_the_room_for_retractions() {
+    let mut meter = Entries;
+    let mut network = with_little_room(&mut meter, 600, 606);
+    network.share(0, "leader", SharedOp::Set(b"settled"));
+    // Their retractions arrive while the first node writes its own.
+    (1..4).for_each(|number| network.share(number, "leader", SharedOp::Set(b"settled")));
+    network.run(1_000);
+    assert_eq!(network.refused, 0);
+    assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(b"settled")))));
 }
 
 #[test]

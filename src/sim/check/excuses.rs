@@ -234,10 +234,6 @@ excuses! {
     /// The key file of a process has lacked the key with which another one encrypts.
     QUESTION_WITHOUT_KEY = "question_without_key" for "questions" in "questions.md": "one of the two lacks the other's encryption key",
 
-    /// A member of an older protocol version has run.
-    UNINDEXED_WRITERS = "unindexed_writers" for "call_work" in "latency.md": "its writers, whose entries are not indexed",
-    /// The limits for keys and values are set below their defaults, and a shared key is replaced in a full store.
-    OVERWRITE_IN_FULL_STORE = "overwrite_in_full_store" for "call_work" in "latency.md": "so that it is made or refused as a whole",
     /// A node is told to leave while one of its unsets has steps left.
     LEAVE_AMID_UNSET = "leave_amid_unset" for "call_work" in "latency.md": "the rest of an unset that is in progress",
 }

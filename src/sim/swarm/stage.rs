@@ -197,9 +197,7 @@ impl Stage {
         self.judge_quiet(&mut judgements);
         let (calls, coverage) = (self.world.checked_calls.unwrap_or_default(), &mut self.world.observer.1);
         judgements.add_to(coverage);
-        coverage.count_many("judged", Excuse::UNINDEXED_WRITERS.rule, calls.all);
-        coverage.count_many("excuse", Excuse::UNINDEXED_WRITERS.name, calls.unindexed);
-        coverage.count_many("excuse", Excuse::OVERWRITE_IN_FULL_STORE.name, calls.at_once);
+        coverage.count_many("judged", Excuse::LEAVE_AMID_UNSET.rule, calls.all);
         coverage.count_many("excuse", Excuse::LEAVE_AMID_UNSET.name, calls.at_leave);
     }
 

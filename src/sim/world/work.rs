@@ -1,13 +1,10 @@
 //! Checks that no call of a node does more than a bounded amount of work, counted in the entries and logs that it touches.
 
 use super::World;
-use crate::config::Limits;
 use crate::node::{Input, Node};
 use crate::sim::HostId;
 use crate::sim::observe::AnyObserver;
-use crate::state::SharedOp;
 use crate::types::{Instant, Refusal};
-use crate::wire::FOLDS_SINCE;
 
 /// A call may touch so many entries for each one in the budget of a step, since the budget counts a search as one.
 const PER_LOOK: u64 = 8;
@@ -15,35 +12,14 @@ const PER_LOOK: u64 = 8;
 const PER_BYTE: u64 = 1;
 /// And so many besides, for samples and for the contributions to one key.
 const BESIDES: u64 = 400;
-/// And so many more in a cluster with older members, whose contributions are not indexed. `docs/latency.md` says so.
-const UNINDEXED: u64 = 400;
-/// An overwrite that may lack room takes no steps. It may touch so many more for each entry of the store.
-const PER_ENTRY_AT_ONCE: u64 = 32;
 /// A node that leaves finishes its unsets. Each retraction may list only two entries, and looks for an empty log to release.
 const PER_ENTRY_AT_LEAVE: u64 = 80;
 
-/// Counts the calls that were checked, and those that have needed one of the exceptions in `docs/latency.md`.
+/// Counts the calls that were checked, and those that have finished an unset because their node leaves.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::sim) struct CheckedCalls {
     pub all: u64,
-    pub unindexed: u64,
-    pub at_once: u64,
     pub at_leave: u64,
-}
-
-/// A reason for which a call may touch each entry of the store.
-#[derive(Clone, Copy)]
-enum Whole {
-    Overwrite,
-    Leave,
-}
-
-/// Whether an input replaces a shared key in a full store, whose entries are too short to list many others.
-fn may_lack_room(node: &Node, input: &Input<'_>) -> bool {
-    let Input::WriteShared(write) = input else { return false };
-    let (limits, usual) = (node.params().limits(), Limits::default());
-    let is_small = limits.state_keys < usual.state_keys && limits.state_value < usual.state_value;
-    matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) && is_small && node.state_used().0 >= limits.state_keys
 }
 
 impl World<dyn AnyObserver + '_> {
@@ -57,8 +33,7 @@ impl World<dyn AnyObserver + '_> {
     ) -> Result<(), Refusal> {
         let bytes = if let Input::Datagram { bytes, .. } = input { bytes.len() } else { 0 };
         let finishes_unsets = matches!(input, Input::Leave) && node.is_amid_unset();
-        let whole = may_lack_room(node, &input).then_some(Whole::Overwrite).or(finishes_unsets.then_some(Whole::Leave));
-        self.check_work(id, node, (bytes, whole), |node| node.handle_input(now, input))
+        self.check_work(id, node, (bytes, finishes_unsets), |node| node.handle_input(now, input))
     }
 
     /// Like [`World::observe_call`], for a call that reads or writes at most `bytes` bytes. If this world checks the work,
@@ -70,14 +45,14 @@ impl World<dyn AnyObserver + '_> {
         bytes: usize,
         call: impl FnOnce(&mut Node) -> T,
     ) -> T {
-        self.check_work(id, node, (bytes, None), call)
+        self.check_work(id, node, (bytes, false), call)
     }
 
     fn check_work<T>(
         &mut self,
         id: HostId,
         node: &mut Node,
-        (bytes, whole): (usize, Option<Whole>),
+        (bytes, finishes_unsets): (usize, bool),
         call: impl FnOnce(&mut Node) -> T,
     ) -> T {
         let (before, damaged) = (node.entries_touched(), node.counters().state_corrupt);
@@ -90,14 +65,8 @@ impl World<dyn AnyObserver + '_> {
         };
         calls.all += 1;
         if touched > allowed {
-            let has_older = self.hosts.iter().any(|host| host.build.protocol() < FOLDS_SINCE);
-            let (count, per_entry) = match whole {
-                Some(Whole::Overwrite) => (&mut calls.at_once, PER_ENTRY_AT_ONCE),
-                Some(Whole::Leave) => (&mut calls.at_leave, PER_ENTRY_AT_LEAVE),
-                None => (&mut calls.unindexed, 0),
-            };
-            *count += 1;
-            let allowed = allowed + per_entry * entries + if has_older { UNINDEXED } else { 0 };
+            calls.at_leave += 1;
+            let allowed = allowed + if finishes_unsets { PER_ENTRY_AT_LEAVE * entries } else { 0 };
             assert!(
                 touched <= allowed,
                 "a call of {} has touched {touched} entries, and may touch {allowed}",

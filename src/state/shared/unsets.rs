@@ -2,7 +2,8 @@
 //!
 //! For a key with many [parts](Shape::is_part) or concurrent values this is a [job](crate::state::jobs). The write marks
 //! the entries that it has seen, and from then on they do not count here. Each step lists some of them in a retraction.
-//! Views, snapshots, surveys and folds wait for the last one.
+//! Views, snapshots, surveys and folds wait for the last one. The write is refused unless there is room for all retractions,
+//! and the store then keeps that room for them.
 
 use super::SharedWrite;
 use super::overwriting::{Proposals, must_name, name};
@@ -12,12 +13,12 @@ use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
 use crate::state::States;
-use crate::state::encoding::{Contribution, ContributionWriter};
+use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter};
 use crate::state::keys::write::{full_refusal, no_log_refusal, value_len_max};
 use crate::state::reader::Reader;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Budget, Full, LogId, Shape, Stamp, Store, Used};
-use crate::types::{Class, NodeId, Refusal};
+use crate::state::store::{Budget, Full, LogId, LogRoom, Shape, Stamp};
+use crate::types::{Class, MergeRule, NodeId, Refusal};
 
 /// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
 const NAME: u32 = 2 * Budget::CHANGE;
@@ -25,6 +26,8 @@ const NAME: u32 = 2 * Budget::CHANGE;
 const LOOKS_MAX: usize = 256;
 /// An upper bound for the bytes that a retraction and the header of its log take, without the key and the names.
 const RETRACTION_LEN: usize = 64;
+/// A write frees at most about this many entries for its retractions. A job frees more, so a later attempt may succeed.
+const FREED_MAX: u32 = 64;
 
 /// The settings of the retractions that the marked entries wait for.
 #[derive(Clone, Debug)]
@@ -41,46 +44,57 @@ impl Default for Unsets {
     }
 }
 
-/// The retractions that a write needs.
+/// The entries of a key that a write must list.
 #[derive(Clone, Copy)]
-struct Need<'a> {
+struct Targets<'a> {
     key: &'a [u8],
-    proposals: usize,
-    /// The number of entries to list, and whether they may have totals. Each then takes two stamps.
-    names: usize,
-    has_totals: bool,
-    /// The room for the write itself, if that is still to come.
-    besides: Used,
+    head: ContributionHead,
+    /// The number of entries whose time is too far ahead to follow, or `None` if a step could not list them. A mark covers a
+    /// whole list, so the write then names all entries that have a clock.
+    ahead: Option<usize>,
 }
 
-impl<'a> Need<'a> {
-    /// Returns an upper bound for the retractions of a key and of all marked ones.
-    fn at_most(store: &Store, key: &'a [u8], proposals: usize) -> Self {
-        // Each entry of one key is in a log of its own.
-        let names = if store.has_marks() { store.len() } else { store.log_count() } as usize;
-        Self { key, proposals, names, has_totals: true, besides: Used::default() }
+impl<'a> Targets<'a> {
+    /// `own` is the entry of the write, once that is stored.
+    fn of(states: &States, key: &'a [u8], head: ContributionHead, own: Option<EntrySlot>) -> Self {
+        let ahead = states.reader().slots_ahead(key, head).filter(|slot| Some(*slot) != own);
+        let count = ahead.take(names_per_step(states) + 1).count();
+        Self { key, head, ahead: (count <= names_per_step(states)).then_some(count) }
     }
 
-    /// Checks that the store has room for them.
-    fn check(self, store: &Store, cx: &Context) -> Result<(), Refusal> {
-        let (max, stamps_per_name) = (value_len_max(cx, self.key), 1 + usize::from(self.has_totals));
-        let names_max = ContributionWriter::stamps_max(max).saturating_sub(self.proposals) / stamps_per_name;
-        if names_max == 0 {
-            return Err(Refusal::ValueTooLong { got: max + 1, max });
-        }
-        let count = self.names.div_ceil(names_max);
-        let stamps = count * self.proposals + stamps_per_name * self.names;
-        let bytes = count * (RETRACTION_LEN + self.key.len()) + stamps * Stamp::LEN + self.besides.bytes;
-        let entries = 2 * count + self.besides.entries;
-        // Each log has a header and an entry.
-        if store.log_count() as usize + entries / 2 > Store::log_slots(&cx.params.limits) {
-            Err(no_log_refusal(cx))
-        } else if store.has_room_for(entries, bytes) {
-            Ok(())
-        } else {
-            Err(full_refusal(cx, if store.has_room_for(entries, 0) { Full::Bytes } else { Full::Entries }))
-        }
+    /// Whether they include all entries of a shape.
+    fn has_all(&self, shape: Shape) -> bool {
+        must_name(&self.head, shape) || self.ahead.is_none() && shape.has_clock()
     }
+
+    /// Returns an upper bound for the room that their retractions take. It follows from the lengths of the lists.
+    fn room(&self, states: &States, cx: &Context) -> Result<LogRoom, Refusal> {
+        let (max, proposals) = (value_len_max(cx, self.key), states.folds.open_proposals(&states.installed).count());
+        let stamps_max = ContributionWriter::stamps_max(max).saturating_sub(proposals);
+        let stamps_each = |shape: Shape| match shape.rule {
+            _ if shape.is_taker() => stamps_max.max(1),
+            Some(MergeRule::Counter) if shape.is_in_totals() => 2,
+            Some(_) | None => 1,
+        };
+        let lists = states.store.lists_left(self.key).filter(|(shape, _)| self.has_all(*shape));
+        let ahead = self.ahead.filter(|count| *count > 0).map(|count| (1, count));
+        let (mut logs, mut stamps) = (0, 0);
+        for (each, len) in lists.map(|(shape, len)| (stamps_each(shape), len)).chain(ahead) {
+            if each > stamps_max {
+                return Err(Refusal::ValueTooLong { got: max + 1, max });
+            }
+            logs += len.div_ceil(stamps_max / each);
+            stamps += len * each;
+        }
+        let bytes = logs * (RETRACTION_LEN + self.key.len()) + (logs * proposals + stamps) * Stamp::LEN;
+        // Each log has a header and an entry.
+        Ok(LogRoom { logs, entries: 2 * logs, bytes })
+    }
+}
+
+/// Returns the number of entries that one step may list.
+fn names_per_step(states: &States) -> usize {
+    (states.jobs.step().left() / NAME) as usize
 }
 
 impl Unsets {
@@ -93,26 +107,25 @@ impl Unsets {
         (log, key): (LogId, &[u8]),
         value: &[u8],
     ) -> Result<(), Refusal> {
-        let (store, proposals) = (&states.store, states.folds.open_proposals(&states.installed).count());
-        let entries = 1 + usize::from(store.find_log(log.owner, log.generation).is_none());
-        let besides = Used { entries, bytes: RETRACTION_LEN + key.len() + value.len() };
-        let mut need = Need { besides, ..Need::at_most(store, key, proposals) };
-        let Some(new) = Contribution::read(value).filter(|_| need.check(store, cx).is_err()) else { return Ok(()) };
-        (need.names, need.has_totals) = (0, false);
-        for held in states.reader().to_name(log, key, new.head).filter(|held| !new.supersedes(&held.stamp)) {
-            need.names += 1 + held.copied_stamps().count();
-            need.has_totals |= held.since().is_some();
-        }
-        while let Err(refusal) = need.check(&states.store, cx) {
-            if matches!(refusal, Refusal::ValueTooLong { .. }) {
-                return Err(refusal);
-            }
-            if !states.free_room(cx, members, &Replaced::new()) {
+        let Some(new) = Contribution::read(value) else { return Ok(()) };
+        let logs = usize::from(states.store.find_log(log.owner, log.generation).is_none());
+        let own = LogRoom { logs, entries: 1 + logs, bytes: RETRACTION_LEN + key.len() + value.len() };
+        let need = own + Targets::of(states, key, new.head, None).room(states, cx)?;
+        let len_min = states.store.len().saturating_sub(FREED_MAX);
+        loop {
+            let store = &states.store;
+            let refusal = if !store.has_room_for_logs(need.logs) {
+                no_log_refusal(cx)
+            } else if !store.has_room_for(need.entries, need.bytes) {
+                full_refusal(cx, if store.has_room_for(need.entries, 0) { Full::Bytes } else { Full::Entries })
+            } else {
+                return Ok(());
+            };
+            if store.len() < len_min || !states.free_room(cx, members, &Replaced::new()) {
                 states.note_refusal(cx, members);
                 return Err(refusal);
             }
         }
-        Ok(())
     }
 
     /// Writes a retraction of the marked entry `first`, and fills it from a marked list of its key. Only takes the mark
@@ -128,6 +141,7 @@ impl Unsets {
             return Budget::CHANGE;
         };
         let (Self { class, proposals }, mut count) = (states.unsets.clone(), 1);
+        let used_max = states.store.used() + core::mem::take(&mut states.store.for_unsets);
         let written = states.retract(cx, members, (key.as_bytes(), class), &proposals, |states, writer| {
             let keys = states.reader();
             let slots = core::iter::once(first).chain(keys.store.list_from(list).filter(|slot| *slot != first));
@@ -141,6 +155,7 @@ impl Unsets {
             // A memory error has changed its key, so the retraction has not found it.
             states.store.unmark(first);
         }
+        states.store.for_unsets = used_max.saturating_sub(states.store.used());
         NAME * count
     }
 }
@@ -174,14 +189,11 @@ impl States {
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let unsets = Unsets { class, proposals };
-        let per_step = (self.jobs.step().left() / NAME) as usize;
-        // A mark covers a whole list. So if many entries are far ahead, the write names all that have a clock.
-        let has_many_ahead = keys.slots_ahead(key, head).filter(|slot| *slot != own).nth(per_step).is_some();
-        let is_wanted = |shape: Shape| must_name(&head, shape) || has_many_ahead && shape.has_clock();
-        let is_long = store.contributions_left(key, is_wanted).nth(per_step).is_some();
-        // The caller cannot learn of a later refusal.
-        let fits = || Need::at_most(store, key, unsets.proposals.len()).check(store, cx).is_ok();
-        if is_long && fits() && self.store.mark_unset(key, is_wanted) {
+        let targets = Targets::of(self, key, head, Some(own));
+        let is_long = store.contributions_left(key, |shape| targets.has_all(shape)).nth(names_per_step(self)).is_some();
+        let used_max = store.used() + store.for_unsets + targets.room(self, cx).unwrap_or_default();
+        let is_marked = is_long && self.store.mark_unset(key, |shape| targets.has_all(shape));
+        if is_marked {
             if self.store.is_marked(own) {
                 self.store.unmark(own);
             }
@@ -194,6 +206,9 @@ impl States {
                 name_some(states.reader().to_name(log, key, head), writer) > 0
             })?;
         }
+        if is_marked {
+            self.store.for_unsets = used_max.saturating_sub(self.store.used());
+        }
         Ok(())
     }
 
@@ -203,6 +218,7 @@ impl States {
             let Some(first) = self.store.marked_list_from(EntrySlot::FIRST).filter(|_| budget.take(1)) else { return };
             budget.spend(Unsets::retract_from(self, cx, members, (first, first)));
         }
+        self.store.for_unsets = LogRoom::default();
         self.resume_survey(cx, members);
     }
 

@@ -74,8 +74,8 @@ impl Store {
     pub fn add_log(&mut self, owner: NodeId, generation: u32, now: Instant) -> Option<LogSlot> {
         debug_assert_eq!(self.find_log(owner, generation), None);
         debug_assert!(generation > 0, "generations are counted from 1");
+        self.has_room_for_logs(1).then_some(())?;
         let at = match self.free_log {
-            0 if self.records.logs.len() == self.records.logs.capacity() => return None,
             0 => {
                 self.records.logs.push(Log::NONE);
                 self.archived_as.push(0);

@@ -58,7 +58,7 @@ pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
 pub(crate) use omitted::{AHEAD, MAYBE_REMOVED, OMITTED};
 pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
-pub(crate) use room::{Full, Used};
+pub(crate) use room::{Full, LogRoom, Used};
 pub(crate) use siblings::{Aside, FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
 pub(crate) use times::Time;
@@ -141,6 +141,8 @@ pub struct Store {
     pub reserved: Used,
     /// This node's id, between two such steps. The room of its attributes that go meanwhile is reserved too.
     pub reserved_by: Option<NodeId>,
+    /// The room for the retractions that the [marked](unset_marks) entries wait for. Nothing else may take it.
+    pub for_unsets: LogRoom,
     /// The time of the earliest write that the store has ever held.
     oldest: Option<Born>,
     records: Records,
@@ -239,6 +241,7 @@ impl Store {
             arriving: None,
             reserved: Used::default(),
             reserved_by: None,
+            for_unsets: LogRoom::default(),
             oldest: None,
             settling_count: 0,
             entries_max: entries_max(limits) as u32,

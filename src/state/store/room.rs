@@ -19,6 +19,32 @@ pub struct Used {
     pub bytes: usize,
 }
 
+/// An amount of room for new logs and their entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LogRoom {
+    pub logs: usize,
+    pub entries: usize,
+    pub bytes: usize,
+}
+
+impl core::ops::Add for LogRoom {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { logs: self.logs + other.logs, entries: self.entries + other.entries, bytes: self.bytes + other.bytes }
+    }
+}
+
+impl LogRoom {
+    pub const fn saturating_sub(self, other: Self) -> Self {
+        Self {
+            logs: self.logs.saturating_sub(other.logs),
+            entries: self.entries.saturating_sub(other.entries),
+            bytes: self.bytes.saturating_sub(other.bytes),
+        }
+    }
+}
+
 impl Store {
     /// Returns the number of entries held.
     #[must_use]
@@ -98,10 +124,30 @@ impl Store {
         self.records.arena.used()
     }
 
+    /// Returns the room that the logs and entries take.
+    #[must_use]
+    pub const fn used(&self) -> LogRoom {
+        LogRoom { logs: self.log_count as usize, entries: self.held_count as usize, bytes: self.bytes_used() }
+    }
+
+    /// Returns the room that writes in steps still need.
+    const fn all_reserved(&self) -> Used {
+        Used {
+            entries: self.reserved.entries + self.for_unsets.entries,
+            bytes: self.reserved.bytes + self.for_unsets.bytes,
+        }
+    }
+
+    /// Whether there is room for this many further logs.
+    #[must_use]
+    pub fn has_room_for_logs(&self, logs: usize) -> bool {
+        self.log_count as usize + self.for_unsets.logs + logs <= self.records.logs.capacity()
+    }
+
     /// Whether there is room for this many further entries and bytes.
     #[must_use]
     pub fn has_room_for(&self, entries: usize, bytes: usize) -> bool {
-        let Used { entries: reserved, bytes: reserved_bytes } = self.reserved;
+        let Used { entries: reserved, bytes: reserved_bytes } = self.all_reserved();
         self.held_count as usize + reserved + entries <= self.entries_max as usize
             && reserved_bytes + bytes <= self.records.arena.bytes_left()
     }
@@ -114,11 +160,11 @@ impl Store {
     /// Checks whether there is room for one more entry with `bytes` bytes of key and value, if `replaced` other entries
     /// with `freed` bytes are removed before.
     pub fn check_room_replacing(&self, replaced: u32, freed: usize, bytes: usize) -> Result<(), Full> {
-        let arena = &self.records.arena;
-        if self.held_count - replaced + self.reserved.entries as u32 >= self.entries_max {
+        let (arena, reserved) = (&self.records.arena, self.all_reserved());
+        if self.held_count - replaced + reserved.entries as u32 >= self.entries_max {
             Err(Full::Entries)
         } else if arena.has_room(freed, bytes)
-            && bytes + self.reserved.bytes <= freed + arena.bytes_left()
+            && bytes + reserved.bytes <= freed + arena.bytes_left()
             && self.names.has_room()
         {
             Ok(())

@@ -131,9 +131,13 @@ pub enum Rules {
     Several,
 }
 
+/// Marks the first entry of a list in [`Sibling::previous`]. No slot is that high.
+const FIRST: u32 = 1 << 31;
+
 /// The place of an entry in its list. A link is a slot plus one, or 0 for none.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sibling {
+    /// In the first entry, [`FIRST`] plus the number of entries that follow it.
     previous: u32,
     pub next: u32,
     /// The upper half of the hash of the key, which is all that an index uses. With it, an entry can be removed even
@@ -254,6 +258,20 @@ impl Store {
         })
     }
 
+    /// Returns the length of the list that begins with `first`.
+    pub(super) fn list_len(&self, first: EntrySlot) -> usize {
+        (self.records.siblings[first.index()].previous - FIRST) as usize + 1
+    }
+
+    /// Returns the first entry of the list that has the entry in `slot`.
+    fn first_sibling(&self, slot: EntrySlot) -> Option<EntrySlot> {
+        let (siblings, sibling) = (&self.records.siblings, self.records.siblings[slot.index()]);
+        let alike = self.first_siblings.alike(sibling.key_hash(), u32::BITS);
+        let firsts = alike.filter(|first| siblings[first.index()].is_in(sibling.key_hash(), sibling.shape));
+        // The keys decide only between equal hashes, since a memory error may have changed one.
+        firsts.reduce(|first, other| if self.key(other) == self.key(slot) { other } else { first })
+    }
+
     /// Adds an entry that has just been stored to the list of its key and shape.
     pub(super) fn add_sibling(&mut self, slot: EntrySlot, key: &[u8], hash: NodeId, shape: Shape) {
         let shape = if self.unset.is_empty() { shape } else { self.fitting_shape(hash, key, shape, false) };
@@ -264,8 +282,9 @@ impl Store {
     /// Puts an entry behind the first one of a list, or begins a list with it.
     pub(super) fn link_sibling(&mut self, slot: EntrySlot, hash: NodeId, shape: Shape, first: Option<EntrySlot>) {
         let (siblings, link) = (&mut self.records.siblings, slot.number() + 1);
-        let mut new = Sibling { hash: (hash.as_u64() >> 32) as u32, shape: Some(shape), ..Sibling::default() };
+        let mut new = Sibling { previous: FIRST, next: 0, hash: (hash.as_u64() >> 32) as u32, shape: Some(shape) };
         if let Some(first) = first {
+            siblings[first.index()].previous += 1;
             (new.previous, new.next) =
                 (first.number() + 1, core::mem::replace(&mut siblings[first.index()].next, link));
         } else {
@@ -282,22 +301,30 @@ impl Store {
 
     /// Takes an entry out of its list.
     pub(super) fn remove_sibling(&mut self, slot: EntrySlot) {
+        let old @ Sibling { previous, next, .. } = self.records.siblings[slot.index()];
+        let is_first = previous >= FIRST;
+        let first = if is_first { next.checked_sub(1).map(EntrySlot::new) } else { self.first_sibling(slot) };
         let siblings = &mut self.records.siblings;
-        let old @ Sibling { previous, next, .. } = core::mem::take(&mut siblings[slot.index()]);
+        siblings[slot.index()] = Sibling::default();
         if next != 0 {
             siblings[next as usize - 1].previous = previous;
         }
-        if (previous, next) != (0, 0) && old.shape.is_some_and(Shape::has_clock) {
+        if let Some(first) = first {
+            siblings[first.index()].previous = FIRST.max(siblings[first.index()].previous - 1);
+        }
+        if (!is_first || next != 0) && old.shape.is_some_and(Shape::has_clock) {
             self.times.remove(slot);
         }
-        if previous == 0 && self.unset.contains(slot) {
-            self.unset.remove(slot);
-            next.checked_sub(1).into_iter().for_each(|next| self.unset.insert(EntrySlot::new(next)));
+        if !is_first {
+            siblings[previous as usize - 1].next = next;
+        } else if let Some(first) = first {
+            self.first_siblings.replace_slot(old.key_hash(), slot, first);
+        } else {
+            self.first_siblings.remove_slot(old.key_hash(), slot, |other| siblings[other.index()].key_hash());
         }
-        match (previous, next) {
-            (0, 0) => self.first_siblings.remove_slot(old.key_hash(), slot, |other| siblings[other.index()].key_hash()),
-            (0, _) => self.first_siblings.replace_slot(old.key_hash(), slot, EntrySlot::new(next - 1)),
-            _ => siblings[previous as usize - 1].next = next,
+        if is_first && self.unset.contains(slot) {
+            self.unset.remove(slot);
+            first.into_iter().for_each(|first| self.unset.insert(first));
         }
     }
 }

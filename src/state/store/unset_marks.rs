@@ -80,6 +80,12 @@ impl Store {
         self.entries_of(self.lists(shared_hash(key), key).filter(is_left)).filter(|slot| !self.is_in_hidden_log(*slot))
     }
 
+    /// Returns the shape and the length of each list of a key that is [left](Store::is_left).
+    pub fn lists_left<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (Shape, usize)> + 'a {
+        let left = self.lists(shared_hash(key), key).filter(|(first, shape)| self.is_left(*first, *shape));
+        left.map(|(first, shape)| (shape, self.list_len(first)))
+    }
+
     /// Whether the entries of a list may count: they are neither tombstones, nor marked, overwritten or set aside.
     pub fn is_left(&self, first: EntrySlot, shape: Shape) -> bool {
         shape.is_left() && !self.hides(shape) && !self.unset.contains(first)
