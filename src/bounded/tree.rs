@@ -154,7 +154,8 @@ impl<S: Slot> Forest<S> {
         found.checked_sub(1).map(S::from_number)
     }
 
-    fn next(&self, slot: S) -> Option<S> {
+    /// Returns the slot that follows one in its set.
+    pub fn next(&self, slot: S) -> Option<S> {
         let mut at = slot.to_number() + 1;
         if self.node(at)[RIGHT] == 0 {
             while self.side_of(at) == RIGHT {

@@ -156,6 +156,30 @@ fn an_element_of_many_members_is_inserted_and_removed() {
 }
 
 #[test]
+fn many_unsets_of_a_steady_counter_cost_as_much_as_few() {
+    let [small, large] = [20, 200].map(|unsets| {
+        let mut meter = Entries;
+        let mut network = Network::new(&mut meter, 2, &Config::default(), &Limits::default());
+        // Each unset stays until a fold, and names another write of the same log.
+        for _ in 0..unsets {
+            network.share(0, "hits", SharedOp::Add(1));
+            network.start(1);
+            network.run(500);
+            network.share(1, "hits", SharedOp::Unset);
+            network.run(300);
+        }
+        network.calls.clear();
+        network.share(0, "hits", SharedOp::Add(1));
+        network.run(3_000);
+        assert!(matches!(network.node(1).shared(b"hits"), Some((_, SharedValue::Number(1)))) && network.refused == 0);
+        network.calls.clear();
+        network.share(0, "hits", SharedOp::Unset);
+        longest(&network, "write_shared")
+    });
+    assert!(large <= 2 * small, "an unset touches {large} entries, and {small} after few others");
+}
+
+#[test]
 fn many_removers_of_an_element_cost_as_much_as_few() {
     let [small, large] = [10, 100].map(|count| {
         let calls = histories::elements(&mut Entries, count).calls;
@@ -286,19 +310,19 @@ fn the_writes_beside_an_older_member_are_indexed() {
     assert!(large <= 2 * small, "a write touches {large} entries, and {small} among few writers");
 }
 
-/// Returns a cluster in which one key has many concurrent values. Its entries are short, so that a retraction lists only
+/// Returns a cluster in which each key has many concurrent values. Its entries are short, so that a retraction lists only
 /// two, and it has room for `spare` more.
-fn with_little_room(meter: &mut Entries, values: u32, spare: u32) -> Network<'_> {
-    // A value and the header of its log take two entries.
-    let held = 2 * values + spare;
+fn with_little_room<'a>(meter: &'a mut Entries, keys: &[&str], values: u32, spare: u32) -> Network<'a> {
+    // The nth values of all keys share a log, which has a header.
+    let held = (keys.len() as u32 + 1) * values + spare;
     let limits = Limits { state_keys: held.div_ceil(3), state_value: 48, state_owners: held, ..Limits::default() };
     let mut network = Network::new(meter, 4, &Config::default(), &limits);
-    for nth in 0..values {
+    for (nth, key) in (0..values).flat_map(|nth| keys.iter().map(move |key| (nth, key))) {
         let write = |node: &mut Node, now, write| node.write_shared_beside(now, &write, None);
-        network.share_by(nth as usize % 4, "leader", SharedOp::Set(&nth.to_le_bytes()), None, write);
+        network.share_by(nth as usize % 4, key, SharedOp::Set(&nth.to_le_bytes()), None, write);
     }
     network.agree();
-    assert_eq!((counting(&network, 0, "leader"), network.refused), (values as usize, 0));
+    assert_eq!((network.node(0).state_used().0, network.refused), (held - spare, 0));
     network.calls.clear();
     network
 }
@@ -307,8 +331,8 @@ fn with_little_room(meter: &mut Entries, values: u32, spare: u32) -> Network<'_>
 fn an_overwrite_takes_steps_in_a_store_that_is_nearly_full() {
     for (has_room, reason) in [(true, "the retractions just fit"), (false, "they do not")] {
         let [small, large] = [60, 600].map(|values| {
-            let mut meter = Entries;
-            let mut network = with_little_room(&mut meter, values, if has_room { values + 6 } else { values - 6 });
+            let (mut meter, spare) = (Entries, if has_room { values + 6 } else { values - 6 });
+            let mut network = with_little_room(&mut meter, &["leader"], values, spare);
             network.share(0, "leader", SharedOp::Set(b"settled"));
             network.run(100);
             let expected = if has_room { (1, 0) } else { (values as usize, 1) };
@@ -320,15 +344,12 @@ fn an_overwrite_takes_steps_in_a_store_that_is_nearly_full() {
 }
 
 #[test]
-fn later_writes_leave_the_room_for_retractions() {
-    let mut meter = Entries;
-    let mut network = with_little_room(&mut meter, 600, 606);
-    network.share(0, "leader", SharedOp::Set(b"settled"));
-    // Their retractions arrive while the first node writes its own.
-    (1..4).for_each(|number| network.share(number, "leader", SharedOp::Set(b"settled")));
-    network.run(1_000);
-    assert_eq!(network.refused, 0);
-    assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(b"settled")))));
+fn a_later_write_leaves_the_room_for_retractions() {
+    let (mut meter, keys) = (Entries, ["leader", "deputy"]);
+    let mut network = with_little_room(&mut meter, &keys, 300, 500);
+    keys.into_iter().for_each(|key| network.share(0, key, SharedOp::Set(b"settled")));
+    network.run(100);
+    assert_eq!((keys.map(|key| counting(&network, 0, key)), network.refused), ([1, 300], 1));
 }
 
 #[test]

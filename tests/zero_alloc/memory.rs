@@ -166,8 +166,8 @@ fn keys_and_owners_cost_little_memory() {
     println!("{key:.1} bytes for a key, beside itself and its value of {TEXT} bytes together");
     // The store has three slots of 64 bytes for each permitted key, and room for two more keys with their values. Other
     // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 210.
-    // The index of names has 28 bytes and four thirds of a cell for each 10 bytes that the store can hold.
-    let names = 3.0 * (28.0 + 16.0 / 3.0) / 10.0;
+    // The index of names has 32 bytes and four thirds of a cell for each 10 bytes that the store can hold.
+    let names = 3.0 * (32.0 + 16.0 / 3.0) / 10.0;
     let most = f64::from(3 * 64 + 2 * TEXT + 260 + 210) + f64::from(TEXT) * names;
     assert!(key <= most, "{key:.1} bytes for each key");
     let limits = |state_bytes| Limits { state_keys: 1_000, state_bytes, ..Limits::default() };

@@ -185,11 +185,11 @@ impl<'a> Reader<'a> {
         last: Stamp,
         is_wanted: impl Fn(&Held<'a>) -> bool,
     ) -> Option<Target> {
-        let lists = self.store.namers(key, last.log()).filter(|(version, _)| *version <= last.version);
-        let named = lists.filter_map(|(version, slots)| {
-            let mut targets =
-                slots.filter_map(|slot| self.held_at(slot)).filter(&is_wanted).flat_map(|held| held.targets());
-            targets.find(|target| target.stamp == last.log().at(version))
+        let named = self.store.namers(key, last).filter_map(|mut namers| {
+            namers.find_map(|(version, slot)| {
+                let mut targets = self.held_at(slot).filter(&is_wanted)?.targets();
+                targets.find(|target| target.stamp == last.log().at(version))
+            })
         });
         named.max_by_key(|target| target.stamp)
     }

@@ -3,6 +3,8 @@
 //!
 //! A large set takes many entries. So the store indexes all that its entries *mention*, among its [names](super::names).
 
+use arrayvec::ArrayVec;
+
 use super::names::{ListId, Names};
 use super::siblings::Shape;
 use super::{LogId, LogKind, Store};
@@ -55,12 +57,14 @@ fn add_names(names: &mut Names, key_hash: NodeId, (new, log): (&Contribution<'_>
     new.named_stamps().for_each(|named| names.insert(ListId::of_write(key_hash, named), slot));
     Elements::of(set).for_each(|(.., element)| names.insert(Mention::Element(element).list(key_hash), slot));
     Removals::of(set).for_each(|dot| names.insert(Mention::Removal(dot).list(key_hash), slot));
-    let mut is_taker = false;
+    // An entry has at most 255 stamps and as many elements.
+    let mut known = ArrayVec::<LogId, 510>::new();
     for source in sources(new, log) {
-        names.insert(Mention::TakenFrom(source).list(key_hash), slot);
-        is_taker = true;
+        if !known.contains(&source) && known.try_push(source).is_ok() {
+            names.insert(Mention::TakenFrom(source).list(key_hash), slot);
+        }
     }
-    is_taker
+    !known.is_empty()
 }
 
 impl Store {
@@ -96,7 +100,7 @@ impl Store {
         })
     }
 
-    /// Returns the entries of a shared key that may have taken over what a log has added.
+    /// Returns the entries of a shared key that may have taken over what a log has added, each of them once.
     pub fn takers_of<'a>(&'a self, key: &'a [u8], log: LogId) -> impl Iterator<Item = EntrySlot> + 'a {
         self.mentioning(key, Mention::TakenFrom(log))
     }

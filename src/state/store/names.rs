@@ -1,7 +1,8 @@
 //! Finds the entries of a shared key that *name* a write: they list it as overwritten.
 //!
-//! If many members overwrite a key at once, all their entries name the same writes. So the names of one write form a list,
-//! in the order of their arrival, and an index has the first name of each list. No operation depends on the length of a list.
+//! If many members overwrite a key, all their entries name the same logs. So the names of one log form a tree, with the latest
+//! write first, and an index has one name of each tree. The names of one write are a *list* in that tree, in the order of
+//! their arrival. Most trees have one name, and then take neither time nor physical memory.
 //!
 //! The [mentions](super::mentions) of sets are in the same table.
 //!
@@ -10,7 +11,7 @@
 use super::siblings::writer_hash;
 use super::sizes::arena_capacity;
 use super::{LogId, Stamp, Store};
-use crate::bounded::{EntrySlot, Index, boxed_slice, scatter};
+use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
 use crate::state::encoding::Contribution;
 use crate::types::NodeId;
@@ -43,13 +44,13 @@ impl ListId {
     }
 }
 
-/// Decides which searches find a name. Each list has a separate chain on the first two shelves.
+/// Decides which searches find a name. Each shelf has its own trees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shelf {
     Usual,
     /// Searches find the name until all [doomed](super::hidden) entries are hidden.
     Doomed,
-    /// The name is in no list: its entry is held back, or it is free.
+    /// The name is in no tree: its entry is held back, or it is free.
     None,
 }
 
@@ -59,23 +60,17 @@ struct Name {
     /// The upper half of the hash of the key and the log, which is all that an index uses.
     hash: u32,
     version: RawSequence,
-    is_first: bool,
+    /// Whether the index has this name, which stands for its tree.
+    is_anchor: bool,
     shelf: Shelf,
     slot: EntrySlot,
-    /// The neighbours in the list. The first name follows the last.
-    previous: u32,
-    next: u32,
     /// The next name of the same entry or of the free list, plus one, or 0 for none.
     link: u32,
 }
 
 impl Name {
-    fn list(&self) -> ListId {
-        ListId { hash: self.hash, version: self.version.get() }
-    }
-
     fn is_in(&self, list: ListId, shelf: Shelf) -> bool {
-        self.list() == list && self.shelf == shelf
+        self.hash == list.hash && self.version.get() == list.version && self.shelf == shelf
     }
 
     const fn hash(&self) -> NodeId {
@@ -88,7 +83,8 @@ impl Name {
 pub(super) struct Names {
     /// It gets its full capacity at the start, but its memory is not touched before it is needed.
     all: Vec<Name>,
-    firsts: Index,
+    anchors: Index,
+    trees: Forest,
     /// The link to the first name of each entry. With it, the names can be removed even if a memory error has changed the entry.
     of_entry: Box<[u32]>,
     free: u32,
@@ -115,19 +111,20 @@ const fn name_hash(key_hash: NodeId, log: LogId) -> NodeId {
 impl Names {
     pub fn new(limits: &Limits) -> Self {
         let (capacity, of_entry) = (capacity(limits), boxed_slice(Store::entry_slots(limits), 0));
-        let (all, firsts) = (Vec::with_capacity(capacity), Index::dense(capacity));
-        Self { all, firsts, of_entry, free: 0, len: 0, len_max: len_max(limits), shows_doomed: false }
+        let (all, anchors, trees) = (Vec::with_capacity(capacity), Index::dense(capacity), Forest::new(capacity));
+        Self { all, anchors, trees, of_entry, free: 0, len: 0, len_max: len_max(limits), shows_doomed: false }
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
         capacity(limits) * size_of::<Name>()
             + Index::dense_memory_bytes(capacity(limits))
+            + Forest::memory_bytes(capacity(limits))
             + Store::entry_slots(limits) * size_of::<u32>()
     }
 
     /// Makes the system provide the memory of the empty index now.
     pub fn fault_in(&mut self) {
-        self.firsts.fault_in();
+        self.anchors.fault_in();
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -139,28 +136,22 @@ impl Names {
         self.len <= self.len_max
     }
 
-    /// Adds the entry in `slot` to the end of a list, unless it is there already. The caller has checked the room.
+    /// Adds the entry in `slot` to the end of a list. The caller has checked the room.
     pub fn insert(&mut self, list: ListId, slot: EntrySlot) {
-        let first = self.first_of(list, Shelf::Usual);
-        if first.is_some_and(|first| self.all[self.all[first as usize].previous as usize].slot == slot) {
-            return;
-        }
         let at = self.free.checked_sub(1).unwrap_or(self.all.len() as u32);
         let new = Name {
             hash: list.hash,
             version: RawSequence::new(list.version),
-            is_first: false,
-            shelf: Shelf::Usual,
+            is_anchor: false,
+            shelf: Shelf::None,
             slot,
-            previous: at,
-            next: at,
             link: core::mem::replace(&mut self.of_entry[slot.index()], at + 1),
         };
         match self.all.get_mut(at as usize) {
             Some(unused) => self.free = core::mem::replace(unused, new).link,
             None => self.all.push(new),
         }
-        self.append(at, first);
+        self.put_on_shelf(at, Shelf::Usual);
         self.len += 1;
     }
 
@@ -180,46 +171,52 @@ impl Names {
         let mut link = self.of_entry[slot.index()];
         while let Some(at) = link.checked_sub(1) {
             self.take_off_shelf(at);
-            let name = self.all[at as usize];
             if shelf != Shelf::None {
-                let first = self.first_of(name.list(), shelf);
-                self.all[at as usize].shelf = shelf;
-                self.append(at, first);
+                self.put_on_shelf(at, shelf);
             }
-            link = name.link;
+            link = self.all[at as usize].link;
         }
     }
 
-    /// Puts a name at the end of the chain that begins with `first`, or begins a chain with it.
-    fn append(&mut self, at: u32, first: Option<u32>) {
-        let (previous, next) = first.map_or((at, at), |first| (self.all[first as usize].previous, first));
-        self.all[previous as usize].next = at;
-        self.all[next as usize].previous = at;
-        let name = &mut self.all[at as usize];
-        (name.previous, name.next, name.is_first) = (previous, next, first.is_none());
-        if name.is_first {
-            self.firsts.insert(name.hash(), at);
+    fn put_on_shelf(&mut self, at: u32, shelf: Shelf) {
+        let new = self.all[at as usize];
+        let (anchor, all) = (self.anchor_of(new.hash, shelf), &mut self.all);
+        match anchor {
+            Some(anchor) => {
+                self.trees.insert(at, anchor, |other| all[other as usize].version.get() >= new.version.get())
+            }
+            None => self.anchors.insert(new.hash(), at),
         }
+        all[at as usize] = Name { is_anchor: anchor.is_none(), shelf, ..new };
     }
 
     fn take_off_shelf(&mut self, at: u32) {
-        if core::mem::replace(&mut self.all[at as usize].shelf, Shelf::None) == Shelf::None {
-            return;
-        }
-        let old = self.all[at as usize];
-        self.all[old.previous as usize].next = old.next;
-        self.all[old.next as usize].previous = old.previous;
-        if old.next == at {
-            self.firsts.remove_slot(old.hash(), at, |other| self.all[other as usize].hash());
-        } else if old.is_first {
-            self.all[old.next as usize].is_first = true;
-            self.firsts.replace_slot(old.hash(), at, old.next);
+        let (old, other) = (self.all[at as usize], self.trees.remove(at));
+        self.all[at as usize] = Name { is_anchor: false, shelf: Shelf::None, ..old };
+        match other {
+            _ if !old.is_anchor => {}
+            Some(other) => {
+                self.all[other as usize].is_anchor = true;
+                self.anchors.replace_slot(old.hash(), at, other);
+            }
+            None => self.anchors.remove_slot(old.hash(), at, |other| self.all[other as usize].hash()),
         }
     }
 
-    fn first_of(&self, list: ListId, shelf: Shelf) -> Option<u32> {
-        let hash = NodeId::from_u64(u64::from(list.hash) << 32);
-        self.firsts.find(hash, |first| self.all[first as usize].is_in(list, shelf))
+    fn anchor_of(&self, hash: u32, shelf: Shelf) -> Option<u32> {
+        let is_wanted = |name: &Name| name.hash == hash && name.shelf == shelf;
+        self.anchors.find(NodeId::from_u64(u64::from(hash) << 32), |at| is_wanted(&self.all[at as usize]))
+    }
+
+    /// Returns the first name on a shelf that is in a list, or in one of an earlier write of the same log.
+    fn first_from(&self, list: ListId, shelf: Shelf) -> Option<u32> {
+        let anchor = (shelf == Shelf::Usual || self.shows_doomed).then(|| self.anchor_of(list.hash, shelf))??;
+        self.trees.iter_from(anchor, |at| self.all[at as usize].version.get() > list.version).next()
+    }
+
+    /// Returns a name and those that follow it in its tree.
+    fn rest_from(&self, from: Option<u32>) -> impl Iterator<Item = (u32, &Name)> {
+        core::iter::successors(from, |at| self.trees.next(*at)).map(|at| (at, &self.all[at as usize]))
     }
 
     fn has_at(&self, list: ListId, shelf: Shelf, position: u32) -> bool {
@@ -231,16 +228,15 @@ impl Names {
     pub fn list_from(&self, list: ListId, from: Option<u32>) -> impl Iterator<Item = (u32, EntrySlot)> {
         let resumed = |shelf| from.filter(|from| self.has_at(list, shelf, *from));
         let (usual, doomed) = match resumed(Shelf::Doomed) {
-            None => (resumed(Shelf::Usual).or_else(|| self.first_of(list, Shelf::Usual)), None),
-            doomed => (None, doomed),
+            None => (
+                resumed(Shelf::Usual).or_else(|| self.first_from(list, Shelf::Usual)),
+                self.first_from(list, Shelf::Doomed),
+            ),
+            doomed => (None, doomed.filter(|_| self.shows_doomed)),
         };
-        let doomed = if self.shows_doomed { doomed.or_else(|| self.first_of(list, Shelf::Doomed)) } else { None };
-        self.rest_from(usual).chain(self.rest_from(doomed))
-    }
-
-    fn rest_from(&self, from: Option<u32>) -> impl Iterator<Item = (u32, EntrySlot)> {
-        let next = |at: &u32| Some(self.all[*at as usize].next).filter(|next| !self.all[*next as usize].is_first);
-        core::iter::successors(from, next).map(|at| (at, self.all[at as usize].slot))
+        let in_list =
+            move |first| self.rest_from(first).take_while(move |(_, name)| name.version.get() == list.version);
+        in_list(usual).chain(in_list(doomed)).map(|(at, name)| (at, name.slot))
     }
 
     /// Tries to draw a position of a list. The larger the list's share of the table, the likelier is a result.
@@ -248,39 +244,33 @@ impl Names {
         let mut drawn = (0..TRIES).filter_map(|nth| scatter(seed.wrapping_add(nth)).checked_rem(self.all.len() as u32));
         drawn.find(|at| self.has_at(list, Shelf::Usual, *at))
     }
-
-    /// Returns each named version of a log with the entries that name it, and in rare cases others. A version may occur twice.
-    fn lists(&self, key_hash: NodeId, log: LogId) -> impl Iterator<Item = (u64, impl Iterator<Item = EntrySlot>)> {
-        let hash = name_hash(key_hash, log);
-        self.firsts.alike(hash, u32::BITS).filter_map(move |at| {
-            let (first, slots) = (&self.all[at as usize], self.rest_from(Some(at)).map(|(_, slot)| slot));
-            let is_shown = first.shelf == Shelf::Usual || self.shows_doomed;
-            (u64::from(first.hash) == hash.as_u64() >> 32 && is_shown).then(|| (first.version.get(), slots))
-        })
-    }
 }
 
 impl Store {
-    /// Returns each version of a log that entries of a shared key may name, with the slots of these entries.
+    /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log, each with the version
+    /// that it names. There is one sequence for each shelf, with the latest write first.
     pub fn namers<'a>(
         &'a self,
         key: &'a [u8],
-        log: LogId,
-    ) -> impl Iterator<Item = (u64, impl Iterator<Item = EntrySlot>)> {
-        let is_of_key = move |slot: &EntrySlot| {
+        last: Stamp,
+    ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
+        let is_of_key = move |(_, slot): &(u64, EntrySlot)| {
             self.touch(1);
             self.key(*slot) == key && !self.is_in_hidden_log(*slot)
         };
-        let lists = (!self.names.is_empty()).then(|| self.names.lists(shared_hash(key), log));
-        lists.into_iter().flatten().map(move |(version, slots)| (version, slots.filter(is_of_key)))
+        let list = (!self.names.is_empty()).then(|| ListId::of_write(shared_hash(key), last));
+        let firsts = [Shelf::Usual, Shelf::Doomed].map(|shelf| self.names.first_from(list?, shelf));
+        let names = move |first| self.names.rest_from(Some(first)).map(|(_, name)| (name.version.get(), name.slot));
+        firsts.into_iter().flatten().map(move |first| names(first).filter(is_of_key))
     }
 
     /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back.
     pub fn superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        let lists = self.namers(key, write.log()).filter(move |(version, _)| *version >= write.version);
+        let shelves = self.namers(key, write.log().at(u64::MAX));
+        let namers = shelves.flat_map(move |namers| namers.take_while(move |(version, _)| *version >= write.version));
         let supersedes =
             move |slot: &EntrySlot| Contribution::read(self.value(*slot)).is_some_and(|it| it.supersedes(&write));
-        lists.flat_map(|(_, slots)| slots).filter(supersedes)
+        namers.map(|(_, slot)| slot).filter(supersedes)
     }
 }
 
@@ -306,9 +296,7 @@ mod tests {
             if its_own.is_empty() {
                 for write in others {
                     names.insert(ListId::of_write(key, write), slot);
-                    if !its_own.contains(&(write, slot, Shelf::Usual)) {
-                        its_own.push((write, slot, Shelf::Usual));
-                    }
+                    its_own.push((write, slot, Shelf::Usual));
                 }
             } else if let Some(&shelf) = [Shelf::Usual, Shelf::Doomed, Shelf::None].get(rng.below(4) as usize) {
                 names.shelve(slot, shelf);
@@ -332,11 +320,11 @@ mod tests {
             if let Some(skipped) = whole.iter().position(|(at, _)| *at == from) {
                 assert_eq!(names.list_from(list, Some(from)).collect::<Vec<_>>(), whole[skipped..]);
             }
-            let lists = names.lists(key, write.log()).filter(|(version, _)| *version == write.version);
-            let mut found: Vec<_> = lists.flat_map(|(_, slots)| slots).collect();
-            found.sort_unstable();
+            let versions = names.rest_from(names.first_from(list, Shelf::Usual)).map(|(_, name)| name.version.get());
+            let earlier = model.iter().filter(|name| name.2 == Shelf::Usual && write.covers(&name.0));
+            let mut expected: Vec<_> = earlier.map(|name| name.0.version).collect();
             expected.sort_unstable();
-            assert_eq!((found, names.len), (expected, model.len()));
+            assert!(versions.eq(expected.into_iter().rev()) && names.len == model.len());
         }
         assert_eq!(names.all.len(), longest, "free names are used again");
     }
