@@ -70,7 +70,12 @@ impl<S: Slot> Tree<S> {
 
     /// Returns the slots in their order, without those that `is_before` accepts.
     pub fn iter_from<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
-        core::iter::successors(self.partition_point(is_before), |slot| self.forest.next(*slot))
+        core::iter::successors(self.partition_point(is_before), |slot| self.forest.neighbour(*slot, RIGHT))
+    }
+
+    /// Returns the slots that `is_before` accepts, the last one first.
+    pub fn iter_back<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
+        core::iter::successors(self.last_before(is_before), |slot| self.forest.neighbour(*slot, LEFT))
     }
 
     fn is_root(&self, slot: S) -> bool {
@@ -130,7 +135,9 @@ impl<S: Slot> Forest<S> {
 
     /// Returns the slots in the set of `member` in their order, without those that `is_before` accepts.
     pub fn iter_from<F: Fn(S) -> bool>(&self, member: S, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
-        core::iter::successors(self.partition_point(self.root_of(member), is_before), |slot| self.next(*slot))
+        core::iter::successors(self.partition_point(self.root_of(member), is_before), |slot| {
+            self.neighbour(*slot, RIGHT)
+        })
     }
 
     fn root_of(&self, member: S) -> S {
@@ -156,16 +163,21 @@ impl<S: Slot> Forest<S> {
 
     /// Returns the slot that follows one in its set.
     pub fn next(&self, slot: S) -> Option<S> {
+        self.neighbour(slot, RIGHT)
+    }
+
+    /// Returns the slot that follows on one side.
+    fn neighbour(&self, slot: S, side: usize) -> Option<S> {
         let mut at = slot.to_number() + 1;
-        if self.node(at)[RIGHT] == 0 {
-            while self.side_of(at) == RIGHT {
+        if self.node(at)[side] == 0 {
+            while self.node(at)[PARENT] != 0 && self.side_of(at) == side {
                 at = self.node(at)[PARENT];
             }
             return self.node(at)[PARENT].checked_sub(1).map(S::from_number);
         }
-        at = self.node(at)[RIGHT];
-        while self.node(at)[LEFT] != 0 {
-            at = self.node(at)[LEFT];
+        at = self.node(at)[side];
+        while self.node(at)[1 - side] != 0 {
+            at = self.node(at)[1 - side];
         }
         Some(S::from_number(at - 1))
     }
@@ -226,6 +238,8 @@ mod tests {
                 tree.remove(slot);
             }
             assert!(tree.iter_from(|other| keys[other as usize] < from).eq(model.range(from..).map(|key| key.1)));
+            let before = model.range(..from).rev().map(|key| key.1);
+            assert!(tree.iter_back(|other| keys[other as usize] < from).eq(before));
         }
     }
 
