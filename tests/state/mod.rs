@@ -15,6 +15,7 @@ mod hot_keys;
 mod join;
 mod lives;
 mod long;
+mod long_generations;
 mod long_work;
 mod merge;
 mod modes;

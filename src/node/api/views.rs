@@ -69,9 +69,7 @@ impl Node {
     /// group, or a key is being unset.
     pub(crate) fn is_amid_write(&self) -> bool {
         let states = &self.states;
-        states.chores.is_renewing(&states.store, self.cx.me.id)
-            || states.store.reserved_by.is_some()
-            || states.store.has_marks()
+        states.chores.is_renewing() || states.store.reserved_by.is_some() || states.store.has_marks()
     }
 
     /// Whether so many unsets are in progress that the driver should begin no further one. Each takes time for each page.

@@ -4,9 +4,9 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::chores::Chore;
+use crate::state::chores::{Chores, OwnerChange};
 use crate::state::store::{Budget, Log, LogId, Store, sample_logs};
-use crate::types::NodeId;
+use crate::types::{Instant, NodeId};
 
 /// An empty log is kept for at least this many settle times after its owner has gone, unless a new log needs its slot.
 /// Other members may still send the owner's last entries, and only the log shows that they were dropped here.
@@ -98,7 +98,7 @@ impl States {
         if !self.store.is_hidden(log) {
             self.folds.note_log(self.store.log(log).id());
         }
-        self.chores.forget_log(log);
+        self.chores.forget_log(&self.store, log);
         self.gossip.remove(log);
         self.gaps.forget_log(self.store.log(log).id());
         self.store.release_log(log);
@@ -114,25 +114,22 @@ impl States {
         let member = members.table.get(slot);
         let (id, generation) = (member.id, member.incarnation.generation());
         self.store.rest_old_logs(id);
-        if let Some(log) = self.store.find_log(id, generation) {
-            self.store.wake_log(log);
+        while let Some(log) = self.store.up_log_of(id) {
+            self.store.set_owner_up(log, false);
         }
-        let mut previous = None;
-        while let Some(log) = self.store.next_log_of(id, previous) {
-            previous = Some(log);
-            let log_generation = self.store.log(log).generation;
-            self.store.set_owner_up(log, log_generation == generation);
+        if let Some(log) = self.store.find_log(id, generation) {
+            self.store.set_owner_up(log, true);
             let record = self.store.log_mut(log);
-            if log_generation == generation && core::mem::take(&mut record.partial) {
+            if core::mem::take(&mut record.partial) {
                 // This log lacks ephemeral entries that were dropped while the owner seemed to be down. The owner still
                 // has them, so fetch the whole log again.
                 record.begin_refetch();
                 self.gaps.forget_log(self.store.log(log).id());
-            } else if log_generation < generation {
-                record.end_refetch();
-                self.chores.add(log, Chore::Purge, 0);
-                self.jobs.wake(cx);
             }
+        }
+        let former = LogId { owner: id, generation: generation.saturating_sub(1) };
+        if self.chores.note_change_upto(&mut self.store, cx.now(), former, OwnerChange::Up) > 0 {
+            self.jobs.wake(cx);
         }
     }
 
@@ -144,14 +141,7 @@ impl States {
             return;
         }
         let root = self.root();
-        let mut previous = None;
-        while let Some(log) = self.store.next_log_of(id, previous) {
-            previous = Some(log);
-            self.store.set_owner_up(log, false);
-            let record = self.store.log_mut(log);
-            record.owner_down_since = now;
-            record.end_refetch();
-            self.chores.add(log, Chore::CheckContributions, 0);
+        if end_owner(&mut self.store, &mut self.chores, now, id, OwnerChange::Down) {
             self.jobs.wake(cx);
         }
         self.note_root_change(now, root);
@@ -163,16 +153,23 @@ impl States {
         if self.store.log_count() == 0 {
             return;
         }
-        let mut previous = None;
-        while let Some(log) = self.store.next_log_of(id, previous) {
-            previous = Some(log);
-            self.store.set_owner_up(log, false);
-            self.store.log_mut(log).owner_down_since = cx.now();
-            self.chores.cancel(log, Chore::Renew);
-            self.chores.add(log, Chore::Purge, 0);
+        if id == cx.me.id {
+            self.chores.cancel_renewals();
+        }
+        if end_owner(&mut self.store, &mut self.chores, cx.now(), id, OwnerChange::Forgotten) {
             self.jobs.wake(cx);
         }
     }
+}
+
+/// Notes that an owner is up in no generation. Returns whether that has led to chores.
+fn end_owner(store: &mut Store, chores: &mut Chores, now: Instant, owner: NodeId, change: OwnerChange) -> bool {
+    while let Some(log) = store.up_log_of(owner) {
+        store.set_owner_up(log, false);
+        // The log need not be among the latest ones, and a fetch must end before the owner can return.
+        chores.note_change(store, now, log, change);
+    }
+    chores.note_change_upto(store, now, LogId { owner, generation: u32::MAX }, change) > 0
 }
 
 /// Whether an owner is up in this generation. This node itself always counts as up.

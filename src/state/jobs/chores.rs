@@ -16,6 +16,9 @@ impl States {
         while budget.left() > 0 {
             let Some((log, todo, step)) = self.chores.next(&self.store) else { return };
             budget.spend(1);
+            if step == Step::Begin {
+                budget.spend(Budget::SEARCH * self.chores.continue_changes(&mut self.store, cx.now(), log, todo));
+            }
             match step {
                 Step::Begin if todo.has(Chore::Advance) && !self.store.is_hidden(log) => {
                     let entries =

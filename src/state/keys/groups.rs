@@ -38,7 +38,7 @@ impl States {
         let has_marker = in_log(MARKER_KEY).is_some();
         // The marker is missing only after this node has lost its membership. Each commit takes the room of the last.
         let entries = [(MARKER_KEY, &[][..]), (COMMIT_KEY, &sum[..])];
-        let is_whole = store.reserved_by.is_none() && !self.chores.is_renewing(store, cx.me.id);
+        let is_whole = store.reserved_by.is_none() && !self.chores.is_renewing();
         for entry in &entries[usize::from(has_marker)..=usize::from(is_whole)] {
             let written = self.append(cx, members, log, *entry, (nature, None), Room::ToHold);
             cx.counters.state_refused += u64::from(written.is_err());

@@ -120,7 +120,7 @@ impl States {
         if !self.listeners.any(|_| true) {
             return;
         }
-        let former = self.store.logs_in(id, id).find(|log| self.store.log(*log).owner_is_up);
+        let former = self.store.up_log_of(id);
         let present = generation.and_then(|generation| self.store.find_log(id, generation));
         for log in [former, present].into_iter().flatten().filter(|_| former != present) {
             self.chores.add(log, Chore::Announce, 0);

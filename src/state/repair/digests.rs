@@ -11,10 +11,11 @@ use arrayvec::ArrayVec;
 
 use super::directions::Directions;
 use super::missing_versions::{Gaps, LOGS_MAX};
+use super::turns::{LISTED_MAX, SURELY_LISTED, Turn};
 use crate::bounded::{LogSlot, Marks};
 use crate::state::chores::{Chore, Chores};
-use crate::state::store::{EntryStage, LogId, Store};
-use crate::types::{Instant, NodeId, Span};
+use crate::state::store::{EntryStage, Log, LogId, Store};
+use crate::types::{Instant, NodeId, Rng, Span};
 use crate::wire::{
     Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, Writer, state_bucket_of,
     state_bucket_range,
@@ -26,10 +27,8 @@ const RESPONSE_LOGS_MAX: usize = 128;
 
 /// A log counts as being written for this many settle times after its last write.
 const FOLLOWED_SETTLE_TIMES: u32 = 2;
-/// The maximum number of logs in a listing.
-const LISTED_MAX: usize = u8::MAX as usize - 1;
-/// A listing with fewer logs of one owner than this has left none of them out for lack of room.
-const SURELY_LISTED: usize = 16;
+/// The search for logs that the peer has not listed gives up after about this many empty ones.
+const SKIPPED_MAX: usize = 256;
 /// The slots of the logs in a [listing](crate::state).
 type Listed = ArrayVec<LogSlot, LISTED_MAX>;
 /// The records of a listing.
@@ -162,18 +161,24 @@ pub(super) struct OwnLogs<'a> {
 impl OwnLogs<'_> {
     /// Compares a peer's listing with these logs. `response` is empty, and gets the result.
     pub fn compare(&self, listing: &StateListing<'_>, response: &mut ListingResponse<'_>) {
-        let theirs: Digests = listing.logs().collect();
-        // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
-        // generation, so it may match several logs. The fewer logs are left, the rarer this is.
-        let differing = theirs.iter().filter(|theirs| !self.match_equal_log(response, listing.head.salt(), theirs));
-        let differing: Digests = differing.copied().collect();
-        let is_followed = |theirs| self.logs_matching(theirs).any(|log| self.is_following(log, theirs));
-        let is_whole = theirs.len() < SURELY_LISTED
-            || !is_one_prefix(ids_covered(listing.head, state_bucket_of(listing.head.last())));
-        response.lacks_nothing = is_whole && differing.iter().all(is_followed);
-        response.neither_lacks = response.lacks_nothing && differing.iter().all(|theirs| self.covers_settled(theirs));
-        for theirs in &differing {
-            self.compare_log(response, theirs);
+        let (theirs, salt): (Digests, _) = (listing.logs().collect(), listing.head.salt());
+        let is_whole = theirs.len() < SURELY_LISTED || !ends_with_one_prefix(listing.head);
+        (response.lacks_nothing, response.neither_lacks) = (is_whole, is_whole);
+        let (mut turn, mut differing) = (Turn::default(), Digests::new());
+        for alike in theirs.chunk_by(|one, next| one.owner == next.owner) {
+            turn.select_to_match(self.store, alike[0].owner, salt);
+            // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
+            // generation, so it may match several logs. The fewer logs are left, the rarer this is.
+            differing.clear();
+            differing
+                .extend(alike.iter().filter(|theirs| !self.match_equal_log(response, &turn, salt, theirs)).copied());
+            for theirs in &differing {
+                response.lacks_nothing = response.lacks_nothing
+                    && self.logs_matching(&turn, theirs).any(|log| self.is_following(log, theirs));
+                response.neither_lacks =
+                    response.neither_lacks && response.lacks_nothing && self.covers_settled(&turn, theirs);
+                self.compare_log(response, &turn, theirs);
+            }
         }
         self.send_unlisted(response, listing.head);
     }
@@ -181,36 +186,70 @@ impl OwnLogs<'_> {
     /// Sends the logs that this node holds and the peer has not listed. If the peer has listed as many of this node's
     /// logs as this node has in the id ranges of the listing, nothing is left to send.
     fn send_unlisted(&self, response: &mut ListingResponse<'_>, head: &RawStateListing) {
-        let store = &self.store;
-        let held = head.buckets().from(0).map(|bucket| store.bucket_log_count(bucket)).sum::<u32>();
+        let held = head.buckets().from(0).map(|bucket| self.store.bucket_log_count(bucket)).sum::<u32>();
         debug_assert!(response.listed_count <= held);
         if response.listed_count == held {
             return;
         }
-        for log in head.buckets().from(0).flat_map(|bucket| logs_covered(store, head, bucket)) {
-            if response.pages.is_full() || response.needs_listing_back && !response.directions.sends {
-                response.neither_lacks = false;
-                return;
-            }
-            let record = store.log(log);
-            if !response.is_listed(log) && !record.is_empty() && record.complete > 0 {
-                response.neither_lacks = false;
-                response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
+        let Some(reached) = self.send_unlisted_from(response, head, NodeId::from_u64(0)) else { return };
+        // The same empty logs may be in the way in each comparison. So also try a point behind them that the salt selects.
+        let (mut rng, left) = (Rng::from_seed(head.salt().into()), || head.buckets().from(state_bucket_of(reached)));
+        if let Some(bucket) = left().nth(rng.below(left().count().max(1) as u32) as usize) {
+            let [first, last] = <[NodeId; 2]>::from(state_bucket_range(bucket)).map(NodeId::as_u64);
+            let point = NodeId::from_u64(first | rng.next_u64() & (last - first));
+            self.send_unlisted_from(response, head, LogDigest::alike(point).0.max(reached));
+        }
+    }
+
+    /// Sends the unlisted logs from the owner `from` on. If too many have nothing to send, returns the id that it has reached.
+    fn send_unlisted_from(
+        &self,
+        response: &mut ListingResponse<'_>,
+        head: &RawStateListing,
+        mut from: NodeId,
+    ) -> Option<NodeId> {
+        let (mut turn, mut skipped) = (Turn::default(), 0);
+        for bucket in head.buckets().from(state_bucket_of(from)) {
+            let (first, last) = ids_covered(head, bucket);
+            while let Some(end) = turn.select(self.store, (first.max(from), last), head.salt()) {
+                response.neither_lacks &= !turn.is_partial;
+                for log in turn.logs.iter().copied() {
+                    if response.pages.is_full() || response.needs_listing_back && !response.directions.sends {
+                        response.neither_lacks = false;
+                        return None;
+                    }
+                    let record = self.store.log(log);
+                    if response.is_listed(log) {
+                        continue;
+                    }
+                    if record.is_empty() || record.complete == 0 {
+                        skipped += 1;
+                    } else {
+                        response.neither_lacks = false;
+                        response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
+                    }
+                }
+                from = NodeId::from_u64(end.as_u64().checked_add(1)?);
+                if skipped >= SKIPPED_MAX {
+                    response.neither_lacks = false;
+                    return Some(from);
+                }
             }
         }
+        None
     }
 
     /// Finds an unmatched local log with the same digest as `theirs`, and marks it as listed. Returns whether there is
     /// one.
-    fn match_equal_log(&self, response: &mut ListingResponse<'_>, salt: u32, theirs: &LogDigest) -> bool {
-        let is_equal = |log: &LogSlot| log_digest(self.store, *log, salt) == *theirs && !response.is_listed(*log);
-        let log = self.logs_matching(theirs).find(is_equal);
+    fn match_equal_log(&self, response: &mut ListingResponse<'_>, turn: &Turn, salt: u32, theirs: &LogDigest) -> bool {
+        let is_equal = |log: &LogSlot| !response.is_listed(*log) && log_digest(self.store, *log, salt) == *theirs;
+        let log = self.logs_matching(turn, theirs).find(is_equal);
         log.is_some_and(|log| response.mark_listed(log))
     }
 
     /// Handles a peer's digest that equals no local one: finds its log, and exchanges the versions that one side lacks.
-    fn compare_log(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
-        let mut candidates = self.logs_matching(theirs).filter(|log| !response.is_listed(*log));
+    fn compare_log(&self, response: &mut ListingResponse<'_>, turn: &Turn, theirs: &LogDigest) {
+        let mut candidates = self.logs_matching(turn, theirs).filter(|log| !response.is_listed(*log));
         let (log, other) = (candidates.next(), candidates.next());
         drop(candidates);
         let Some(log) = log else {
@@ -227,8 +266,12 @@ impl OwnLogs<'_> {
             }
             return;
         };
+        if turn.is_partial {
+            self.request_matching_logs(response, turn, theirs);
+            return;
+        }
         if other.is_some() {
-            self.exchange_matching(response, theirs);
+            self.exchange_matching(response, turn, theirs);
             return;
         }
         response.mark_listed(log);
@@ -279,9 +322,9 @@ impl OwnLogs<'_> {
     }
 
     /// Whether a digest matches only one log, and its watermark covers the entries that have settled here.
-    fn covers_settled(&self, theirs: &LogDigest) -> bool {
-        let mut logs = self.logs_matching(theirs);
-        let (Some(log), None) = (logs.next(), logs.next()) else { return false };
+    fn covers_settled(&self, turn: &Turn, theirs: &LogDigest) -> bool {
+        let mut logs = self.logs_matching(turn, theirs);
+        let (Some(log), None, false) = (logs.next(), logs.next(), turn.is_partial) else { return false };
         let (store, record) = (self.store, self.store.log(log));
         let is_young = |slot| store.get(slot).stage() == EntryStage::Settling;
         match theirs.complete.cmp(&record.complete) {
@@ -295,17 +338,29 @@ impl OwnLogs<'_> {
         }
     }
 
-    /// Returns the slots of the logs that match the shortened owner id and generation of a digest.
-    fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = LogSlot> + '_ {
-        let generation = theirs.life;
-        let alike = self.store.logs_listed_as(theirs.owner);
-        alike.filter(move |log| LogDigest::life_of(self.store.log(*log).generation) == generation)
+    /// Returns the slots of the logs in the turn of a digest's owner that match its shortened generation.
+    fn logs_matching<'t>(&self, turn: &'t Turn, theirs: &LogDigest) -> impl Iterator<Item = LogSlot> + use<'t> {
+        turn.matching(self.store, theirs.life).iter().copied()
+    }
+
+    /// Handles a peer's digest that may also be of a log outside of the turn. The logs in the turn stay unlisted, so they are
+    /// sent with the other unlisted ones.
+    fn request_matching_logs(&self, response: &mut ListingResponse<'_>, turn: &Turn, theirs: &LogDigest) {
+        // The latest logs are listed first. An owner that is asked for versions that it has never written takes a new generation.
+        let may_be_present = !response.requests.contains(&request_matching(theirs));
+        response.request_once(request_matching(theirs));
+        for log in self.logs_matching(turn, theirs) {
+            let &Log { owner, generation, complete, owner_is_up, .. } = self.store.log(log);
+            if theirs.complete > complete && !response.is_listed(log) && (may_be_present || !owner_is_up) {
+                response.add_missing(StateWant { owner, life: generation, after: complete }, theirs.complete);
+            }
+        }
     }
 
     /// Handles a peer's digest that matches several logs, by exchanging all of them in full.
-    fn exchange_matching(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
+    fn exchange_matching(&self, response: &mut ListingResponse<'_>, turn: &Turn, theirs: &LogDigest) {
         response.request_once(request_matching(theirs));
-        for log in self.logs_matching(theirs) {
+        for log in self.logs_matching(turn, theirs) {
             let record = self.store.log(log);
             if theirs.complete > record.complete {
                 response.add_missing(
@@ -345,11 +400,11 @@ pub(super) fn end_futile_refetch(store: &mut Store, id: LogId, listing: &StateLi
 pub(super) fn write_listing(
     store: &Store,
     differing: &StateBuckets,
-    mut head: RawStateListing,
+    head: &mut RawStateListing,
     writer: &mut Writer<'_>,
 ) -> Option<NodeId> {
     let mut logs = Listed::new();
-    let rest = add_buckets(store, differing, &mut head, &mut logs, writer.room(Kind::StateListing));
+    let rest = add_buckets(store, differing, head, &mut logs, writer.room(Kind::StateListing));
     // The ranges of successive listings adjoin, so the receiver can tell whether it has all of them.
     head.end_at(NodeId::from_u64(rest.map_or(u64::MAX, |rest| rest.as_u64() - 1)));
     let digests: Digests = logs.iter().map(|log| log_digest(store, *log, head.salt())).collect();
@@ -395,7 +450,13 @@ fn add_buckets(
             None => end,
         };
         head.add(bucket);
-        logs.extend(in_turn(store, (begin, last), head.salt()).take(room));
+        if is_one_prefix((begin, last)) {
+            let mut turn = Turn::default();
+            turn.select(store, (begin, last), head.salt());
+            logs.extend(turn.logs.into_iter().take(room));
+        } else {
+            logs.extend(store.logs_in(begin, last).take(room));
+        }
         return last.as_u64().checked_add(1).map(NodeId::from_u64);
     }
     None
@@ -407,15 +468,7 @@ fn log_digest(store: &Store, log: LogSlot, salt: u32) -> LogDigest {
     LogDigest::of(log.owner, log.generation, (log.complete, log.sum()), salt)
 }
 
-/// Returns the slots of the logs in a [bucket](crate::state), as far as a listing covers the bucket.
-fn logs_covered<'a>(
-    store: &'a Store,
-    head: &RawStateListing,
-    bucket: usize,
-) -> impl Iterator<Item = LogSlot> + use<'a> {
-    in_turn(store, ids_covered(head, bucket), head.salt())
-}
-
+/// Returns the first and the last id of a [bucket](crate::state) that a listing covers.
 fn ids_covered(head: &RawStateListing, bucket: usize) -> (NodeId, NodeId) {
     let (first, last) = state_bucket_range(bucket);
     (first.max(head.first()), last.min(head.last()))
@@ -427,11 +480,43 @@ fn is_one_prefix((first, last): (NodeId, NodeId)) -> bool {
     LogDigest::alike(first) == (first, last)
 }
 
-/// Returns the logs of a range of owners. If it [is one prefix](is_one_prefix), the latest come first, and the others
-/// follow from a point that `salt` selects. So each log is compared sooner or later.
-fn in_turn(store: &Store, range @ (first, last): (NodeId, NodeId), salt: u32) -> impl Iterator<Item = LogSlot> {
-    let older = if is_one_prefix(range) { store.logs_in(first, last).count().saturating_sub(SURELY_LISTED) } else { 0 };
-    let from = salt as usize % older.max(1);
-    let parts = [older..usize::MAX, from..older, 0..from].into_iter().filter(|part| !part.is_empty());
-    parts.flat_map(move |part| store.logs_in(first, last).take(part.end).skip(part.start))
+/// Whether a listing may have only a [turn](super::turns) of its last prefix.
+pub(super) fn ends_with_one_prefix(head: &RawStateListing) -> bool {
+    is_one_prefix(ids_covered(head, state_bucket_of(head.last())))
+}
+
+#[cfg(all(test, feature = "sim"))]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::state::store::Born;
+    use crate::types::Class;
+    use crate::wire::{Draft, Mode, Nature};
+
+    #[test]
+    fn empty_logs_neither_take_long_nor_hide_an_unlisted_one() {
+        const LOGS: u64 = 4_000;
+        let (limits, now) = (Limits::default(), Instant::ZERO);
+        let (mut store, slots) = (Store::new(&limits), Store::log_slots(&limits));
+        // They fill the first two buckets.
+        let owner = |nth: u64| NodeId::from_u64(state_bucket_range(1).1.as_u64() / LOGS * nth);
+        let logs: Vec<_> = (1..=LOGS).filter_map(|nth| store.add_log(owner(nth), 1, now)).collect();
+        let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
+        let draft = Draft { version: 1, check: 1, nature, ttl_ms: 0, key: b"key", value: b"" };
+        store.insert(logs[3_000], &draft, Born::ago(now, Span::ZERO)).expect("there is room");
+        store.log_mut(logs[3_000]).complete = 1;
+        let (gaps, chores, mut marks) = (Gaps::new(now), Chores::new(slots), Marks::new(slots));
+        let (named, span) = (store.log(logs[0]).id(), Span::ZERO);
+        let own = OwnLogs { store: &store, gaps: &gaps, chores: &chores, named, now, member_for: span, settle: span };
+        let is_sent = |salt: &u32| {
+            let mut head = RawStateListing::new(owner(0), NodeId::from_u64(u64::MAX), *salt, Mode::Push, false);
+            (0..2).for_each(|bucket| head.add(bucket));
+            let mut response = ListingResponse::new(Directions::between(Mode::Push, Mode::Push), &mut marks);
+            let before = store.touched();
+            own.send_unlisted(&mut response, &head);
+            assert!(store.touched() - before < 5 * SKIPPED_MAX as u64, "{} logs", store.touched() - before);
+            !response.pages.is_empty()
+        };
+        assert!((0..200).filter(is_sent).count() > 0);
+    }
 }

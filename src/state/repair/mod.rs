@@ -1,6 +1,7 @@
 //! Anti-entropy: compares fingerprints and digests with a peer, and fetches or sends the versions that are missing.
 //!
-//! `sync` decides when to compare, `sync_session` drives a comparison, and `digests` finds the differences.
+//! `sync` decides when to compare, `sync_session` drives a comparison, and `digests` finds the differences,
+//! among the logs that `turns` selects.
 //! `missing_versions` records them, `fetch` requests them, and `serve` answers such requests. This file and
 //! `send_pages` connect these mechanisms, and carry out their results.
 
@@ -13,6 +14,7 @@ mod send_pages;
 pub(crate) mod serve;
 pub(crate) mod sync;
 pub(crate) mod sync_session;
+mod turns;
 
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
@@ -24,7 +26,7 @@ use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
     Header, Kind, RawStateListing, RawStateSums, STATE_BUCKETS, StateBuckets, StateListing, Writer, salted,
 };
-use digests::{ListingResponse, OwnLogs, end_futile_refetch, write_listing};
+use digests::{ListingResponse, OwnLogs, end_futile_refetch, ends_with_one_prefix, write_listing};
 use directions::Directions;
 use sync::{Position, SyncStatus};
 use sync_session::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout};
@@ -207,8 +209,11 @@ impl States {
         (first, back): (NodeId, bool),
         writer: &mut Writer<'_>,
     ) {
-        let head = RawStateListing::new(first, first, cx.rng.next_u32(), cx.params.state_mode, back);
-        let rest = write_listing(&self.store, self.sync.selected_buckets(), head, writer);
+        let mut head = RawStateListing::new(first, first, cx.rng.next_u32(), cx.params.state_mode, back);
+        let rest = write_listing(&self.store, self.sync.selected_buckets(), &mut head, writer);
+        if ends_with_one_prefix(&head) {
+            self.serving.note_turn(head.salt());
+        }
         cx.counters.sent_one(Kind::StateListing);
         // A listing is useless if there is no budget for the pages that follow from it. So keep half of the budget for
         // pages, and leave the remaining buckets to the next comparison.

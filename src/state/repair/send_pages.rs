@@ -7,7 +7,7 @@ use crate::bounded::LogSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::messages::state_fetch::{StateFetch, StateRange};
-use crate::state::store::{EntryStage, STATE_PAGE_HEAD, Store};
+use crate::state::store::{EntryStage, LogId, STATE_PAGE_HEAD, Store};
 use crate::state::{States, push_answer};
 use crate::types::{NodeId, Phase};
 use crate::wire::{Kind, LogDigest, RawStateWant, Writer};
@@ -204,10 +204,11 @@ fn is_unwritten(store: &Store, members: &Members, me: NodeId, range: &StateRange
     // Listings have only a prefix of each id. So a peer may mistake the writes of another owner with the same prefix
     // for this node's, and request them here.
     let (first, last) = LogDigest::alike(me);
+    let latest = || store.logs_back_from(LogId { owner: last, generation: u32::MAX }, first).take(1);
     range.owner == me
         && (range.life, range.upto) > (generation, written())
         && members.table.range(first, last).all(|slot| slot == LOCAL_SLOT)
-        && store.logs_listed_as(me).all(|log| store.log(log).owner == me)
+        && store.logs_in(first, last).take(1).chain(latest()).all(|log| store.log(log).owner == me)
 }
 
 /// Takes the next message out of the outbox, if it is for the same receiver and `is_alike` accepts it.

@@ -71,8 +71,7 @@ impl States {
             let may_be_expired = entry.has_ttl() && self.estimates.is_in_doubt();
             let is_former = || {
                 let is_later = |owner| members.table.get(owner).incarnation.generation() > head.life;
-                members.table.find(head.owner).is_some_and(is_later)
-                    || self.store.next_log_of(head.owner, Some(log)).is_some()
+                members.table.find(head.owner).is_some_and(is_later) || self.store.later_logs(log).next().is_some()
             };
             let may_have_successor = !may_be_expired && self.store.may_have_successor(slot, &head, is_former);
             let is_whole = may_have_successor

@@ -5,32 +5,36 @@
 //! Joiners and snapshots still copy them. A page of a dormant log wakes it, and so does a request. It rests again with
 //! the next generation of its owner, or the next [check of its sums](super::SumCheck).
 
+use arrayvec::ArrayVec;
+
 use super::{LogId, Store};
 use crate::bounded::LogSlot;
 use crate::types::NodeId;
-use crate::wire::state_bucket_of;
 
 /// The latest logs of an owner stay awake. A listing tells twice as many generations apart.
 const AWAKE: usize = 8;
-
-/// Returns the hash under which the index has a dormant log. The others are under the id of their owner.
-pub(super) const fn dormant_hash(id: LogId) -> NodeId {
-    NodeId::from_u64((id.owner.as_u64() ^ id.generation as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
-}
+/// A new generation looks at this many logs before those. The check of the sums finds the others.
+const RESTED_AT_ONCE: usize = 24;
 
 impl Store {
-    /// Makes the empty logs of an owner dormant, except for the latest ones.
+    /// Makes the empty logs of an owner dormant that precede its latest ones.
     pub fn rest_old_logs(&mut self, owner: NodeId) {
-        let mut previous = None;
-        for _ in AWAKE..self.logs_in(owner, owner).count() {
-            previous = self.next_log_of(owner, previous);
-            let Some((at, log)) = previous.map(|at| (at, self.log(at))) else { return };
-            if log.is_empty() && log.ghosts == 0 && !log.owner_is_up {
-                self.unindex_log(at);
-                self.dormant.insert(at);
-                self.index_log(at);
-            }
+        let old = self.logs_back_from(LogId { owner, generation: u32::MAX }, owner).skip(AWAKE).take(RESTED_AT_ONCE);
+        for at in old.filter(|at| self.may_rest(*at)).collect::<ArrayVec<_, RESTED_AT_ONCE>>() {
+            self.set_dormant(at, true);
         }
+    }
+
+    /// Makes a log dormant if it is empty, and not among the latest ones of its owner.
+    pub(super) fn rest_if_old(&mut self, at: LogSlot) {
+        if self.may_rest(at) && !self.is_hidden(at) && self.later_logs(at).nth(AWAKE - 1).is_some() {
+            self.set_dormant(at, true);
+        }
+    }
+
+    fn may_rest(&self, at: LogSlot) -> bool {
+        let log = self.log(at);
+        log.is_empty() && log.ghosts == 0 && !log.owner_is_up
     }
 
     /// Ends the dormancy of a log. Returns whether it was dormant.
@@ -38,34 +42,19 @@ impl Store {
     pub fn wake_log(&mut self, at: LogSlot) -> bool {
         let is_dormant = self.dormant.contains(at);
         if is_dormant {
-            self.unindex_log(at);
-            self.dormant.remove(at);
-            self.index_log(at);
+            self.set_dormant(at, false);
         }
         is_dormant
     }
 
-    /// Adds a log to the index, and unless it is dormant to the count of its bucket.
-    pub(super) fn index_log(&mut self, at: LogSlot) {
-        let (id, is_dormant) = (self.log(at).id(), self.dormant.contains(at));
-        self.owner_index.insert(if is_dormant { dormant_hash(id) } else { id.owner }, at);
-        self.bucket_logs[state_bucket_of(id.owner)] += u32::from(!is_dormant);
-    }
-
-    pub(super) fn unindex_log(&mut self, at: LogSlot) {
-        let hash_of = |at: LogSlot| {
-            let id = self.records.logs[at.index()].id();
-            if self.dormant.contains(at) { dormant_hash(id) } else { id.owner }
-        };
-        self.owner_index.remove_slot(hash_of(at), at, hash_of);
-        self.bucket_logs[state_bucket_of(self.records.owner(at))] -= u32::from(!self.dormant.contains(at));
-    }
-
-    /// Returns the highest id of an owner up to which all its logs from the dormant one `first` on are dormant.
     #[cold]
-    pub(super) fn end_of_dormant(&self, first: LogId) -> LogId {
-        let awake = self.owner_index.alike(first.owner, u32::BITS).filter(|at| !self.dormant.contains(*at));
-        let later = awake.map(|at| self.log(at).id()).filter(|id| id.owner == first.owner && *id > first);
-        LogId { generation: later.min().map_or(u32::MAX, |id| id.generation - 1), ..first }
+    fn set_dormant(&mut self, at: LogSlot, is_dormant: bool) {
+        self.unlink_log(at);
+        if is_dormant {
+            self.dormant.insert(at);
+        } else {
+            self.dormant.remove(at);
+        }
+        self.link_log(at);
     }
 }

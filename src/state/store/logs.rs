@@ -1,11 +1,25 @@
 //! Finds, adds and removes logs. The searches by owner leave out [dormant](super::dormant) logs.
+//!
+//! An owner may have thousands of logs, and no search passes over them. The tree has the logs that are awake in the order of
+//! their ids, and then the dormant ones. The index has a log under its whole id, or under its owner's while that is up.
 
-use super::dormant::dormant_hash;
 use super::log::Log;
 use super::{LogId, LogKind, Store, Used};
 use crate::bounded::LogSlot;
 use crate::types::{Instant, NodeId};
-use crate::wire::{LogDigest, UNLISTED};
+use crate::wire::state_bucket_of;
+
+/// The position of a log in the tree: whether it is dormant, and its id.
+type Position = (bool, LogId);
+
+/// Returns the hash under which the index has a log whose owner is not up.
+const fn id_hash(id: LogId) -> NodeId {
+    NodeId::from_u64((id.owner.as_u64() ^ id.generation as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+}
+
+const fn index_hash(log: &Log) -> NodeId {
+    if log.owner_is_up { log.owner } else { id_hash(log.id()) }
+}
 
 impl Store {
     /// Returns the slot of the log of an owner's generation.
@@ -13,45 +27,78 @@ impl Store {
     pub fn find_log(&self, owner: NodeId, generation: u32) -> Option<LogSlot> {
         let id = LogId { owner, generation };
         let find = |hash| self.owner_index.find(hash, |at| self.log(at).id() == id && !self.is_hidden(at));
-        find(owner).or_else(|| (!self.dormant.is_empty()).then(|| find(dormant_hash(id)))?)
+        find(owner).or_else(|| find(id_hash(id)))
+    }
+
+    /// Returns the earliest log of an owner that is marked as up. There is at most one, except while the owner takes a new
+    /// generation.
+    pub fn up_log_of(&self, owner: NodeId) -> Option<LogSlot> {
+        let is_up = |at: &LogSlot| self.log(*at).owner == owner && self.log(*at).owner_is_up && !self.is_hidden(*at);
+        let alike = self.owner_index.alike(owner, u32::BITS).inspect(|_| self.touch(1));
+        alike.filter(is_up).min_by_key(|at| self.log(*at).generation)
     }
 
     /// Returns the slots of all logs whose owners have ids from `first` to `last`, in the order of their ids.
     pub fn logs_in(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        self.all_logs_in(LogId { owner: first, generation: 0 }, last).filter(|at| !self.is_hidden(*at))
+        self.logs_between(LogId { owner: first, generation: 0 }, last)
+    }
+
+    /// Returns the slots of the logs after the id `after` and up to the owner `last`. No log has the generation 0.
+    pub fn logs_between(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
+        self.all_logs_in(after, last).filter(|at| !self.is_hidden(*at))
+    }
+
+    /// Like [`Store::logs_between`], but includes hidden logs.
+    pub(super) fn all_logs_in(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
+        self.tree_after((false, after)).take_while(move |at| self.log(*at).owner <= last).inspect(|_| self.touch(1))
+    }
+
+    /// Returns the slots of the logs from the id `last` back to the owner `first`.
+    pub fn logs_back_from(&self, last: LogId, first: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
+        let logs = self.logs_by_id.iter_back(move |at| self.position(at) <= (false, last));
+        let logs = logs.take_while(move |at| self.log(*at).owner >= first).inspect(|_| self.touch(1));
+        logs.filter(|at| !self.is_hidden(*at))
     }
 
     /// Returns the slots of the logs with a higher id than `after`, including dormant ones, in the order of their ids.
     pub fn logs_after(&self, after: LogId) -> impl Iterator<Item = LogSlot> + '_ {
-        self.logs_by_id
-            .iter_from(move |at| self.log(at).id() <= after)
-            .inspect(|_| self.touch(1))
-            .filter(|at| !self.is_hidden(*at))
+        let [mut awake, mut dormant] = [false, true].map(|is_dormant| self.tree_after((is_dormant, after)).peekable());
+        let merged = core::iter::from_fn(move || {
+            let is_next = |at: &LogSlot| awake.peek().is_none_or(|other| self.log(*at).id() < self.log(*other).id());
+            dormant.next_if(is_next).or_else(|| awake.next())
+        });
+        merged.inspect(|_| self.touch(1)).filter(|at| !self.is_hidden(*at))
     }
 
-    /// Returns the slots of the logs after the id `after` and up to the owner `last`, including hidden ones. No log has
-    /// the generation 0.
-    pub(super) fn all_logs_in(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        let logs_after = move |after: LogId| self.logs_by_id.iter_from(move |at| self.log(at).id() <= after);
-        let mut logs = logs_after(after);
-        core::iter::from_fn(move || {
-            loop {
-                let at = logs.next().filter(|at| self.log(*at).owner <= last)?;
-                self.touch(1);
-                if !self.dormant.contains(at) {
-                    return Some(at);
-                }
-                logs = logs_after(self.end_of_dormant(self.log(at).id()));
-            }
-        })
+    /// Returns the logs that follow a position in the same half of the tree.
+    fn tree_after(&self, after: Position) -> impl Iterator<Item = LogSlot> + '_ {
+        let logs = self.logs_by_id.iter_from(move |at| self.position(at) <= after);
+        logs.take_while(move |at| self.dormant.contains(*at) == after.0)
     }
 
-    /// Returns the slots of the logs whose owner ids have the same prefix as `owner`. A [listing](crate::state) has
-    /// only this prefix.
-    pub fn logs_listed_as(&self, owner: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        let (first, last) = LogDigest::alike(owner);
-        let alike = move |at: &LogSlot| (first..=last).contains(&self.log(*at).owner) && !self.is_hidden(*at);
-        self.owner_index.alike(owner, UNLISTED.count_ones()).filter(alike).filter(|at| !self.dormant.contains(*at))
+    fn position(&self, at: LogSlot) -> Position {
+        (self.dormant.contains(at), self.log(at).id())
+    }
+
+    /// Adds a log to the tree, and unless it is dormant to the count of its bucket.
+    pub(super) fn link_log(&mut self, at: LogSlot) {
+        let (logs, dormant, position) = (&self.records.logs, &self.dormant, self.position(at));
+        self.logs_by_id.insert(at, |other| (dormant.contains(other), logs[other.index()].id()) < position);
+        self.bucket_logs[state_bucket_of(self.records.owner(at))] += u32::from(!self.dormant.contains(at));
+    }
+
+    pub(super) fn unlink_log(&mut self, at: LogSlot) {
+        self.logs_by_id.remove(at);
+        self.bucket_logs[state_bucket_of(self.records.owner(at))] -= u32::from(!self.dormant.contains(at));
+    }
+
+    pub(super) fn index_log(&mut self, at: LogSlot) {
+        self.owner_index.insert(index_hash(self.log(at)), at);
+    }
+
+    pub(super) fn unindex_log(&mut self, at: LogSlot) {
+        let hash_of = |at: LogSlot| index_hash(&self.records.logs[at.index()]);
+        self.owner_index.remove_slot(hash_of(at), at, hash_of);
     }
 
     /// Returns the log at a slot.
@@ -93,8 +140,7 @@ impl Store {
         if self.log(at).id().kind() == LogKind::Checkpoint {
             self.arriving = Some((at, Used::default()));
         }
-        let logs = &self.records.logs;
-        self.logs_by_id.insert(at, |other| logs[other.index()].id() < LogId { owner, generation });
+        self.link_log(at);
         self.log_count += 1;
         Some(at)
     }
@@ -106,10 +152,10 @@ impl Store {
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_loss(at);
         self.unindex_log(at);
+        self.unlink_log(at);
         self.dormant.remove(at);
         self.used_logs.remove(at);
         self.arriving.take_if(|(log, _)| *log == at);
-        self.logs_by_id.remove(at);
         self.logs_by_writer.remove(at);
         self.archived_as[at.index()] = 0;
         self.hidden.forget_log(at);
@@ -140,14 +186,15 @@ impl Store {
 
     /// Returns the highest generation among the logs of an owner.
     pub fn last_generation_of(&self, owner: NodeId) -> Option<u32> {
-        let last = self.logs_by_id.last_before(|at| self.log(at).owner <= owner).map(|at| self.log(at))?;
-        (last.owner == owner).then_some(last.generation)
+        let end = LogId { owner, generation: u32::MAX };
+        let lasts = [false, true].map(|half| self.logs_by_id.last_before(|at| self.position(at) <= (half, end)));
+        let lasts = lasts.into_iter().flatten().map(|at| self.log(at));
+        lasts.filter(|last| last.owner == owner).map(|last| last.generation).max()
     }
 
-    /// Returns the next log of an owner after `previous`, in the order of generations.
-    pub fn next_log_of(&self, id: NodeId, previous: Option<LogSlot>) -> Option<LogSlot> {
-        let generation = previous.map_or(0, |previous| self.log(previous).generation);
-        self.all_logs_in(LogId { owner: id, generation }, id).find(|at| !self.is_hidden(*at))
+    /// Returns the logs of the same owner with later generations.
+    pub fn later_logs(&self, log: LogSlot) -> impl Iterator<Item = LogSlot> + '_ {
+        self.logs_between(self.log(log).id(), self.log(log).owner)
     }
 
     /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under

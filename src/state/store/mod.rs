@@ -172,7 +172,7 @@ pub struct Store {
     dormant: SlotSet<LogSlot>,
     /// The first entry of each list that [is marked as unset](unset_marks).
     unset: SlotSet<EntrySlot>,
-    /// Finds the slots of logs by the id of their owner.
+    /// Finds the slots of [`logs`] by their ids.
     owner_index: Index<LogSlot>,
     /// The head of the free list of entry slots: a slot plus one, or 0 if the list is empty.
     free_entry: u32,
@@ -196,6 +196,8 @@ pub struct Store {
     summed: Option<(LogSlot, u64)>,
     /// The log whose sums a [`SumCheck`] is computing, until they change.
     checked: Option<LogSlot>,
+    /// The last log that the [`SumCheck`] has reached, and the present sum of the logs of its bucket up to that one.
+    checked_logs: Option<(LogId, u64)>,
     /// The number of entries and logs that were visited or changed. Simulations check by it that no call does too much.
     #[cfg(feature = "sim")]
     touched: core::sync::atomic::AtomicU64,
@@ -255,6 +257,7 @@ impl Store {
             mark_count: 0,
             summed: None,
             checked: None,
+            checked_logs: None,
             #[cfg(feature = "sim")]
             touched: 0.into(),
         };

@@ -62,15 +62,23 @@ impl Store {
         let sum = &mut self.bucket_sums[state_bucket_of(log.owner)];
         *sum = sum.wrapping_add(change);
         self.root = self.root.wrapping_add(change);
+        if let Some((last, sum)) = &mut self.checked_logs {
+            if log.id() <= *last && state_bucket_of(log.owner) == state_bucket_of(last.owner) {
+                *sum = sum.wrapping_add(change);
+            }
+        }
     }
 
-    /// Repairs the sum of a bucket from the sums of its logs. The call for the last bucket also repairs the state
+    /// Notes that a [`SumCheck`] has reached the log `last`, and adds to the sum of the logs up to that.
+    fn add_checked(&mut self, last: LogId, amount: u64) {
+        self.checked_logs = Some((last, self.checked_logs.map_or(amount, |(_, sum)| sum.wrapping_add(amount))));
+    }
+
+    /// Repairs the sum of a bucket, whose logs have all been checked. The call for the last bucket also repairs the state
     /// fingerprint. `corrections` is the amount by which the sums of these logs have just been corrected. Returns
     /// whether any sum was wrong.
     fn repair_bucket(&mut self, bucket: usize, corrections: u64) -> bool {
-        let (owner, last) = state_bucket_range(bucket);
-        let logs = self.all_logs_in(LogId { owner, generation: 0 }, last);
-        let sum = logs.fold(0, |sum: u64, log| sum.wrapping_add(self.log(log).sum()));
+        let sum = self.checked_logs.take().map_or(0, |(_, sum)| sum);
         let old = core::mem::replace(&mut self.bucket_sums[bucket], sum);
         if old.wrapping_add(corrections) == sum {
             // If the sum of a log was wrong, the sum of the bucket and the fingerprint contain the same error. So
@@ -102,10 +110,12 @@ impl Store {
     pub fn set_owner_up(&mut self, log: LogSlot, is_up: bool) {
         self.wake_log(log);
         self.checked.take_if(|checked| *checked == log);
+        self.unindex_log(log);
         let record = &mut self.records.logs[log.index()];
         let before = record.sum();
         record.set_owner_up(is_up);
         self.apply_sum_change(log, before);
+        self.index_log(log);
     }
 }
 
@@ -138,13 +148,18 @@ impl SumCheck {
                 let Some(log) = store.all_logs_in(self.last_log, last).next() else {
                     return Some(store.repair_bucket(self.bucket, self.corrections) | self.has_corrected);
                 };
-                let &Log { owner, owner_is_up, ghosts, .. } = store.log(log);
-                if owner != self.last_log.owner && store.log(log).id().kind() == LogKind::Named {
+                let &Log { owner_is_up, ghosts, .. } = store.log(log);
+                // A hidden log may have the same id.
+                let logs = store.all_logs_in(self.last_log, last).map(|at| store.log(at));
+                let same = logs.take_while(|other| other.id() == store.log(log).id());
+                let sum = same.fold(0, |sum: u64, other| sum.wrapping_add(other.sum()));
+                if store.log(log).id().kind() == LogKind::Named {
                     budget.spend(Budget::CHANGE);
-                    store.rest_old_logs(owner);
+                    store.rest_if_old(log);
                 }
                 budget.spend(Budget::SEARCH);
                 self.last_log = store.log(log).id();
+                store.add_checked(self.last_log, sum);
                 self.present = Some((LogCursor::new(store, log, 0), Log { owner_is_up, ..Log::NONE }));
                 store.checked = (ghosts == 0).then_some(log);
                 continue;
@@ -155,12 +170,51 @@ impl SumCheck {
                 None if store.is_hidden(cursor.log) => store.checked = None,
                 None => {
                     let record = &mut store.records.logs[cursor.log.index()];
-                    self.corrections = self.corrections.wrapping_add(computed.sum.wrapping_sub(record.sum));
+                    let correction = computed.sum.wrapping_sub(record.sum);
+                    self.corrections = self.corrections.wrapping_add(correction);
                     self.has_corrected |= (record.sum, record.ephemeral_sum) != (computed.sum, computed.ephemeral_sum);
                     (record.sum, record.ephemeral_sum, store.checked) = (computed.sum, computed.ephemeral_sum, None);
+                    store.add_checked(self.last_log, correction);
                 }
             }
         }
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::state::store::Born;
+    use crate::types::{Class, Instant, NodeId, Span};
+    use crate::wire::{Draft, Nature};
+
+    #[test]
+    fn a_check_follows_the_logs_that_change_meanwhile() {
+        let (mut store, mut version) = (Store::new(&Limits::default()), 0);
+        let mut write = |store: &mut Store, log| {
+            version += 1_u64;
+            let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
+            let draft = Draft { version, check: version, nature, ttl_ms: 0, key: &version.to_le_bytes(), value: b"" };
+            let slot = store.insert(log, &draft, Born::ago(Instant::ZERO, Span::ZERO)).expect("there is room");
+            store.settle(slot);
+        };
+        let mut logs = Vec::new();
+        // The last owner is in another bucket.
+        for (owner, is_discarded) in [(1, false), (2, true), (2, false), (3, false), (u64::MAX, false)] {
+            let log = store.add_log(NodeId::from_u64(owner), 1, Instant::ZERO).expect("there is room");
+            write(&mut store, log);
+            if is_discarded {
+                store.discard(log);
+            }
+            logs.push(log);
+        }
+        let mut check = SumCheck::new(0);
+        let was_wrong = (0..20).find_map(|_| {
+            logs.iter().for_each(|log| write(&mut store, *log));
+            check.step(&mut store, &mut Budget::new(1))
+        });
+        assert_eq!((was_wrong, store.root()), (Some(false), store.recomputed_root()));
     }
 }
