@@ -182,14 +182,6 @@ impl<S: Slot + Eq> Index<S> {
         self.remove_where(id, |other| other == slot, &id_of);
     }
 
-    /// Removes a slot whose id is no longer known. This reads the whole table.
-    pub fn remove_anywhere(&mut self, slot: S, id_of: impl Fn(S) -> NodeId) {
-        let is = |here: &u32| *here != EMPTY && self.slot_in(*here) == slot;
-        if let Some(gap) = self.cells.iter().position(is) {
-            self.close_gap(gap, &id_of);
-        }
-    }
-
     fn remove_where(&mut self, id: NodeId, is: impl Fn(S) -> bool, id_of: &impl Fn(S) -> NodeId) {
         if let Some(gap) = self.position_where(id, is) {
             self.close_gap(gap, id_of);

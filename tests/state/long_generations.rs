@@ -150,3 +150,23 @@ fn no_old_generation_starves() {
         }
     }
 }
+
+#[test]
+fn a_damaged_entry_is_removed_in_steps() {
+    // A bit of the hash, the one that says whether the entry is durable, and one of the key.
+    for bit in [0, 64 + 8 + 2, Node::STATE_ENTRY_BITS] {
+        assert_bounded([300, 3_000].map(|keys| {
+            let mut nodes = Counted::new(Mode::PushPull);
+            (0..keys).for_each(|nth| nodes.write(&nth.to_string()));
+            nodes.agree();
+            nodes.is_cut = true;
+            nodes.end_phase("");
+            nodes.pair.nodes[1].flip_state_bit(200, bit);
+            nodes.run_until(|[_, other]| other.counters().state_corrupt == 1);
+            nodes.run(Span::millis(10));
+            let other = &nodes.pair.nodes[1];
+            assert_eq!((other.state_root(), other.state_used().0), (other.state_root_anew(), keys - 1));
+            [nodes.end_phase("the scrub finds it")]
+        }));
+    }
+}

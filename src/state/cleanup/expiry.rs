@@ -169,6 +169,7 @@ impl States {
                 self.deadlines.set(cx.now(), slot, cx.now());
             }
         }
+        self.store.continue_recounts(budget);
         self.scrub.continue_sums(&mut self.store, cx, budget);
     }
 
@@ -193,7 +194,7 @@ impl States {
         self.scrub.begin_next_sums();
         self.scrub.continue_sums(&mut self.store, cx, &mut self.jobs.budget);
         self.note_root_change(now, root);
-        if self.scrub.sums.is_some() {
+        if self.scrub.sums.is_some() || self.store.is_recounting() {
             self.jobs.wake(cx);
         }
         let store = &self.store;
@@ -225,6 +226,7 @@ impl States {
         let root = self.root();
         self.deadlines.cancel(slot);
         self.store.remove_corrupt(slot);
+        self.jobs.wake(cx);
         self.folds.note_damage();
         self.note_root_change(now, root);
         self.gaps.forget_log(self.store.log(log).id());

@@ -147,6 +147,9 @@ impl Store {
 
     /// Removes a log that has no entries, not even superseded ones.
     pub fn release_log(&mut self, at: LogSlot) {
+        if self.recounts.has(at) {
+            self.set_sums(at, Log::NONE);
+        }
         let log = self.records.logs[at.index()];
         assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");

@@ -2,7 +2,7 @@
 //! `logs` and `dormant` manage the logs, `order` links the entries of a log, `siblings`,
 //! `overwritten`, `aside`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
-//! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
+//! [jobs](crate::state::jobs). `room` counts the entries, and `recount` does so again after a memory error. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. Its successor may be `waiting` beside it, and `omitted` keeps it until that arrives. A
@@ -32,6 +32,7 @@ mod order;
 mod overwritten;
 mod pages;
 mod queries;
+mod recount;
 mod room;
 mod siblings;
 mod sizes;
@@ -110,11 +111,7 @@ impl Records {
     /// Returns the hash by which [`Store::key_index`] finds an entry.
     fn entry_hash(&self, slot: EntrySlot) -> NodeId {
         let (owner, sibling) = (self.owner(self.entries[slot.index()].log()), &self.siblings[slot.index()]);
-        if sibling.shape.is_some() {
-            writer_hash(sibling.key_hash(), owner)
-        } else {
-            key_hash(owner, self.content(slot).1)
-        }
+        if sibling.shape.is_some() { writer_hash(sibling.key_hash(), owner) } else { sibling.key_hash() }
     }
 }
 
@@ -198,6 +195,7 @@ pub struct Store {
     checked: Option<LogSlot>,
     /// The last log that the [`SumCheck`] has reached, and the present sum of the logs of its bucket up to that one.
     checked_logs: Option<(LogId, u64)>,
+    recounts: recount::Recounts,
     /// The number of entries and logs that were visited or changed. Simulations check by it that no call does too much.
     #[cfg(feature = "sim")]
     touched: core::sync::atomic::AtomicU64,
@@ -258,6 +256,7 @@ impl Store {
             summed: None,
             checked: None,
             checked_logs: None,
+            recounts: recount::Recounts::new(logs),
             #[cfg(feature = "sim")]
             touched: 0.into(),
         };
@@ -284,7 +283,7 @@ impl Store {
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
             + Tree::memory_bytes(order::signposts_for(slots))
-            + 2 * SlotSet::memory_bytes(logs)
+            + 3 * SlotSet::memory_bytes(logs)
             + 2 * Tree::memory_bytes(logs)
             + Hidden::memory_bytes(slots, logs)
             + Index::dense_memory_bytes(logs)
@@ -316,8 +315,7 @@ impl Store {
         self.oldest = Some(self.oldest.map_or(born, |oldest| oldest.min(born)));
     }
 
-    /// Returns the slots of all entries that are held. Only a restore and the repair of a memory error may do so much
-    /// in one call.
+    /// Returns the slots of all entries that are held. Only a restore may do so much in one call.
     pub fn held_slots(&self) -> impl Iterator<Item = EntrySlot> + '_ {
         core::iter::successors(self.first_held_from(EntrySlot::FIRST), |slot| self.first_held_from(slot.next()))
     }

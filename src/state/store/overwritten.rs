@@ -36,18 +36,18 @@ impl Store {
                 |store: &Self, target| store.may_move(target, true) && !store.has_lasting_superseder(target, slot);
             self.move_targets(slot, 0, is_free);
         } else {
-            self.release_all();
+            self.recounts.add(self.get(slot).log());
         }
     }
 
-    /// Moves all entries back, because a memory error may have changed what an entry lists.
-    #[cold]
-    pub(super) fn release_all(&mut self) {
-        for slot in (0..self.records.siblings.len() as u32).map(EntrySlot::new) {
-            if self.may_move(slot, true) {
-                self.regroup(slot, 0);
-            }
+    /// Moves an entry back unless another one supersedes it, because a memory error may have changed what an entry lists.
+    /// Returns whether it was in a list of overwritten entries.
+    pub(super) fn release_if_free(&mut self, slot: EntrySlot) -> bool {
+        let is_overwritten = self.may_move(slot, true);
+        if is_overwritten && !self.has_lasting_superseder(slot, slot) {
+            self.regroup(slot, 0);
         }
+        is_overwritten
     }
 
     /// Moves the entries that the entry in `slot` supersedes to a group, if `must_move` accepts them.

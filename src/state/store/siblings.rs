@@ -150,6 +150,11 @@ pub(super) struct Sibling {
 const _: () = assert!(size_of::<Sibling>() == 16);
 
 impl Sibling {
+    /// Returns the record of an entry that is not of a shared key. It has only the hash.
+    pub fn alone(hash: NodeId) -> Self {
+        Self { hash: (hash.as_u64() >> 32) as u32, ..Self::default() }
+    }
+
     /// Whether the entry is in the list with this shape, of the key with this hash.
     pub fn is_in(&self, hash: NodeId, shape: Option<Shape>) -> bool {
         self.shape == shape && u64::from(self.hash) == hash.as_u64() >> 32

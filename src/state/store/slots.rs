@@ -1,9 +1,9 @@
 //! Puts entries into slots and takes them out, and keeps all indexes and counts of the store in step with that.
 
 use super::siblings::Sibling;
-use super::{Born, Entry, EntryStage, Full, HEADER_KEY, Records, Store, Used};
+use super::{Born, Entry, EntryStage, Full, HEADER_KEY, LogKind, Records, Store, Used};
 use crate::bounded::{EntrySlot, LogSlot};
-use crate::wire::Draft;
+use crate::wire::{Draft, key_hash};
 
 impl Store {
     /// Stores an entry that replaces no other one, and returns its slot.
@@ -63,13 +63,15 @@ impl Store {
         self.link(slot);
         if draft.nature.shared {
             self.index_contribution(slot, draft, draft.key_hash(self.records.owner(log)));
+        } else {
+            self.records.siblings[slot.index()] = Sibling::alone(key_hash(self.records.owner(log), draft.key));
         }
         if draft.nature.removed {
             self.removals.insert(slot);
         }
         self.held.insert(slot);
         self.count_arriving(slot, usize::saturating_add);
-        self.durable_count += u32::from(draft.nature.durable);
+        self.count_durable(slot, u32::saturating_add);
         self.track_stored(slot);
         self.note_stored(slot);
         self.held_count += 1;
@@ -161,7 +163,7 @@ impl Store {
         }
         self.checked.take_if(|log| *log == entry.log());
         self.held_count -= 1;
-        self.durable_count = self.durable_count.saturating_sub((!entry.is_ephemeral()).into());
+        self.count_durable(slot, u32::saturating_sub);
         self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
         debug_assert!(self.settling_count <= self.held_count);
     }
@@ -177,31 +179,28 @@ impl Store {
         }
     }
 
-    /// Removes an entry that a memory error has damaged. Neither its key nor its hash can be trusted, so the whole
-    /// index is searched for its slot, and the sum of its log is computed anew.
+    /// Removes an entry that a memory error has damaged. Its key, its flags and its hash cannot be trusted. So the stored
+    /// hash of its key finds it in the indexes, and a [recount](super::recount) follows.
     pub fn remove_corrupt(&mut self, slot: EntrySlot) {
+        let (entry, hash) = (*self.get(slot), self.records.siblings[slot.index()].key_hash());
+        debug_assert!(entry.is_held());
+        let is_shared = self.shape_of(slot).is_some();
         let records = &self.records;
-        debug_assert!(self.get(slot).is_held());
-        self.key_index.remove_anywhere(slot, |other| records.entry_hash(other));
+        self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
         self.take_out(slot);
-        let entry = self.records.entries[slot.index()];
+        let describes_log = !is_shared && self.log(entry.log()).id().kind() != LogKind::Named;
+        let has_key = |first: EntrySlot| self.records.siblings[first.index()].key_hash() == hash;
+        let has_siblings = is_shared && self.first_siblings.alike(hash, u32::BITS).any(has_key);
+        self.shared_count = self.shared_count.saturating_sub((is_shared || describes_log).into());
+        self.extra_count = self.extra_count.saturating_sub((has_siblings || describes_log).into());
+        if entry.stage() == EntryStage::Settled {
+            // Usually another part of the entry is damaged, and the sums are right at once.
+            self.update_sums(slot, u64::wrapping_sub);
+        }
         self.records.arena.remove(entry.text_offset);
-        let log = entry.log();
         self.free_slot(slot);
-        self.track_loss(log);
+        self.track_loss(entry.log());
         self.note_damage();
-        self.release_all();
-        let mut record = self.records.logs[log.index()];
-        let before = record.sum();
-        (record.sum, record.ephemeral_sum) = (0, 0);
-        let counts = |entry: &&Entry| {
-            entry.log() == log && matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded)
-        };
-        self.records.entries.iter().filter(counts).for_each(|entry| record.update_sums(entry, u64::wrapping_add));
-        self.records.logs[log.index()] = record;
-        self.apply_sum_change(log, before);
-        let counts = self.held_slots().map(|slot| self.counts_of(slot, |other| other < slot));
-        (self.shared_count, self.extra_count) = counts.fold((0, 0), |sums, one| (sums.0 + one.0, sums.1 + one.1));
-        self.durable_count = self.held_slots().filter(|slot| !self.get(*slot).is_ephemeral()).count() as u32;
+        self.recounts.add(entry.log());
     }
 }

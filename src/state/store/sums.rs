@@ -44,7 +44,7 @@ impl Store {
 
     /// Adds the hash of an entry to the sums of its log and its bucket and to the state fingerprint, or subtracts it.
     /// `apply` is the addition or the subtraction.
-    fn update_sums(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
+    pub(super) fn update_sums(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
         let entry = self.records.entries[slot.index()];
         self.touch(1);
         self.checked.take_if(|log| *log == entry.log());
@@ -52,6 +52,7 @@ impl Store {
         let before = log.sum();
         log.update_sums(&entry, apply);
         self.apply_sum_change(entry.log(), before);
+        self.recount_sums(slot, apply);
     }
 
     /// Updates the sum of a log's bucket and the state fingerprint, after the sum of the log has changed. `before` is

@@ -363,6 +363,7 @@ fn broken_entries_leave_all_counts() {
         }
         store.flip(slot, 0);
         store.remove_corrupt(slot);
+        store.continue_recounts(&mut Budget::new(8));
         assert_eq!((store.len(), store.settling_count(), store.root()), (0, 0, 0));
     }
 }
