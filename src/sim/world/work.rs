@@ -37,7 +37,7 @@ impl World<dyn AnyObserver + '_> {
     }
 
     /// Like [`World::observe_call`], for a call that reads or writes at most `bytes` bytes. If this world checks the work,
-    /// panics if the call touches too many entries. The repair of a memory error is exempt, as `docs/latency.md` says.
+    /// panics if the call touches too many entries.
     pub(in crate::sim) fn observe_work<T>(
         &mut self,
         id: HostId,
@@ -55,14 +55,12 @@ impl World<dyn AnyObserver + '_> {
         (bytes, finishes_unsets): (usize, bool),
         call: impl FnOnce(&mut Node) -> T,
     ) -> T {
-        let (before, damaged) = (node.entries_touched(), node.counters().state_corrupt);
+        let before = node.entries_touched();
         let entries = u64::from(node.state_used().0);
         let result = self.observe_call(id, || call(node));
         let touched = node.entries_touched() - before;
         let allowed = BESIDES + PER_LOOK * u64::from(self.hosts[id.index()].build.step()) + PER_BYTE * bytes as u64;
-        let (Some(calls), true) = (&mut self.checked_calls, node.counters().state_corrupt == damaged) else {
-            return result;
-        };
+        let Some(calls) = &mut self.checked_calls else { return result };
         calls.all += 1;
         if touched > allowed {
             calls.at_leave += 1;
