@@ -22,6 +22,8 @@ struct Recount {
     next: EntrySlot,
     /// A record with the sums of the log. Its owner is not up.
     sums: Log,
+    /// The [plain sum](Store::plain_sum) of the log.
+    plain_sum: u64,
     durable_count: u32,
 }
 
@@ -68,19 +70,33 @@ impl Store {
         }
     }
 
+    /// Tells a recount that an entry is stored or removed, which may change the plain sum of its log.
+    pub(super) fn recount_plain_sum(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
+        let Some(&mut Recount { log, .. }) = self.recounts.past(slot) else { return };
+        let entry = self.get(slot);
+        let amount = if entry.is_held() && entry.log() == log && self.is_plain(slot) { entry.check } else { 0 };
+        if let Some(recount) = &mut self.recounts.present {
+            recount.plain_sum = apply(recount.plain_sum, amount);
+        }
+    }
+
     /// Takes the next steps of the recounts.
     pub fn continue_recounts(&mut self, budget: &mut Budget) {
         while self.is_recounting() && budget.take(1) {
             let Some(recount) = &mut self.recounts.present else {
-                let begin = |log| Recount { log, next: EntrySlot::FIRST, sums: Log::NONE, durable_count: 0 };
+                let begin =
+                    |log| Recount { log, next: EntrySlot::FIRST, sums: Log::NONE, plain_sum: 0, durable_count: 0 };
                 self.recounts.present = self.recounts.waiting.pop().map(begin);
                 continue;
             };
             let slot = recount.next;
             let Some(entry) = self.records.entries.get(slot.index()) else {
-                let Recount { log, sums, durable_count, .. } = *recount;
+                let Recount { log, sums, plain_sum, durable_count, .. } = *recount;
                 (self.recounts.present, self.durable_count) = (None, durable_count);
                 self.set_sums(log, sums);
+                if let Some((_, sum)) = self.summed.as_mut().filter(|(summed, _)| *summed == log) {
+                    *sum = plain_sum;
+                }
                 continue;
             };
             recount.next = slot.next();
@@ -88,6 +104,7 @@ impl Store {
             if entry.log() == recount.log && matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded) {
                 recount.sums.update_sums(entry, u64::wrapping_add);
             }
+            self.recount_plain_sum(slot, u64::wrapping_add);
             self.touch(1);
             if self.release_if_free(slot) {
                 budget.spend(2 * Budget::CHANGE);
@@ -121,6 +138,7 @@ mod tests {
         let (mut rng, mut store) = (Rng::from_seed(1), Store::new(&Limits::default()));
         let logs = [1, 2].map(|nth| store.add_log(NodeId::from_u64(nth), 1, Instant::ZERO).expect("there is room"));
         let mut checked = 0;
+        store.plain_sum(logs[0]);
         for version in 1..20_000 {
             let (log, key) = (logs[rng.below(2) as usize], rng.below(40).to_le_bytes());
             let nature = Nature { class: Class::Normal, durable: rng.below(2) == 0, shared: false, removed: false };
@@ -142,6 +160,7 @@ mod tests {
                 let durable = store.held_slots().filter(|slot| !store.get(*slot).is_ephemeral()).count();
                 assert_eq!((store.root(), store.durable_count as usize), (store.recomputed_root(), durable));
                 assert_eq!((store.key_count(), store.has_shared_keys()), (store.len(), false));
+                assert_eq!(store.summed.take(), Some((logs[0], store.plain_sum(logs[0]))));
                 checked += 1;
             }
         }

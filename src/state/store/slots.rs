@@ -184,6 +184,7 @@ impl Store {
     pub fn remove_corrupt(&mut self, slot: EntrySlot) {
         let (entry, hash) = (*self.get(slot), self.records.siblings[slot.index()].key_hash());
         debug_assert!(entry.is_held());
+        self.note_damage(slot);
         let is_shared = self.shape_of(slot).is_some();
         let records = &self.records;
         self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
@@ -200,7 +201,6 @@ impl Store {
         self.records.arena.remove(entry.text_offset);
         self.free_slot(slot);
         self.track_loss(entry.log());
-        self.note_damage();
         self.recounts.add(entry.log());
     }
 }
