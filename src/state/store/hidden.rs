@@ -6,7 +6,8 @@
 //! - A *draft* is a log that is being written, and appears when it is whole.
 //! - A *discarded* log waits for its removal.
 //! - *Doomed* logs and entries are marked one by one, and stay visible until all of them are hidden together. Pages
-//!   still have a doomed entry, since its log goes on.
+//!   still have a doomed entry, since its log goes on. A doomed log leaves the lists of all logs at once, so that no listing
+//!   or tour has to skip thousands of them.
 
 use super::{Aside, Shape, Store};
 use crate::bounded::{EntrySlot, LogSlot, SlotSet};
@@ -110,7 +111,17 @@ impl Store {
 
     pub fn doom_log(&mut self, log: LogSlot) {
         debug_assert!(!self.hidden.hides_doomed, "all are hidden together");
+        self.wake_log(log);
+        self.unlist_log(log);
         self.hidden.doomed_logs.insert(log);
+    }
+
+    pub(super) fn is_doomed_log(&self, log: LogSlot) -> bool {
+        self.hidden.doomed_logs.contains(log)
+    }
+
+    pub(super) fn has_doomed_logs(&self) -> bool {
+        !self.hidden.doomed_logs.is_empty()
     }
 
     pub fn set_doomed(&mut self, slot: EntrySlot, is_doomed: bool) {
@@ -134,7 +145,7 @@ impl Store {
     }
 
     pub(super) fn is_in_doomed_log(&self, slot: EntrySlot) -> bool {
-        self.hidden.doomed_logs.contains(self.get(slot).log())
+        self.is_doomed_log(self.get(slot).log())
     }
 
     /// Returns the first doomed entry at or after a slot.
@@ -160,5 +171,33 @@ impl Store {
         debug_assert!(hidden.doomed_logs.is_empty() && hidden.doomed_entries.is_empty());
         (hidden.hides_doomed, self.names.shows_doomed) = (false, false);
         hidden.update();
+    }
+}
+
+#[cfg(all(test, feature = "sim"))]
+mod tests {
+    use super::*;
+    use crate::config::Limits;
+    use crate::state::store::{Budget, LogId, LogKind, SumCheck};
+    use crate::types::{Instant, NodeId};
+
+    #[test]
+    fn no_search_skips_doomed_logs_one_by_one() {
+        let mut store = Store::new(&Limits::default());
+        let ids = (1..=1_000).map(|nth| LogId::of_writer(LogKind::Totals, 1, nth << 32));
+        let logs: Vec<_> = ids.filter_map(|id| store.add_log(id.owner, id.generation, Instant::ZERO)).collect();
+        let (&kept, doomed) = logs.split_last().expect("there is room");
+        doomed.iter().for_each(|log| store.doom_log(*log));
+        store.hide_doomed();
+        let (before, [first, last]) = (store.touched(), [0, u64::MAX].map(NodeId::from_u64));
+        assert_eq!(store.first_log_from(LogSlot::FIRST), Some(kept));
+        assert!(store.logs_in(first, last).eq([kept]));
+        assert!(store.logs_after(LogId { owner: first, generation: 0 }).eq([kept]));
+        assert_eq!(store.touched() - before, 3);
+
+        let mut check = SumCheck::new(0);
+        assert_eq!(check.step(&mut store, &mut Budget::new(64)), None, "it waits for the sweep");
+        doomed.iter().for_each(|log| store.release_log(*log));
+        assert_eq!((check.step(&mut store, &mut Budget::new(64)), store.bucket_log_count(0)), (Some(false), 1));
     }
 }

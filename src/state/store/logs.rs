@@ -48,7 +48,7 @@ impl Store {
         self.all_logs_in(after, last).filter(|at| !self.is_hidden(*at))
     }
 
-    /// Like [`Store::logs_between`], but includes hidden logs.
+    /// Like [`Store::logs_between`], but includes drafts and discarded logs.
     pub(super) fn all_logs_in(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
         self.tree_after((false, after)).take_while(move |at| self.log(*at).owner <= last).inspect(|_| self.touch(1))
     }
@@ -90,6 +90,15 @@ impl Store {
     pub(super) fn unlink_log(&mut self, at: LogSlot) {
         self.logs_by_id.remove(at);
         self.bucket_logs[state_bucket_of(self.records.owner(at))] -= u32::from(!self.dormant.contains(at));
+    }
+
+    /// Takes a log out of all lists of logs, unless its doom has done so. The index keeps it.
+    pub(super) fn unlist_log(&mut self, at: LogSlot) {
+        if !self.is_doomed_log(at) {
+            self.unlink_log(at);
+            self.used_logs.remove(at);
+        }
+        self.logs_by_writer.remove(at);
     }
 
     pub(super) fn index_log(&mut self, at: LogSlot) {
@@ -155,11 +164,9 @@ impl Store {
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_loss(at);
         self.unindex_log(at);
-        self.unlink_log(at);
+        self.unlist_log(at);
         self.dormant.remove(at);
-        self.used_logs.remove(at);
         self.arriving.take_if(|(log, _)| *log == at);
-        self.logs_by_writer.remove(at);
         self.archived_as[at.index()] = 0;
         self.hidden.forget_log(at);
         self.checked.take_if(|log| *log == at);

@@ -158,7 +158,7 @@ pub struct Store {
     signposts: Tree,
     /// The entry that was linked into its log last: its slot plus one, or 0 if it is gone.
     last_linked: u32,
-    /// The slots of all logs: as a set, in the order of their ids, and for writer logs in the order of their writers.
+    /// The slots of all logs that are not [doomed](hidden): as a set, in the order of their ids, and for writer logs in the order of their writers.
     used_logs: SlotSet<LogSlot>,
     logs_by_id: Tree<LogSlot>,
     logs_by_writer: Tree<LogSlot>,

@@ -142,7 +142,8 @@ impl SumCheck {
 
     /// Takes a step. After the last one, returns whether any sum was wrong.
     pub fn step(&mut self, store: &mut Store, budget: &mut Budget) -> Option<bool> {
-        while budget.take(1) {
+        // Doomed logs are part of the sums, but of no list.
+        while !store.has_doomed_logs() && budget.take(1) {
             let present = self.present.as_mut().filter(|(cursor, _)| store.checked == Some(cursor.log));
             let Some((cursor, computed)) = present else {
                 let last = state_bucket_range(self.bucket).1;
