@@ -12,7 +12,7 @@
 
 use core::marker::PhantomData;
 
-use super::{Slot, boxed_slice};
+use super::{Slot, SlotSet, boxed_slice};
 use crate::types::NodeId;
 
 /// A map from ids to slots.
@@ -24,6 +24,8 @@ pub struct Index<S = u32> {
     slot_bits: u32,
     /// The mask of the bits that hold the slot.
     slot_mask: u32,
+    /// The positions of the full cells, if the index was made [for ranges](Index::for_ranges).
+    full: Option<SlotSet>,
     slot: PhantomData<S>,
 }
 
@@ -62,6 +64,12 @@ impl Index {
     pub const fn sparse_memory_bytes(members: usize) -> usize {
         sparse_cells_for(members) * size_of::<u32>()
     }
+
+    /// Returns the number of bytes of an index [for ranges](Index::for_ranges) that has `plain` bytes otherwise.
+    #[must_use]
+    pub(crate) const fn memory_bytes_for_ranges(plain: usize) -> usize {
+        plain + SlotSet::memory_bytes(plain / size_of::<u32>())
+    }
 }
 
 impl<S: Slot + Eq> Index<S> {
@@ -90,7 +98,15 @@ impl<S: Slot + Eq> Index<S> {
         assert!(members < cells, "a search ends at an empty cell");
         let slot_bits = usize::BITS - members.leading_zeros();
         assert!(slot_bits < u32::BITS, "a cell has room for the slot and for a part of the id");
-        Self { cells: boxed_slice(cells, EMPTY), slot_bits, slot_mask: (1 << slot_bits) - 1, slot: PhantomData }
+        let slot_mask = (1 << slot_bits) - 1;
+        Self { cells: boxed_slice(cells, EMPTY), slot_bits, slot_mask, full: None, slot: PhantomData }
+    }
+
+    /// Makes a new index note its full cells. The time for a range of ids then follows the ids in it, and not the
+    /// capacity.
+    #[must_use]
+    pub(crate) fn for_ranges(self) -> Self {
+        Self { full: Some(SlotSet::new(self.cells.len())), ..self }
     }
 
     /// Makes the system provide the memory of an empty index now.
@@ -170,6 +186,9 @@ impl<S: Slot + Eq> Index<S> {
             debug_assert_ne!(position, home, "there are more cells than ids");
         }
         self.cells[position] = self.cell_for(id, slot);
+        if let Some(full) = &mut self.full {
+            full.insert(position as u32);
+        }
     }
 
     /// Removes an id. `id_of` returns the id of a slot.
@@ -228,6 +247,9 @@ impl<S: Slot + Eq> Index<S> {
             }
         }
         self.cells[gap] = EMPTY;
+        if let Some(full) = &mut self.full {
+            full.remove(gap as u32);
+        }
     }
 
     /// Returns the slots of all ids that differ from `id` only in the lowest `below` bits. `below` is at least 32. In
@@ -248,6 +270,12 @@ impl<S: Slot + Eq> Index<S> {
         self.cells_between(first, last).map(|here| self.slot_in(here))
     }
 
+    /// Returns the number of cells from `position` on that are known to be empty. The last cell does not count.
+    fn empty_cells_from(&self, position: usize) -> usize {
+        let Some(full) = &self.full else { return 0 };
+        full.first_from(position as u32).map_or(self.cells.len() - 1, |next| next as usize) - position
+    }
+
     /// Returns the full cells from the home cell of `first` to the first empty cell at or after the home cell of
     /// `last`.
     fn cells_between(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
@@ -263,7 +291,10 @@ impl<S: Slot + Eq> Index<S> {
                 homes = homes.saturating_sub(1);
                 match here {
                     EMPTY if homes == 0 => left = 0,
-                    EMPTY => {}
+                    EMPTY => {
+                        let skipped = self.empty_cells_from(position).min(homes - 1);
+                        (position, homes, left) = (position + skipped, homes - skipped, left - skipped);
+                    }
                     here => return Some(here),
                 }
             }
@@ -330,5 +361,27 @@ mod tests {
                 assert_eq!(alike, expected, "without the lowest {below} bits");
             }
         }
+    }
+
+    #[test]
+    fn a_range_skips_the_empty_cells() {
+        let mut rng = crate::types::Rng::from_seed(2);
+        for (len, limit) in [(0, 9), (9, 9), (5, 5_000), (300, 400)] {
+            let ids: Vec<NodeId> = (0..len).map(|_| NodeId::from_u64(rng.next_u64())).collect();
+            let mut indexes: [Index; 2] = [Index::new(limit), Index::new(limit).for_ranges()];
+            for index in &mut indexes {
+                ids.iter().zip(0..).for_each(|(id, slot)| index.insert(*id, slot));
+                ids.iter().step_by(3).for_each(|id| index.remove(*id, |slot| ids[slot as usize]));
+            }
+            for _ in 0..300 {
+                let [a, b] = [0, u64::MAX].map(|end| if rng.below(4) == 0 { end } else { rng.next_u64() });
+                let [a, b] = [a, b].map(NodeId::from_u64);
+                assert!(indexes[0].near(a, b).eq(indexes[1].near(a, b)), "{len} of {limit}");
+            }
+        }
+        // Each cell that is read shows up, since every other one is filled behind the index's back.
+        let mut index: Index = Index::new(5_000).for_ranges();
+        index.cells.iter_mut().skip(1).step_by(2).for_each(|cell| *cell = 1);
+        assert!(index.near(NodeId::from_u64(0), NodeId::from_u64(u64::MAX)).count() <= 1);
     }
 }

@@ -37,7 +37,7 @@ use core::net::SocketAddr;
 #[cfg(all(feature = "sim", debug_assertions))]
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::bounded::{Arena, Index, MemberSlot, NONE, boxed_slice};
+use crate::bounded::{Arena, Index, MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::config::Limits;
 use crate::events::Capacity;
 use crate::types::{BootId, Incarnation, Instant, NodeId};
@@ -61,8 +61,6 @@ const TEXT_HEADER: usize = 2;
 /// The compaction rate of the [`Arena`]: it moves at most this many bytes for each byte written. A higher value saves
 /// memory and slows writes, which are rare. With 64, the arena takes about 3 % more memory than the texts.
 const TEXT_PACE: usize = 64;
-/// [`Table::range`] always reads the index if its part of it has room for at most this many members.
-const SPARSE_FROM: u64 = 1_024;
 
 /// The table of members. Slot 0 is this node. When a member is removed, another one can get its slot. The id and the
 /// boot id show which member is in a slot now.
@@ -77,6 +75,8 @@ pub struct Table {
     pub(super) family_heard_at: [Instant; 2],
     /// The address of this node itself. It includes the IPv6 scope, which other hosts cannot use.
     own_addr: Option<SocketAddr>,
+    /// The slots that hold a member.
+    taken: SlotSet<MemberSlot>,
     /// The first free slot. Each free slot holds the index of the next free one.
     free: u32,
     len: u32,
@@ -147,7 +147,8 @@ impl Table {
             free: 0,
             len: 0,
             bucket_lens: boxed_slice(BUCKETS, 0),
-            index: Index::new(slots),
+            taken: SlotSet::new(slots),
+            index: Index::new(slots).for_ranges(),
             by_addr: Index::dense(slots),
             family_heard_at: [Instant::ZERO; 2],
             end: 0,
@@ -167,7 +168,8 @@ impl Table {
                 text_capacity(limits) + members * TEXT_HEADER,
                 TEXT_MAX + TEXT_HEADER,
             )
-            + Index::memory_bytes(members)
+            + SlotSet::memory_bytes(members)
+            + Index::memory_bytes_for_ranges(Index::memory_bytes(members))
             + Index::dense_memory_bytes(members)
             + BUCKETS * size_of::<u32>()
     }
@@ -255,7 +257,12 @@ impl Table {
 
     /// Returns the slots that are taken.
     pub fn slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
-        self.used_slots(MemberSlot::FIRST).filter(|slot| self.get(*slot).taken)
+        self.taken.iter()
+    }
+
+    /// Returns the first slot from `first` on that is taken.
+    pub fn first_taken(&self, first: MemberSlot) -> Option<MemberSlot> {
+        self.taken.first_from(first)
     }
 
     /// Returns the numbers of the slots that have ever held a member.
@@ -270,12 +277,7 @@ impl Table {
 
     /// Returns the slots of the members with ids in `first..=last`, in no particular order.
     pub fn range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = MemberSlot> + '_ {
-        // The index has the size of the limit. If that is far above the need, the used slots are fewer than its cells.
-        let share = last.as_u64().saturating_sub(first.as_u64()) >> 32;
-        let is_sparse = (share * self.members.len() as u64) >> 32 > u64::from(self.end).max(SPARSE_FROM);
-        let (mut slots, mut cells) = (self.slots(), self.index.near(first, last));
-        let candidates = core::iter::from_fn(move || if is_sparse { slots.next() } else { cells.next() });
-        candidates.filter(move |slot| (first..=last).contains(&self.get(*slot).id))
+        self.index.near(first, last).filter(move |slot| (first..=last).contains(&self.get(*slot).id))
     }
 
     /// Returns the slot of a member whose id has the upper half `tag`. Claims name an accuser by this half of its id.
@@ -332,6 +334,7 @@ impl Table {
         self.bucket_lens[bucket_of(profile.claim.subject)] += 1;
         self.end = self.end.max(slot.number() + 1);
         self.members[slot.index()] = BLANK;
+        self.taken.insert(slot);
         self.index.insert(profile.claim.subject, slot);
         self.write(slot, profile);
         debug_assert_eq!(self.find(profile.claim.subject), Some(slot));
@@ -422,6 +425,7 @@ impl Table {
         member.taken = false;
         member.texts_or_next_free = self.free;
         self.free = slot.number();
+        self.taken.remove(slot);
         self.len -= 1;
         self.bucket_lens[bucket_of(id)] -= 1;
         debug_assert_eq!(self.find(id), None, "a member has one slot");
@@ -467,6 +471,7 @@ impl Table {
         assert_eq!(free.take(self.members.len() + 1).count(), self.members.len() - self.slots().count());
         assert_eq!(self.slots().count(), self.len as usize);
         for slot in self.slots() {
+            assert!(self.get(slot).taken && self.range(self.get(slot).id, self.get(slot).id).eq([slot]));
             assert_eq!(self.find(self.get(slot).id), Some(slot));
             assert!(slot == LOCAL_SLOT || self.others_at(self.addr(slot)).any(|other| other == slot));
         }
@@ -492,5 +497,15 @@ mod tests {
                 assert!(expected.eq(found), "a limit of {limit}");
             }
         }
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    fn a_range_passes_no_free_slots() {
+        let mut table = table_of(&Limits::for_members(5_000), 5_000);
+        (10..5_000).for_each(|slot| table.remove(MemberSlot::new(slot)));
+        table.reads.store(0, Relaxed);
+        assert_eq!(table.range(NodeId::from_u64(0), NodeId::from_u64(u64::MAX)).count(), 10);
+        assert_eq!(table.reads.load(Relaxed), 10);
     }
 }
