@@ -6,7 +6,7 @@
 
 use core::net::SocketAddr;
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{Index, SlotSet, boxed_slice};
 use crate::types::{BootId, Incarnation, NodeId};
 
 /// The last known data of a member that was removed from the member table.
@@ -26,6 +26,9 @@ pub struct ForgottenMember {
 #[derive(Debug)]
 pub struct ForgottenMembers {
     entries: Box<[Option<ForgottenMember>]>,
+    by_id: Index,
+    /// The indexes that hold a record.
+    used: SlotSet,
     /// The index at which the next record is written. If the list is full, the oldest record is there.
     write_at: usize,
     /// The index of the record that `next` has returned last.
@@ -38,13 +41,14 @@ impl ForgottenMembers {
     #[must_use]
     pub fn new(entries: usize) -> Self {
         assert!(entries > 0, "the entries are used in turn");
-        Self { entries: boxed_slice(entries, None), write_at: 0, last_tried: 0, len: 0 }
+        let (by_id, used) = (Index::new(entries), SlotSet::new(entries));
+        Self { entries: boxed_slice(entries, None), by_id, used, write_at: 0, last_tried: 0, len: 0 }
     }
 
     /// Returns the number of bytes that [`ForgottenMembers::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(entries: usize) -> usize {
-        entries * size_of::<Option<ForgottenMember>>()
+        entries * size_of::<Option<ForgottenMember>>() + Index::memory_bytes(entries) + SlotSet::memory_bytes(entries)
     }
 
     /// Returns the number of records.
@@ -56,48 +60,46 @@ impl ForgottenMembers {
     /// Adds a record, in place of any record of the same member. In a full list, it overwrites the oldest record.
     pub fn remember(&mut self, entry: ForgottenMember) {
         self.forget(entry.id);
-        if self.entries[self.write_at].is_none() {
-            self.len += 1;
+        if let Some(oldest) = self.entries[self.write_at] {
+            self.forget(oldest.id);
         }
         self.entries[self.write_at] = Some(entry);
+        self.by_id.insert(entry.id, self.write_at as u32);
+        self.used.insert(self.write_at as u32);
+        self.len += 1;
         self.write_at = (self.write_at + 1) % self.entries.len();
-        debug_assert_eq!(self.entries.iter().flatten().count(), self.len as usize);
     }
 
     /// Removes the record of a member, because the member is in the table again.
     pub fn forget(&mut self, id: NodeId) {
-        for entry in &mut self.entries {
-            if entry.is_some_and(|e| e.id == id) {
-                *entry = None;
-                self.len -= 1;
-            }
-        }
+        let Some(at) = self.index_of(id) else { return };
+        self.by_id.remove(id, |at| self.entries[at as usize].expect("only records are indexed").id);
+        self.used.remove(at);
+        self.entries[at as usize] = None;
+        self.len -= 1;
+    }
+
+    fn index_of(&self, id: NodeId) -> Option<u32> {
+        self.by_id.find(id, |at| self.entries[at as usize].is_some_and(|entry| entry.id == id))
     }
 
     /// Returns the record of a member.
     #[must_use]
     pub fn get(&self, id: NodeId) -> Option<&ForgottenMember> {
-        self.entries.iter().flatten().find(|e| e.id == id)
+        self.entries[self.index_of(id)? as usize].as_ref()
     }
 
     /// Returns the first record from an index on, with its index.
     #[must_use]
     pub fn first_from(&self, first: usize) -> Option<(usize, ForgottenMember)> {
-        (first..self.entries.len()).find_map(|at| Some((at, self.entries[at]?)))
+        let at = self.used.first_from(first as u32)? as usize;
+        Some((at, self.entries[at]?))
     }
 
     /// Returns the next record in round-robin order, for a reconnection attempt.
     pub fn next(&mut self) -> Option<ForgottenMember> {
-        if self.len == 0 {
-            return None;
-        }
-        for _ in 0..self.entries.len() {
-            self.last_tried = (self.last_tried + 1) % self.entries.len();
-            if let Some(entry) = self.entries[self.last_tried] {
-                return Some(entry);
-            }
-        }
-        None
+        self.last_tried = self.used.first_around(self.last_tried as u32 + 1)? as usize;
+        self.entries[self.last_tried]
     }
 }
 
@@ -126,5 +128,16 @@ mod tests {
         assert_eq!(tried, [2, 2, 3, 3]);
         list.forget(NodeId::from_u64(2));
         assert_eq!((list.len(), list.next().map(|e| e.id.as_u64())), (1, Some(3)));
+    }
+
+    #[test]
+    fn no_search_passes_other_entries() {
+        let mut list = ForgottenMembers::new(100);
+        (0..100).for_each(|n| list.remember(entry(n, 1)));
+        (0..99).for_each(|n| list.forget(NodeId::from_u64(n)));
+        // A pass would stop at these decoys.
+        list.entries[..99].fill(Some(entry(99, 2)));
+        let found = [list.get(NodeId::from_u64(99)).copied(), list.next(), list.first_from(0).map(|(_, it)| it)];
+        assert_eq!(found, [Some(entry(99, 1)); 3]);
     }
 }
