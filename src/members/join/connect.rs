@@ -21,7 +21,7 @@ impl Members {
 
     /// See `Joining::greet_recalled`.
     pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
-        self.join.greet_recalled(cx, &self.table, &mut self.forgotten);
+        self.join.greet_recalled(cx, &self.table, &mut self.forgotten, self.sweeps.slots_in_step() as usize);
     }
 
     /// Resets the progress of joining.

@@ -6,6 +6,7 @@
 //! answer become forgotten members.
 
 use core::net::SocketAddr;
+use core::ops::Range;
 
 use arrayvec::ArrayVec;
 
@@ -93,6 +94,15 @@ pub(super) struct Round {
 pub(crate) struct Recall {
     /// The members of the restored snapshot that are not in the table yet, sorted by id.
     missing: Vec<Known>,
+    /// The part of `missing` that holds nothing. Each round begins with a pass that drops members, and takes steps. The
+    /// members behind the gap wait for that pass.
+    gap: Range<usize>,
+    /// The number of missing members that are expected back.
+    awaited: usize,
+    /// The addresses of all members of the snapshot, sorted.
+    addrs: Vec<(SocketAddr, NodeId)>,
+    /// Whether an instance of a missing member has entered the table.
+    has_met_instance: bool,
     /// The index in `missing` of the member that gets the next hello.
     next: usize,
     /// The number of rounds since this node began to join, or became a member.
@@ -107,12 +117,24 @@ pub(crate) struct Recall {
 impl Recall {
     /// Returns a member of the restored snapshot that is not in the table yet.
     pub fn get(&self, id: NodeId) -> Option<&Known> {
-        self.missing.binary_search_by_key(&id, |known| known.id).ok().map(|at| &self.missing[at])
+        self.first_missing(|known| known.id < id).filter(|known| known.id == id)
+    }
+
+    /// Returns the first missing member after those for which `is_before` holds.
+    fn first_missing(&self, is_before: impl Fn(&Known) -> bool) -> Option<&Known> {
+        let parts = [&self.missing[..self.gap.start], &self.missing[self.gap.end..]];
+        parts.into_iter().find_map(|part| part.get(part.partition_point(&is_before)))
     }
 
     /// Whether a member of the snapshot that is not in the table yet has this address.
     pub(super) fn has_addr(&self, addr: SocketAddr) -> bool {
-        self.missing.iter().any(|known| known.addr == addr)
+        let rest = &self.addrs[self.addrs.partition_point(|(other, _)| *other < addr)..];
+        rest.iter().take_while(|(other, _)| *other == addr).any(|(_, id)| self.get(*id).is_some())
+    }
+
+    /// Notes an instance that has entered the member table.
+    pub(crate) fn note_member(&mut self, id: NodeId, boot: BootId) {
+        self.has_met_instance |= self.get(id).is_some_and(|known| known.boot == boot);
     }
 
     /// Whether a node that has answered a hello has shown that it belongs to the cluster of the snapshot.
@@ -129,29 +151,30 @@ impl Recall {
     }
 
     /// Whether this node is joining for the first time since it was restored, and neither an answer nor a process in
-    /// `table` has shown that it is in the cluster of the snapshot.
-    pub(super) fn is_in_doubt(&self, table: &Table) -> bool {
-        let is_met = |known: &Known| table.find(known.id).is_some_and(|slot| table.get(slot).boot == known.boot);
-        matches!(self.stage, Stage::Joining { .. }) && !self.is_confirmed && !self.missing.iter().any(is_met)
+    /// the table has shown that it is in the cluster of the snapshot.
+    pub(super) const fn is_in_doubt(&self) -> bool {
+        matches!(self.stage, Stage::Joining { .. }) && !self.is_confirmed && !self.has_met_instance
     }
 
     /// Forgets the members of the snapshot, and removes its instances of this node from `predecessors`.
     pub(super) fn abandon(&mut self, predecessors: &mut Predecessors) {
         predecessors.remove_all(&self.instances);
         self.missing.clear();
+        (self.gap, self.awaited) = (0..0, 0);
         self.stage = Stage::NotRestored;
     }
 
-    /// Returns the first member from a position on, and the position after it.
+    /// Returns the first member from a position on, and the position after it. A recalled member that is in the table
+    /// by now is left out, and only its position is passed.
     pub(crate) fn next_known(
         &self,
         table: &Table,
         forgotten: &ForgottenMembers,
         cursor: KnownCursor,
-    ) -> Option<(Known, KnownCursor)> {
+    ) -> Option<(Option<Known>, KnownCursor)> {
         match cursor {
             KnownCursor::Table(first) => {
-                let Some(slot) = table.used_slots(first).find(|slot| table.at(*slot).is_some()) else {
+                let Some(slot) = table.first_taken(first) else {
                     return self.next_known(table, forgotten, KnownCursor::Recalled(None));
                 };
                 let member = table.get(slot);
@@ -161,33 +184,32 @@ impl Recall {
                     State::Left => Presence::Left,
                 };
                 let (id, incarnation, boot, addr) = (member.id, member.incarnation, member.boot, table.addr(slot));
-                Some((Known { id, incarnation, boot, addr, presence }, KnownCursor::Table(slot.next())))
+                Some((Some(Known { id, incarnation, boot, addr, presence }), KnownCursor::Table(slot.next())))
             }
             KnownCursor::Recalled(after) => {
-                let missing = &self.missing;
-                let rest = &missing[missing.partition_point(|known| Some(known.id) <= after)..];
-                match rest.iter().find(|known| table.find(known.id).is_none()) {
-                    Some(known) => Some((*known, KnownCursor::Recalled(Some(known.id)))),
-                    None => self.next_known(table, forgotten, KnownCursor::Forgotten(0)),
-                }
+                let Some(known) = self.first_missing(|known| Some(known.id) <= after) else {
+                    return self.next_known(table, forgotten, KnownCursor::Forgotten(0));
+                };
+                Some((table.find(known.id).is_none().then_some(*known), KnownCursor::Recalled(Some(known.id))))
             }
             KnownCursor::Forgotten(first) => {
                 let (at, ForgottenMember { id, boot, floor, addr }) = forgotten.first_from(first)?;
                 let known = Known { id, incarnation: floor, boot, addr, presence: Presence::Forgotten };
-                Some((known, KnownCursor::Forgotten(at + 1)))
+                Some((Some(known), KnownCursor::Forgotten(at + 1)))
             }
         }
     }
 
     /// Returns an upper bound on the number of members that [`Self::next_known`] lists.
     pub(crate) fn known_count(&self, table: &Table, forgotten: &ForgottenMembers) -> usize {
-        (table.len() + forgotten.len()) as usize + self.missing.len()
+        (table.len() + forgotten.len()) as usize + self.missing.len() - self.gap.len()
     }
 
     /// Adds a member from a snapshot, if there is room. A subset is enough, since any member leads to the others.
     pub(crate) fn add(&mut self, known: Known) {
         if self.missing.len() < self.missing.capacity() {
             self.missing.push(known);
+            self.awaited += usize::from(known.presence.is_awaited());
         }
     }
 
@@ -196,6 +218,10 @@ impl Recall {
         let missing = &mut self.missing;
         missing.sort_unstable_by_key(|known| (known.id, known.presence as u8));
         missing.dedup_by_key(|known| known.id);
+        self.awaited = missing.iter().filter(|known| known.presence.is_awaited()).count();
+        self.addrs.clear();
+        self.addrs.extend(missing.iter().map(|known| (known.addr, known.id)));
+        self.addrs.sort_unstable();
         // Each node starts at its own id, so that the first hellos of all nodes cover all members.
         let own = table.get(LOCAL_SLOT).id;
         self.next = missing.partition_point(|known| known.id < own);
@@ -212,13 +238,14 @@ impl Recall {
 
     /// Whether this node was restored from a snapshot, and has found all members in it that it expects back.
     pub(crate) fn has_met_all(&self) -> bool {
-        self.is_restored() && !self.missing.iter().any(|known| known.presence.is_awaited())
+        self.is_restored() && self.awaited == 0
     }
 
     /// Allocates the room for the members of a snapshot, which lists these earlier instances of this node.
     pub(super) fn restored(limits: &Limits, instances: Predecessors) -> Self {
         let missing = Vec::with_capacity((limits.members + limits.book) as usize);
-        Self { missing, instances, stage: Stage::Joining { may_found: true }, ..Self::default() }
+        let addrs = Vec::with_capacity(missing.capacity());
+        Self { missing, addrs, instances, stage: Stage::Joining { may_found: true }, ..Self::default() }
     }
 
     pub(crate) fn is_restored(&self) -> bool {
@@ -246,14 +273,14 @@ impl Recall {
     }
 
     /// Drops the members that were found, hands those that are given up to `forgotten`, and returns the next ones.
-    /// The list of targets has `room` for so many.
+    /// The list of targets has `room` for so many. A call checks `step` members, and returns `None` if more are left.
     pub(super) fn next_round(
         &mut self,
         cx: &Context,
         table: &Table,
         forgotten: &mut ForgottenMembers,
-        room: usize,
-    ) -> Round {
+        (room, step): (usize, usize),
+    ) -> Option<Round> {
         debug_assert!(self.is_restored());
         let (now, params) = (cx.now(), &cx.params);
         let at_once = GREETED_MAX.min(params.limits.seeds.div_ceil(2) as usize).min(room.max(1));
@@ -262,23 +289,35 @@ impl Recall {
             Stage::Joined(at) if late_rounds > 0 => (true, now.since(at) >= params.down_retention),
             Stage::NotRestored | Stage::Joining { .. } | Stage::Joined(_) => (false, false),
         };
-        self.missing.retain(|&Known { id, incarnation, boot, addr, presence }| {
+        for at in (self.gap.end..self.missing.len()).take(step) {
+            let known @ Known { id, incarnation, boot, addr, presence } = self.missing[at];
             self.is_confirmed |= table.holds_instance(id, boot);
             let is_met = table.find(id).is_some() || forgotten.get(id).is_some();
             let is_given_up = is_over || is_late && !presence.is_awaited();
             if is_given_up && !is_met {
                 forgotten.remember(ForgottenMember { id, boot, floor: incarnation, addr });
             }
-            !is_met && !is_given_up
-        });
+            if is_met || is_given_up {
+                self.awaited -= usize::from(presence.is_awaited());
+            } else {
+                self.missing[self.gap.start] = known;
+                self.gap.start += 1;
+            }
+            self.gap.end += 1;
+        }
+        if self.gap.end < self.missing.len() {
+            return None;
+        }
+        self.missing.truncate(core::mem::take(&mut self.gap).start);
         let (count, first) = (self.missing.len(), self.next);
         let addrs: ArrayVec<_, GREETED_MAX> =
             (0..count.min(at_once)).map(|nth| self.missing[(first + nth) % count].addr).collect();
         if count == 0 || !matches!(cx.phase(), Phase::Joining | Phase::Joined) {
-            return Round { addrs, wait: None };
+            return Some(Round { addrs, wait: None });
         }
         (self.next, self.rounds) = ((first + addrs.len()) % count, self.rounds.saturating_add(1));
-        Round { addrs, wait: Some((params.hello_interval * (1 << late_rounds.min(8))).min(params.revive_interval)) }
+        let wait = (params.hello_interval * (1 << late_rounds.min(8))).min(params.revive_interval);
+        Some(Round { addrs, wait: Some(wait) })
     }
 }
 
@@ -295,7 +334,8 @@ mod tests {
         for n in 1..=4 {
             recall.add(Known { id: id(n), incarnation, boot: boot(n), addr: addr(n), presence });
         }
-        let mut round = || recall.next_round(&fx.cx, &fx.table, &mut forgotten, 2).addrs.to_vec();
+        let mut round =
+            || recall.next_round(&fx.cx, &fx.table, &mut forgotten, (2, 4)).expect("one step").addrs.to_vec();
         assert_eq!([round(), round()], [[addr(1), addr(2)], [addr(3), addr(4)]]);
     }
 
@@ -327,9 +367,31 @@ mod tests {
             recall.restart(at(0), phase);
             assert_eq!(recall.may_found(), phase == Phase::Joining, "{why}");
             fx.set_now(at(0) + after);
-            let rounds = (0..20).take_while(|_| recall.next_round(&fx.cx, &fx.table, &mut forgotten, 8).wait.is_some());
+            let rounds = (0..20).take_while(|_| {
+                recall.next_round(&fx.cx, &fx.table, &mut forgotten, (8, 1)).is_some_and(|it| it.wait.is_some())
+            });
             assert_eq!(rounds.count() as u32, if is_given_up { EAGER_ROUNDS + 1 } else { 20 }, "{why}");
             assert_eq!(forgotten.get(id(1)).is_some(), is_given_up, "{why}");
         }
+    }
+
+    #[test]
+    fn a_round_drops_the_members_in_steps() {
+        let (fx, mut forgotten) = (Fixture::new(Phase::Joining, 90), ForgottenMembers::new(1));
+        let mut recall = Recall::restored(&fx.cx.params.limits, Predecessors::default());
+        let (incarnation, presence) = (Incarnation::default(), Presence::Dead);
+        (1..=100).for_each(|n| recall.add(Known { id: id(n), incarnation, boot: boot(n), addr: addr(n), presence }));
+        recall.sort(&fx.table);
+        let passed = recall.next_known(&fx.table, &forgotten, KnownCursor::Recalled(None));
+        assert!(matches!(passed, Some((None, _))), "a snapshot passes one member at a time");
+        for checked in (8..100).step_by(8) {
+            assert!(recall.next_round(&fx.cx, &fx.table, &mut forgotten, (2, 8)).is_none());
+            for n in 1..=100 {
+                let is_missing = n > checked.min(90);
+                assert_eq!([recall.get(id(n)).is_some(), recall.has_addr(addr(n))], [is_missing; 2], "{n}, {checked}");
+            }
+        }
+        let round = recall.next_round(&fx.cx, &fx.table, &mut forgotten, (2, 8)).expect("the last step");
+        assert_eq!((&round.addrs[..], recall.awaited), (&[addr(91), addr(92)][..], 10));
     }
 }

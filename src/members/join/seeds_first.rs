@@ -9,8 +9,11 @@ use super::recall::{Recall, Round};
 use super::targets::{BACKOFF_MAX, JoinTarget, LeadsBack, TargetKind};
 use crate::context::{Context, Timer};
 use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table};
-use crate::types::Phase;
+use crate::types::{Phase, Span};
 use crate::wire::SeedStatus;
+
+/// The pause between two steps of a pass over the recalled members.
+const STEP_PAUSE: Span = Span::micros(100);
 
 impl Joining {
     /// Returns the seeds that may lead to other nodes.
@@ -62,7 +65,7 @@ impl Joining {
     /// Forgets the members and the earlier instances in the snapshot, if the seeds have led to another cluster. Must be
     /// called when this node becomes a member, before it introduces itself.
     pub(crate) fn forget_cluster_if_moved(&mut self, table: &Table) {
-        if self.recall.is_in_doubt(table) && self.has_seed_answered() && !self.is_recalled_seed_silent(table) {
+        if self.recall.is_in_doubt() && self.has_seed_answered() && !self.is_recalled_seed_silent(table) {
             self.recall.abandon(&mut self.names.predecessors);
         }
     }
@@ -74,8 +77,14 @@ impl Joining {
     }
 
     /// Sends hellos to the next members of the restored snapshot that are not in the table, once the seeds have had
-    /// their time.
-    pub(super) fn greet_recalled(&mut self, cx: &mut Context, table: &Table, forgotten: &mut ForgottenMembers) {
+    /// their time. A call checks `step` members.
+    pub(super) fn greet_recalled(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        forgotten: &mut ForgottenMembers,
+        step: usize,
+    ) {
         if !self.recall.is_restored() {
             return;
         }
@@ -84,7 +93,9 @@ impl Joining {
         }
         let room =
             self.targets.capacity() - self.targets.iter().filter(|target| target.kind == TargetKind::Seed).count();
-        let Round { addrs, wait } = self.recall.next_round(cx, table, forgotten, room);
+        let Some(Round { addrs, wait }) = self.recall.next_round(cx, table, forgotten, (room, step)) else {
+            return cx.arm(Timer::Recall, cx.now() + STEP_PAUSE);
+        };
         self.targets.retain(|target| target.kind != TargetKind::Recalled || addrs.contains(&target.addr));
         let Some(wait) = wait else { return };
         for addr in addrs {

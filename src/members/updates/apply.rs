@@ -408,6 +408,7 @@ impl Members {
     fn complete_entry(&mut self, cx: &mut Context, slot: MemberSlot, profile: &Profile<'_>) {
         let now = cx.now();
         let state = profile.claim.state;
+        self.join.recall.note_member(profile.claim.subject, profile.boot);
         if state.is_up() {
             self.table.get_mut(slot).state = State::Alive;
             self.list_up(cx, slot);

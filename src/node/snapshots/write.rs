@@ -184,6 +184,8 @@ impl Node {
                     writing.step = Step::State;
                     return;
                 };
+                writing.step = Step::Members(next);
+                let Some(known) = known else { return budget.spend(Budget::SEARCH) };
                 let member = RawMember {
                     id: known.id.as_u64().into(),
                     incarnation: known.incarnation.as_u64().into(),
@@ -192,7 +194,6 @@ impl Node {
                     presence: known.presence as u8,
                 };
                 put(out, Kind::Member, &[member.as_bytes()]);
-                writing.step = Step::Members(next);
             }
             Step::State => {
                 if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {
