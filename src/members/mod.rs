@@ -187,7 +187,7 @@ impl Members {
             roster: Roster::new(members),
             probes: Probes::new(limits.probes as usize, first_sequence),
             sealer: Sealer::new(params),
-            graph: PushGraph::new(),
+            graph: PushGraph::new(members),
             fast_watch: FastWatch::default(),
             fast_push: FastPush::new(),
             phase_access,
@@ -250,7 +250,7 @@ impl Members {
             + MissingMembers::MEMORY_BYTES
             + ProfileExchange::MEMORY_BYTES
             + Refusals::memory_bytes(params)
-            + PushGraph::memory_bytes()
+            + PushGraph::memory_bytes(members)
             + Sealer::memory_bytes(params)
             + SlotSet::memory_bytes(members)
     }

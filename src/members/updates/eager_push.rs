@@ -27,12 +27,12 @@ pub(crate) struct PushGraph {
 }
 
 impl PushGraph {
-    pub(crate) fn new() -> Self {
-        Self { version: 1, ranks: Ranks::new(), ranks_in_zone: Ranks::new() }
+    pub(crate) fn new(members: usize) -> Self {
+        Self { version: 1, ranks: Ranks::new(members), ranks_in_zone: Ranks::new(members) }
     }
 
-    pub(crate) const fn memory_bytes() -> usize {
-        2 * Ranks::memory_bytes()
+    pub(crate) const fn memory_bytes(members: usize) -> usize {
+        2 * Ranks::memory_bytes(members)
     }
 
     /// Notes that a member has come up, has gone down, or has restarted while it counted as up.

@@ -10,64 +10,76 @@
 //! member reaches any other within `⌈log_f n⌉` hops, which is the least possible. While members disagree about which of
 //! them are up, the graph is as good as a random one.
 //!
-//! No ranks are stored. The id space is divided into [`BUCKETS`] buckets, and the members that are up are counted for
-//! each bucket. Only few members share a bucket, so their ranks within it are computed from their ids. When a member
-//! comes up or goes down, only one count changes.
+//! No ranks are stored. The id space is divided into buckets, and the members that are up are counted for each bucket,
+//! in a Fenwick tree. Only few members share a bucket, so their ranks within it are computed from their ids.
 
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::DEGREE_MAX;
 use crate::types::NodeId;
 
-/// The number of buckets into which the id space is divided. The upper bits of an id select its bucket. With 10,000
-/// members, about ten share a bucket.
-const BUCKETS: usize = 1 << BUCKET_BITS;
-const BUCKET_BITS: u32 = 10;
+/// Returns the number of buckets into which the id space is divided. The upper bits of an id select its bucket. At most
+/// 16 members share a bucket, on average.
+const fn buckets_for(members: usize) -> usize {
+    if members > 16 * 1_024 { members.div_ceil(16).next_power_of_two() } else { 1_024 }
+}
 
 /// Finds members by their rank, which is their position in the order of ids. Holds the number of members that are up in
 /// each bucket of the id space, this node included.
 #[derive(Debug)]
 pub struct Ranks {
+    /// The entry at `n - 1` counts the members in the last `2^k` of the first `n` buckets, where `2^k` is the highest power
+    /// of two that divides `n`.
     counts: Box<[u32]>,
-    /// The sum of `counts`.
+    /// The number of members in all buckets.
     len: usize,
 }
 
-const fn bucket_of(id: NodeId) -> usize {
-    (id.as_u64() >> (u64::BITS - BUCKET_BITS)) as usize
-}
-
-/// Returns the first and the last id of a bucket.
-const fn range_of(bucket: usize) -> (NodeId, NodeId) {
-    let first = (bucket as u64) << (u64::BITS - BUCKET_BITS);
-    (NodeId::from_u64(first), NodeId::from_u64(first | u64::MAX >> BUCKET_BITS))
-}
-
-const _: () = {
-    let (_, last) = range_of(BUCKETS - 1);
-    assert!(last.as_u64() == u64::MAX && bucket_of(last) == BUCKETS - 1, "the buckets cover all ids");
-};
-
 impl Ranks {
+    /// Creates the counts for a member table with `members` slots.
     #[must_use]
-    pub fn new() -> Self {
-        Self { counts: boxed_slice(BUCKETS, 0), len: 0 }
+    pub fn new(members: usize) -> Self {
+        Self { counts: boxed_slice(buckets_for(members), 0), len: 0 }
     }
 
     /// Returns the number of bytes that [`Ranks::new`] allocates.
     #[must_use]
-    pub const fn memory_bytes() -> usize {
-        BUCKETS * size_of::<u32>()
+    pub const fn memory_bytes(members: usize) -> usize {
+        buckets_for(members) * size_of::<u32>()
+    }
+
+    /// Returns the number of low bits in which the ids of one bucket differ.
+    fn low_bits(&self) -> u32 {
+        u64::BITS - self.counts.len().ilog2()
+    }
+
+    fn bucket_of(&self, id: NodeId) -> usize {
+        (id.as_u64() >> self.low_bits()) as usize
+    }
+
+    /// Returns the first and the last id of a bucket.
+    fn range_of(&self, bucket: usize) -> (NodeId, NodeId) {
+        let first = (bucket as u64) << self.low_bits();
+        (NodeId::from_u64(first), NodeId::from_u64(first | !(u64::MAX << self.low_bits())))
+    }
+
+    /// Changes each count that includes the bucket of an id.
+    fn change_counts(&mut self, id: NodeId, change: impl Fn(u32) -> u32) {
+        let mut at = self.bucket_of(id);
+        while let Some(count) = self.counts.get_mut(at) {
+            *count = change(*count);
+            at |= at + 1;
+        }
     }
 
     /// Counts a member that has come up.
     fn add(&mut self, id: NodeId) {
-        self.counts[bucket_of(id)] += 1;
+        self.change_counts(id, |count| count + 1);
         self.len += 1;
     }
 
     /// Stops counting a member that has gone down.
     fn remove(&mut self, id: NodeId) {
-        self.counts[bucket_of(id)] -= 1;
+        self.change_counts(id, |count| count - 1);
         self.len -= 1;
     }
 
@@ -81,14 +93,19 @@ impl Ranks {
     }
 
     /// Returns the number of members in all buckets before this one.
-    fn members_before(&self, bucket: usize) -> usize {
-        self.counts[..bucket].iter().map(|n| *n as usize).sum()
+    fn members_before(&self, mut bucket: usize) -> usize {
+        let mut before = 0;
+        while bucket > 0 {
+            before += self.counts[bucket - 1] as usize;
+            bucket &= bucket - 1;
+        }
+        before
     }
 
     /// Returns the rank of an id: the number of members with lower ids that are up.
     fn rank_of<I: Iterator<Item = (NodeId, MemberSlot)>>(&self, id: NodeId, up: impl Fn(NodeId, NodeId) -> I) -> usize {
-        let bucket = bucket_of(id);
-        let (first, last) = range_of(bucket);
+        let bucket = self.bucket_of(id);
+        let (first, last) = self.range_of(bucket);
         self.members_before(bucket) + up(first, last).filter(|(other, _)| *other < id).count()
     }
 
@@ -98,14 +115,15 @@ impl Ranks {
         rank: usize,
         up: impl Fn(NodeId, NodeId) -> I,
     ) -> Option<MemberSlot> {
-        let mut before = 0;
-        let bucket = self.counts.iter().position(|n| {
-            before += *n as usize;
-            before > rank
-        })?;
-        let (first, last) = range_of(bucket);
+        let (mut bucket, mut rest) = (0, rank);
+        for width in (0..self.counts.len().ilog2()).rev().map(|bit| 1 << bit) {
+            if let Some(behind) = rest.checked_sub(self.counts[bucket + width - 1] as usize) {
+                (bucket, rest) = (bucket + width, behind);
+            }
+        }
+        let (first, last) = self.range_of(bucket);
         let mut lowest = up(first, last).min()?;
-        for _ in before - self.counts[bucket] as usize..rank {
+        for _ in 0..rest {
             lowest = up(first, last).filter(|other| *other > lowest).min()?;
         }
         Some(lowest.1)
@@ -152,7 +170,7 @@ mod tests {
 
     impl Up {
         fn all(n: u32) -> Self {
-            let mut up = Self { ranks: Some(Ranks::new()), ..Self::default() };
+            let mut up = Self { ranks: Some(Ranks::new(n as usize)), ..Self::default() };
             (0..n).for_each(|slot| up.set(MemberSlot::new(slot), true));
             up
         }
@@ -263,5 +281,23 @@ mod tests {
         let mut targets = up.forward_targets(MemberSlot::new(1), 4);
         targets.sort_unstable();
         assert_eq!(targets, [0, 2].map(MemberSlot::new));
+    }
+
+    #[test]
+    fn a_search_reads_few_members_in_any_cluster() {
+        let [small, large] = [16_000, 160_000].map(|n| {
+            let (up, reads) = (Up::all(n), core::cell::Cell::new(0));
+            let read = |(id, slot): (&NodeId, &MemberSlot)| {
+                reads.set(reads.get() + 1);
+                (*id, *slot)
+            };
+            let (ranks, mut targets) = (up.ranks.as_ref().expect("made with it"), [MemberSlot::NONE; DEGREE_MAX]);
+            for me in (0..10).map(MemberSlot::new) {
+                ranks.forward_targets((id_of(me), me), 4, &mut targets, |a, b| up.ids.range(a..=b).map(read));
+            }
+            assert_eq!(targets[..4], up.expected(MemberSlot::new(9), 4));
+            reads.get() / 10
+        });
+        assert!(large <= 2 * small, "{large} reads, and {small} in a smaller cluster");
     }
 }
