@@ -173,7 +173,7 @@ impl Members {
             exchange: ProfileExchange::new(),
             changes: Changes::default(),
             push: PendingPush::new(params, now),
-            zones: Zones::new(members),
+            zones: Zones::new(members).with_fast_ring(params.fast.is_some()),
             sweeps: Sweeps::NONE,
             pauses: Pauses::new(now),
             probe_grid: Span::ZERO,
@@ -204,6 +204,7 @@ impl Members {
             assert!(near.eq(self.roster.near()), "the roster follows the zones");
         }
         self.roster.check_invariants(|slot| self.table.get(slot).settles_or_down_at);
+        self.zones.check_invariants(&self.table);
         self.suspicions.check_invariants();
         self.gossip.check_invariants();
         self.fingerprint.check_invariants(members().map(|(_, m)| (m.id, m.incarnation, m.inclusion)));
@@ -219,6 +220,8 @@ impl Members {
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.ring().group(slot), self.zones.group_for(&self.table, slot), "{slot:?}");
+            let is_accused = self.suspicion(slot).accusers().contains(&self.table.get(LOCAL_SLOT).id.tag());
+            assert_eq!(self.zones.is_accused(slot), is_accused, "{slot:?}");
             assert_eq!(self.roster.dead().contains(slot), member.state == State::Dead, "{slot:?}");
             let probed = member.probe.map(|index| self.probes.get(index.into()).map(|probe| probe.target));
             assert!(probed.is_none_or(|target| target == Some(slot)), "{slot:?} has the probe of {probed:?}");
@@ -237,7 +240,7 @@ impl Members {
         let members = limits.members as usize;
         Table::memory_bytes(limits)
             + Roster::memory_bytes(members)
-            + Zones::memory_bytes(members)
+            + Zones::memory_bytes(members, params.fast.is_some())
             + Suspicions::memory_bytes(limits.suspects as usize, members)
             + Probes::memory_bytes(limits.probes as usize)
             + Relays::memory_bytes(limits.relays as usize)

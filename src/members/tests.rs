@@ -4,9 +4,11 @@ use core::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::bounded::MemberSlot;
-use crate::config::{Config, Limits, Params};
+use crate::config::{Config, Identity, Limits, Params};
 use crate::context::{Context, Me, NodeAccess, Outgoing, Sender};
+use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, Roster, Table};
+use crate::members::updates::apply::UpdateSource;
 use crate::members::zones::table::Zones;
 use crate::members::zones::topology::Topology;
 use crate::types::{BootId, ClusterKey, Incarnation, Instant, Name, NodeId, Phase, Rng, Span};
@@ -51,6 +53,53 @@ pub fn table_of(limits: &Limits, members: u32) -> Table {
         table.insert(&profile(n, NodeId::from_name(&format!("n{n}")))).expect("the table has room");
     }
     table
+}
+
+/// The whole component of a node without a zone, for the tests that count the members that a search reads.
+pub struct Crowd {
+    pub cx: Context,
+    pub members: Members,
+}
+
+impl Crowd {
+    /// The number of the other members. Each is in the slot with its number.
+    pub const LEN: u32 = 3_000;
+
+    /// Creates a node with fast suspicion. `change` gets the number and the profile of each other member.
+    pub fn new(change: impl Fn(u32, &mut Profile<'static>)) -> Self {
+        let limits = Limits { suspects: Self::LEN, ..Limits::for_members(Self::LEN + 1) };
+        let params = Params::new(&Config::default(), &limits).and_then(|it| it.with_fast_suspicion(Default::default()));
+        let me = Me { id: NodeId::from_name("n"), ..*Fixture::new(Phase::Joined, 0).cx.me };
+        let identity = Identity { name: me.name, cluster: "", addr: addr(0), boot: me.boot, zone: "", tags: &[] };
+        let (mut cx, _, phase) = Context::new(Arc::new(params.expect("valid")), me, Rng::from_seed(1), (1, 2));
+        let mut members = Members::new(&cx, phase, 0, (1, 2));
+        members.add_self(&mut cx, &identity).expect("valid");
+        members.set_phase(&mut cx, Phase::Joined);
+        for n in 1..=Self::LEN {
+            let name = format!("n{n}");
+            let mut profile = profile(n, NodeId::from_name(&name));
+            change(n, &mut profile);
+            members.apply_profile(
+                &mut cx,
+                &Profile { name: &name, ..profile },
+                UpdateSource::Gossip { from: None },
+                id(1),
+            );
+            members.changes.clear();
+        }
+        assert_eq!(members.table.len(), Self::LEN + 1);
+        Self { cx, members }
+    }
+
+    /// Makes a call, and checks that it reads far fewer members than there are.
+    pub fn briefly<T>(&mut self, call: impl FnOnce(&mut Members, &mut Context) -> T) -> T {
+        #[cfg(debug_assertions)]
+        core::mem::take(self.members.table.reads.get_mut());
+        let result = call(&mut self.members, &mut self.cx);
+        #[cfg(debug_assertions)]
+        assert!(*self.members.table.reads.get_mut() < 2_000, "{:?} reads", self.members.table.reads);
+        result
+    }
 }
 
 /// The inputs of a mechanism. This node has the number 0, and each member is in the slot with its number.

@@ -221,7 +221,7 @@ const EVENTS_PART: u32 = 4;
 const EVENTS_AT_ONCE_MAX: u32 = 256;
 /// A longer batch is spread over several calls.
 const EVENTS_IN_CALL: u32 = 64;
-/// A mark has one byte, so the search for outdated ones visits this many times the slots of a sweep's step.
+/// A mark is cheap to read, so the search for outdated ones visits this many times the slots of a sweep's step.
 const MARKS_FOR_SLOT: u32 = 8;
 /// The pause between two steps of that search.
 const MARKS_APART: Span = Span::micros(100);

@@ -20,7 +20,7 @@ use crate::context::{Context, Message, Timer};
 use crate::members::Members;
 use crate::members::table::{Direction, Introduction, LOCAL_SLOT, Roster, Table};
 use crate::types::{BootId, Instant, Phase, Span};
-use crate::wire::{Claim, FAST_PINGS_VERSION, NackReason, State};
+use crate::wire::{Claim, NackReason, State};
 
 /// The successor is pinged in every interval. The predecessor usually pings this node, and is pinged only if it does not.
 const DIRECTIONS: [Direction; 2] = [Direction::Forward, Direction::Backward];
@@ -235,14 +235,12 @@ impl Members {
             return;
         }
         self.fast_watch.chosen = (self.graph.version(), now + cx.params.probe_interval);
-        let can_watch = |slot: MemberSlot| {
-            let member = self.table.get(slot);
-            let answers = member.protocol.1 >= FAST_PINGS_VERSION && member.introduction != Introduction::InVain;
-            slot != LOCAL_SLOT && member.state.is_up() && answers
-        };
+        let Some(ring) = self.zones.fast_ring() else { return };
+        let can_watch =
+            |slot: MemberSlot| slot != LOCAL_SLOT && self.table.get(slot).introduction != Introduction::InVain;
         let groups = self.topology().watched_groups(cx);
-        let [successor, predecessor] = DIRECTIONS
-            .map(|direction| self.zones.ring().neighbour(&self.table, cx.me.id, direction, groups, can_watch));
+        let [successor, predecessor] =
+            DIRECTIONS.map(|direction| ring.neighbour(&self.table, cx.me.id, direction, groups, can_watch));
         let before = self.fast_watch.neighbours;
         let neighbour = |slot: MemberSlot| {
             let boot = self.table.get(slot).boot;
@@ -349,4 +347,17 @@ impl Members {
 /// Returns the stage of a neighbour that was not pinged yet.
 const fn untested(now: Instant) -> Stage {
     Stage::Testing(Request { nonce: nonce::FOR_UPDATES, sent_at: now, wait: Span::ZERO })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::members::tests::Crowd;
+
+    #[test]
+    fn neighbours_are_found_among_many_older_members() {
+        let mut crowd = Crowd::new(|n, profile| profile.protocol.1 = if n <= 2 { 4 } else { 3 });
+        crowd.briefly(|members, cx| members.choose_fast_neighbours(cx, cx.params.fast.expect("it is on")));
+        let found = crowd.members.fast_watch.neighbours.map(|it| it.map(|neighbour| neighbour.slot.number()));
+        assert!(found.contains(&Some(1)) && found.contains(&Some(2)), "{found:?}");
+    }
 }

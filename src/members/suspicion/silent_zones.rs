@@ -29,14 +29,10 @@ impl Members {
 
     /// Whether the suspect's own zone should declare it dead instead: only helpers reach that zone, and it has another
     /// member that is up and that this node does not accuse.
-    pub(super) fn leaves_verdict_to_zone(&self, cx: &Context, suspect: MemberSlot) -> bool {
-        let has_witness = |at: usize| {
-            let (ring, groups) = (self.zones.ring(), self.zones.groups_at(at));
-            let is_trusted = |slot: MemberSlot| slot != suspect && !self.accuses(cx, slot);
-            ring.count(groups.alive()) > 0 || ring.members(&self.table, groups).any(is_trusted)
-        };
-        self.silent_zone_of(suspect).is_some_and(|zone| zone.heard_by_helper_at > zone.received_at)
-            && self.zones.position(suspect).is_some_and(has_witness)
+    pub(super) fn leaves_verdict_to_zone(&self, suspect: MemberSlot) -> bool {
+        let itself = u32::from(self.zones.takes_part(suspect) && !self.zones.is_accused(suspect));
+        self.silent_zone_of(suspect)
+            .is_some_and(|zone| zone.heard_by_helper_at > zone.received_at && zone.unaccused_count() > itself)
     }
 
     /// Returns a helper that did not respond and is in neither this node's zone nor the target's. Returns one only if
@@ -64,5 +60,29 @@ impl Members {
     pub(super) fn lacks_route_to_third_site(&self, cx: &Context, probe: &Probe) -> bool {
         let zone = self.silent_helper_at_third_site(probe).and_then(|helper| self.zones.get(helper));
         cx.params.helper_nacks && zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{Crowd, at};
+    use crate::wire::State;
+
+    #[test]
+    fn a_zone_of_suspects_is_not_searched_for_a_witness() {
+        let mut crowd = Crowd::new(|_, profile| {
+            (profile.zone, profile.claim.state, profile.claim.accuser) = ("a", State::Suspect, 7);
+        });
+        let Crowd { cx, members } = &mut crowd;
+        let (suspect, last, own) = (MemberSlot::new(1), MemberSlot::new(Crowd::LEN), cx.me.id.tag());
+        members.zones.get_mut(suspect).expect("it has one").heard_by_helper_at = at(2);
+        (2..Crowd::LEN).for_each(|n| members.begin_suspicion(cx, MemberSlot::new(n), own, at(1)));
+        members.begin_suspicion(cx, suspect, 7, at(1));
+        for (accuser, has_witness) in [(own, false), (7, true)] {
+            crowd.members.begin_suspicion(&mut crowd.cx, last, accuser, at(1));
+            assert_eq!(crowd.briefly(|members, _| members.leaves_verdict_to_zone(suspect)), has_witness);
+        }
+        crowd.members.zones.check_invariants(&crowd.members.table);
     }
 }

@@ -135,6 +135,7 @@ impl Members {
         let now = cx.now();
         let record = self.table.get_mut(slot).suspicion.take();
         self.suspicions.close(slot, record);
+        self.zones.set_accused(slot, false);
         record.into_iter().for_each(|record| cx.disarm(Timer::Suspicion(record)));
         while let Some(next) = self.suspicions.next_waiting() {
             debug_assert_eq!(self.table.get(next).state, State::Suspect, "only suspects wait for a record");
@@ -182,10 +183,12 @@ impl Members {
         cx.params.accusers > 0 && self.table.get(slot).state == State::Suspect && enough && before_last_probe
     }
 
-    /// Arms the timer of a suspicion. With more accusers or stronger evidence, it fires earlier.
+    /// Arms the timer of a suspicion. With more accusers or stronger evidence, it fires earlier. Every change of the
+    /// accusers ends with this call.
     fn arm_suspicion(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         let Some(record) = self.table.get(slot).suspicion else { return };
+        self.zones.set_accused(slot, self.accuses(cx, slot));
         let min = self.shortest_suspicion(cx);
         let suspicion = self.suspicion(slot);
         let wait = if suspicion.closed_port_reports >= 2 && self.live_accuser_count(cx, slot) >= 2 {
@@ -298,7 +301,7 @@ impl Members {
             cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
             return;
         }
-        if self.leaves_verdict_to_zone(cx, slot) {
+        if self.leaves_verdict_to_zone(slot) {
             self.check_silent_zone(cx, slot);
             cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
             return;

@@ -27,17 +27,23 @@ const SILENT_MAX: usize = 16;
 /// For this time after a member did not answer, it is chosen to forward data in its zone only if there is no other.
 const SILENT_FOR: Span = Span::secs(30);
 
-/// The lowest bits of an entry in `Zones::by_slot` are the index of the zone plus 1; 0 stands for no zone.
-const ZONE_MASK: u8 = ZONES_MAX as u8 - 1;
+/// The lowest bits of an entry in `Zones::by_slot` are the [site](Zone::site) of the zone; 0 stands for no zone.
+const SITE_MASK: u32 = ZONES_MAX as u32 - 1;
+/// The bits from this one on count the zones that had the site before.
+const NEXT_ZONE: u32 = 1 << 9;
+/// Both together are the *key* of a zone.
+const KEY_MASK: u32 = SITE_MASK | !(NEXT_ZONE - 1);
+/// The flag in `Zones::by_slot` for a member that this node accuses.
+const ACCUSED: u32 = 1 << 8;
 /// The flag in `Zones::by_slot` for a member that is up.
-const UP: u8 = 1 << 7;
+const UP: u32 = 1 << 7;
 /// The flag in `Zones::by_slot` for a member that supports zones.
-const SUPPORTS_ZONES: u8 = 1 << 6;
+const SUPPORTS_ZONES: u32 = 1 << 6;
 /// The flag in `Zones::by_slot` for a member that only this node treats as down, because its zone does not answer. With
 /// `UP`, the member is marked unreachable. Without `UP`, this node has declared it dead locally (*given it up*).
-const SILENT_ZONE: u8 = 1 << 5;
+const SILENT_ZONE: u32 = 1 << 5;
 
-const _: () = assert!(ZONES_MAX.is_power_of_two() && ZONE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
+const _: () = assert!(ZONES_MAX.is_power_of_two() && KEY_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE | ACCUSED) == 0);
 
 /// Which members a change may have moved between near (probed regularly) and far (in another large zone).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,9 +57,11 @@ pub enum Regrouped {
 /// The zones of all members.
 #[derive(Debug)]
 pub struct Zones {
-    /// The zone of each slot, with the flags `UP`, `SUPPORTS_ZONES` and `SILENT_ZONE`.
-    by_slot: Box<[u8]>,
-    /// The zones that the members in the table have named. An entry in `by_slot` is the index here plus 1.
+    /// The key of each slot's zone, with the flags. The key of a forgotten zone stays, and means no zone.
+    by_slot: Box<[u32]>,
+    /// For each site, the key of its present or next zone, and the index of that zone in `known` plus 1, or else 0.
+    sites: [(u32, u8); ZONES_MAX],
+    /// The zones that the members in the table have named.
     pub(super) known: Vec<Zone>,
     /// The index of this node's own zone in `known`, plus 1; 0 if this node is in no zone.
     own: u8,
@@ -73,6 +81,8 @@ pub struct Zones {
     /// Whether there was no room for the zone of a member.
     has_refused: bool,
     pub(super) ring: MemberRing,
+    /// The same for the members that answer fast pings, if this node sends any.
+    pub(super) fast_ring: Option<MemberRing>,
 }
 
 impl Zones {
@@ -81,6 +91,7 @@ impl Zones {
     pub fn new(members: usize) -> Self {
         Self {
             by_slot: boxed_slice(members, 0),
+            sites: core::array::from_fn(|site| (site as u32, 0)),
             known: Vec::with_capacity(ZONES_MAX - 1),
             own: 0,
             uses_bridges: false,
@@ -91,13 +102,21 @@ impl Zones {
             forgotten_traffic: ZoneTraffic::default(),
             has_refused: false,
             ring: MemberRing::new(members),
+            fast_ring: None,
         }
     }
 
-    /// Returns the number of bytes that [`Zones::new`] allocates.
+    /// Adds the [ring for fast pings](Zones::fast_ring) to a new table, if it is needed.
     #[must_use]
-    pub const fn memory_bytes(members: usize) -> usize {
-        members + (ZONES_MAX - 1) * size_of::<Zone>() + MemberRing::memory_bytes(members)
+    pub fn with_fast_ring(self, is_needed: bool) -> Self {
+        Self { fast_ring: is_needed.then(|| MemberRing::new(self.by_slot.len())), ..self }
+    }
+
+    /// Returns the number of bytes that [`Zones::new`] and [`Zones::with_fast_ring`] allocate.
+    #[must_use]
+    pub const fn memory_bytes(members: usize, has_fast_ring: bool) -> usize {
+        let rings = 1 + has_fast_ring as usize;
+        members * size_of::<u32>() + (ZONES_MAX - 1) * size_of::<Zone>() + rings * MemberRing::memory_bytes(members)
     }
 
     /// Whether any member has named a zone.
@@ -114,7 +133,9 @@ impl Zones {
 
     /// Returns the index of a member's zone plus 1, or 0 if the member is in no zone.
     fn index(&self, slot: MemberSlot) -> u8 {
-        self.by_slot[slot.index()] & ZONE_MASK
+        let entry = self.by_slot[slot.index()];
+        let (key, index) = self.sites[(entry & SITE_MASK) as usize];
+        if entry & KEY_MASK == key { index } else { 0 }
     }
 
     /// Returns the zone of a member, or `None` if the member is in no zone.
@@ -169,7 +190,7 @@ impl Zones {
     /// Whether a member is in this node's own zone and supports zones. True for this node itself, if it is in a zone.
     #[must_use]
     pub fn is_own(&self, slot: MemberSlot) -> bool {
-        self.own != 0 && self.by_slot[slot.index()] & (ZONE_MASK | SUPPORTS_ZONES) == self.own | SUPPORTS_ZONES
+        self.own != 0 && self.index(slot) == self.own && self.by_slot[slot.index()] & SUPPORTS_ZONES != 0
     }
 
     /// Whether a member is outside this node's zone but treated as local (near), for instance as its zone is small.
@@ -210,7 +231,9 @@ impl Zones {
         if self.index(slot) != index {
             self.known[usize::from(index) - 1].listed += 1;
         }
-        self.by_slot[slot.index()] = index | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
+        let key = index.checked_sub(1).map_or(0, |at| self.sites[usize::from(self.known[usize::from(at)].site)].0);
+        let entry = &mut self.by_slot[slot.index()];
+        *entry = *entry & ACCUSED | key | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
         self.change_count(slot, true)
     }
 
@@ -231,8 +254,10 @@ impl Zones {
         let at = self.position(slot);
         self.by_slot[slot.index()] = 0;
         if let Some(at) = at {
-            self.known[at].listed -= 1;
-            if self.known[at].listed == 0 {
+            // A key returns after millions of zones. A member that has kept it since then was not counted.
+            let zone = &mut self.known[at];
+            zone.listed = zone.listed.saturating_sub(1);
+            if zone.listed == 0 && zone.entered == 0 {
                 self.forget_zone(at);
             }
         }
@@ -240,15 +265,16 @@ impl Zones {
 
     /// Forgets a zone in which no member is up. The last zone takes its index.
     fn forget_zone(&mut self, at: usize) {
-        let (index, last) = (at as u8 + 1, self.known.len() as u8);
-        self.forgotten_traffic.add(&self.known.swap_remove(at).traffic);
-        let renumbered = |old: u8| match old {
-            _ if old == index => 0,
-            _ if old == last => index,
-            _ => old,
-        };
-        self.by_slot.iter_mut().for_each(|entry| *entry = *entry & !ZONE_MASK | renumbered(*entry & ZONE_MASK));
-        self.own = renumbered(self.own);
+        let forgotten = self.known.swap_remove(at);
+        self.forgotten_traffic.add(&forgotten.traffic);
+        let site = &mut self.sites[usize::from(forgotten.site)];
+        *site = (site.0.wrapping_add(NEXT_ZONE), 0);
+        if let Some(moved) = self.known.get(at) {
+            self.sites[usize::from(moved.site)].1 = at as u8 + 1;
+        }
+        if self.own != 0 {
+            self.own = self.index(LOCAL_SLOT);
+        }
     }
 
     /// Returns `true`, once, when the zone table has room again after it has refused a zone.
@@ -325,6 +351,23 @@ impl Zones {
         *entry = if is_unreachable { *entry | SILENT_ZONE } else { *entry & !SILENT_ZONE };
     }
 
+    /// Whether this node accuses a member.
+    #[must_use]
+    pub fn is_accused(&self, slot: MemberSlot) -> bool {
+        self.by_slot[slot.index()] & ACCUSED != 0
+    }
+
+    /// Notes whether this node accuses a member.
+    pub fn set_accused(&mut self, slot: MemberSlot, is_accused: bool) {
+        if is_accused == self.is_accused(slot) {
+            return;
+        }
+        self.by_slot[slot.index()] ^= ACCUSED;
+        if let (true, Some(zone)) = (self.takes_part(slot), self.get_mut(slot)) {
+            zone.accused = if is_accused { zone.accused + 1 } else { zone.accused - 1 };
+        }
+    }
+
     /// Notes that a member is dead only because its zone was silent.
     pub fn note_given_up(&mut self, slot: MemberSlot) {
         debug_assert!(!self.is_entered(slot), "the member is down");
@@ -351,6 +394,9 @@ impl Zones {
         zone.entered = changed(zone.entered);
         if self.by_slot[slot.index()] & SUPPORTS_ZONES != 0 {
             zone.up_count = changed(zone.up_count);
+            if self.by_slot[slot.index()] & ACCUSED != 0 {
+                zone.accused = changed(zone.accused);
+            }
         }
         if zone.up_count == 0 || !zone.is_large() {
             // This node sends no regular pings to this zone as a whole, so it knows nothing about the route.
@@ -383,14 +429,17 @@ impl Zones {
         let own = self.own.checked_sub(1).map_or("", |at| self.known[usize::from(at)].name.as_str());
         let link = link(own, zone);
         let site = (1..SITES).find(|site| self.known.iter().all(|zone| zone.site != *site));
+        let site = site.expect("there are as many sites as zones");
+        self.sites[usize::from(site)].1 = self.known.len() as u8 + 1;
         self.known.push(Zone {
             name,
-            site: site.expect("there are as many sites as zones"),
+            site,
             last_alive: LOCAL_SLOT,
             link,
             traffic: ZoneTraffic::default(),
             up_count: 0,
             marked: 0,
+            accused: 0,
             entered: 0,
             listed: 0,
             received_at: now,
@@ -568,5 +617,24 @@ mod tests {
         );
         assert!(zones.is_responsive(later, MemberSlot::new(4), later), "a datagram has arrived since");
         assert!(zones.is_responsive(later + SILENT_FOR, MemberSlot::new(4), NOW), "it is tried again after a while");
+    }
+
+    #[test]
+    fn a_forgotten_zone_changes_no_other_entry() {
+        let mut names: Vec<String> = (1..ZONES_MAX).flat_map(|n| vec![n.to_string(); 10]).collect();
+        names.push(String::new());
+        let mut zones = zones(&names.iter().map(String::as_str).collect::<Vec<_>>());
+        let name = |zones: &Zones, slot| zones.get(MemberSlot::new(slot)).map(|zone| zone.name.to_string());
+        for slot in (10..20).chain([310]) {
+            zones.leave(MemberSlot::new(slot));
+        }
+        let before = zones.by_slot.clone();
+        zones.enter(NOW, MemberSlot::new(310), ("new", true), |_, _| LINK);
+        assert_eq!(before.iter().zip(&zones.by_slot).filter(|(a, b)| a != b).count(), 1);
+        assert_eq!([10, 300, 310].map(|slot| name(&zones, slot)), [None, Some("31".into()), Some("new".into())]);
+        zones.forget_member(MemberSlot::new(10));
+        zones.leave(MemberSlot::new(310));
+        zones.enter(NOW, MemberSlot::new(11), ("new", true), |_, _| LINK);
+        assert_eq!(zones.get(MemberSlot::new(11)).map(|zone| zone.listed), Some(2), "its former members do not count");
     }
 }

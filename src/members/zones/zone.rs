@@ -67,6 +67,8 @@ pub struct Zone {
     pub(super) up_count: u32,
     /// The number of them that are marked as unreachable.
     pub(super) marked: u32,
+    /// The number of them that this node accuses.
+    pub(super) accused: u32,
     /// The number of members that are up, whether they support zones or not.
     pub(super) entered: u32,
     /// The number of members in the member table, in any state.
@@ -118,6 +120,12 @@ impl Zone {
     #[must_use]
     pub const fn up_count(&self) -> u32 {
         self.up_count
+    }
+
+    /// Returns the number of them that this node does not accuse.
+    #[must_use]
+    pub const fn unaccused_count(&self) -> u32 {
+        self.up_count - self.accused
     }
 
     /// Returns the time at which this node or one of its helpers has last heard the zone.
