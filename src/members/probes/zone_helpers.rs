@@ -16,7 +16,7 @@ use crate::members::zones::groups::NO_SITE;
 use crate::members::zones::reach::Route;
 use crate::members::zones::table::ZONES_MAX;
 use crate::members::zones::topology::Topology;
-use crate::types::Span;
+use crate::types::{NodeId, Span};
 use crate::wire::State;
 
 impl Table {
@@ -55,8 +55,11 @@ impl Topology<'_> {
         };
         if !helpers.iter().copied().any(is_there) {
             // A member that does not support zones may still have one.
-            let groups = site.into_iter().fold(Groups::at(NO_SITE), |others, at| others | self.zones.groups_at(at));
-            push_new(helpers, self.random_in(&mut cx.rng, groups.alive(), is_there));
+            let own = site.map_or(Groups::at(NO_SITE), |at| self.zones.groups_at(at));
+            let from = NodeId::from_u64(cx.rng.next_u64());
+            let first_of = |groups: Groups| self.zones.ring().first_from(self.table, from, groups.alive(), is_there);
+            // The first search gives up among very many members without a zone.
+            push_new(helpers, first_of(own | Groups::at(NO_SITE)).or_else(|| first_of(own)));
         }
     }
 
@@ -123,4 +126,21 @@ fn push_new(helpers: &mut Helpers, helper: Option<MemberSlot>) {
         helpers.remove(0);
     }
     helpers.push(helper);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::Crowd;
+
+    #[test]
+    fn a_helper_is_found_among_many_members_without_a_zone() {
+        let mut crowd = Crowd::new(|n, profile| profile.zone = if n <= 2 { "a" } else { "" });
+        for _ in 0..20 {
+            let mut helpers = Helpers::new();
+            crowd
+                .briefly(|members, cx| members.topology().add_helper_at(cx, Some(0), MemberSlot::new(1), &mut helpers));
+            assert_eq!(helpers[..], [MemberSlot::new(2)]);
+        }
+    }
 }

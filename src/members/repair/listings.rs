@@ -5,7 +5,7 @@ use arrayvec::ArrayVec;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::suspicion::records::Suspicions;
-use crate::members::table::{Fingerprint, Table};
+use crate::members::table::{Fingerprint, Groups, Table};
 use crate::members::zones::table::Zones;
 use crate::types::{NodeId, Phase};
 use crate::wire::{BUCKETS, Kind, Listing, RawSums, RawWant, SECTION_HEADER, Writer, bucket_range};
@@ -105,7 +105,9 @@ impl ProfileExchange {
         listing: &Listing<'_>,
     ) -> Option<MemberSlot> {
         let mut unknown_far = None;
-        let up = table.range(listing.first(), listing.last()).filter(|slot| table.get(*slot).state.is_up());
+        let up = zones.ring().between(table, (listing.first(), listing.last()), Groups::ALL);
+        // This node stays in the ring while it leaves.
+        let up = up.filter(|slot| table.get(*slot).state.is_up());
         // A peer with a small table lists a wide range. So many members of it are sure to fill the answer.
         for slot in up.take(listing.claims.len() + PROFILES_MAX) {
             let member = table.get(slot);
@@ -246,7 +248,9 @@ fn queue_listings(cx: &mut Context, table: &Table, to: Sender, range: (NodeId, N
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::members::tests::{Fixture, id};
+    use crate::members::tests::{Crowd, Fixture, id};
+    use crate::wire::{Body, Claim, RawListing, State};
+    use zerocopy::IntoBytes;
 
     #[test]
     fn a_range_is_split_until_each_listing_fits() {
@@ -267,5 +271,20 @@ mod tests {
             (0..2).for_each(|_| exchange.ask_for_unknown(&mut fx.cx, &fx.table, sender));
             assert_eq!((fx.sent().len(), exchange.wanted.len()), (requests, requests * PROFILES_MAX));
         }
+    }
+
+    #[test]
+    fn a_wide_listing_passes_no_members_that_are_down() {
+        let mut crowd = Crowd::new(|_, _| {});
+        let Crowd { cx, members } = &mut crowd;
+        for slot in (3..=Crowd::LEN).map(MemberSlot::new) {
+            let claim = Claim { state: State::Left, ..members.table.get(slot).claim() };
+            members.apply_member_state(cx, slot, &claim, cx.now());
+            members.changes.clear();
+        }
+        let range = RawListing::new(NodeId::from_u64(0), NodeId::from_u64(u64::MAX));
+        let listing = Listing::read(1, range.as_bytes()).expect("it lists nobody");
+        crowd.briefly(|it, _| it.exchange.find_profiles_to_send(&it.table, &it.zones, &listing));
+        assert_eq!(crowd.members.exchange.to_send.len(), 3);
     }
 }

@@ -12,6 +12,8 @@ use crate::types::NodeId;
 
 /// A leaf of the tree covers the ids of at most this many members of a full table, on average.
 const MEMBERS_IN_LEAF: usize = 16;
+/// A search gives up after it has refused about this many members.
+const REFUSED_MAX: u32 = 256;
 /// The number of zones that groups tell apart.
 pub const SITES: u8 = 32;
 
@@ -110,9 +112,20 @@ impl MemberRing {
 
     /// Returns the members of these groups, roughly in the order of their ids.
     pub fn members(&self, table: &Table, groups: Groups) -> impl Iterator<Item = MemberSlot> {
-        let first = (self.tree[1] & groups.0 != 0).then(|| self.first_leaf(1, Direction::Forward, groups));
-        let leaves = core::iter::successors(first, move |leaf| self.next_leaf(*leaf, Direction::Forward, groups));
-        leaves.flat_map(move |leaf| self.members_in(table, self.ids_of(leaf), groups))
+        self.between(table, (NodeId::from_u64(0), NodeId::from_u64(u64::MAX)), groups)
+    }
+
+    /// Like [`MemberRing::members`], for the ids in `first..=last`.
+    pub fn between(
+        &self,
+        table: &Table,
+        (first, last): (NodeId, NodeId),
+        groups: Groups,
+    ) -> impl Iterator<Item = MemberSlot> {
+        let next = move |leaf: &usize| self.next_leaf(*leaf, Direction::Forward, groups);
+        let leaves = core::iter::successors(Some(self.leaf_of(first)), next).map(|leaf| self.ids_of(leaf));
+        let ranges = leaves.map(move |(from, to)| (from.max(first), to.min(last))).take_while(|(from, to)| from <= to);
+        ranges.flat_map(move |range| self.members_in(table, range, groups))
     }
 
     /// Moves a member to a group.
@@ -145,7 +158,7 @@ impl MemberRing {
     }
 
     /// Returns the nearest member of `groups` in a direction from the id `of` for which `wanted` holds. The search visits
-    /// the members that `wanted` refuses one by one, so they should be few.
+    /// the members that `wanted` refuses one by one, and finds nothing behind [`REFUSED_MAX`] of them.
     pub fn neighbour(
         &self,
         table: &Table,
@@ -159,8 +172,8 @@ impl MemberRing {
         }
         // With this key, both directions are ascending.
         let key = |id: NodeId| if direction == Direction::Forward { id.as_u64() } else { !id.as_u64() };
-        let (mut leaf, mut has_wrapped) = (self.leaf_of(of), false);
-        loop {
+        let (mut leaf, mut has_wrapped, mut refused) = (self.leaf_of(of), false, 0);
+        while refused < REFUSED_MAX {
             let (first, last) = self.ids_of(leaf);
             let ahead = match direction {
                 _ if has_wrapped => (first, last),
@@ -168,7 +181,8 @@ impl MemberRing {
                 Direction::Backward => (first, last.min(of)),
             };
             let members = self.members_in(table, ahead, groups).map(|slot| (key(table.get(slot).id), slot));
-            let nearest = members.filter(|(at, slot)| (*at > key(of)) != has_wrapped && wanted(*slot)).min();
+            let members = members.filter(|(at, _)| (*at > key(of)) != has_wrapped).inspect(|_| refused += 1);
+            let nearest = members.filter(|(_, slot)| wanted(*slot)).min();
             if let Some((_, slot)) = nearest {
                 return Some(slot);
             }
@@ -178,6 +192,7 @@ impl MemberRing {
                 None => self.first_leaf(1, direction, groups),
             };
         }
+        None
     }
 
     /// Returns the number of low bits in which the ids of one leaf differ.
@@ -253,6 +268,9 @@ mod tests {
                 assert_eq!(ring.count(groups) as usize, members().count());
                 assert_eq!(ring.members(&table, groups).count(), members().count());
                 let of = [0, u64::MAX, rng.next_u64(), id(MemberSlot::new(rng.below(len)))][rng.below(4) as usize];
+                let range = (NodeId::from_u64(of), NodeId::from_u64(rng.next_u64()));
+                let inside = members().filter(|slot| (range.0..=range.1).contains(&table.get(*slot).id));
+                assert_eq!(ring.between(&table, range, groups).count(), inside.count());
                 let wanted = |slot: MemberSlot| slot.number() % one_in == 0;
                 let find = |direction| ring.neighbour(&table, NodeId::from_u64(of), direction, groups, wanted);
                 let matching = || members().filter(|slot| wanted(*slot));
@@ -260,5 +278,18 @@ mod tests {
                 assert_eq!(find(Direction::Backward), matching().max_by_key(|slot| id(*slot).wrapping_sub(of)));
             }
         }
+    }
+
+    #[test]
+    fn a_search_refuses_few_members() {
+        let (table, mut ring) = (table_of(&Limits::for_members(5_000), 5_000), MemberRing::new(5_000));
+        table.slots().for_each(|slot| ring.set(&table, slot, Group::new(0, false)));
+        let asked = core::cell::Cell::new(0);
+        let nobody = |_| {
+            asked.set(asked.get() + 1);
+            false
+        };
+        assert_eq!(ring.first_from(&table, NodeId::from_u64(0), Groups::ALL, nobody), None);
+        assert!((256..300).contains(&asked.get()), "{asked:?}");
     }
 }

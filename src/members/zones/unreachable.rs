@@ -18,6 +18,9 @@ use crate::wire::{Claim, State};
 
 /// The maximum number of members of unreachable zones that are marked dead in one batch.
 const DEATHS_AT_ONCE: usize = 16;
+/// A batch is taken from the first so many members of each zone. Those without a mark get it soon, and the timer
+/// then runs again.
+const SEARCHED_MAX: usize = 256;
 /// The time between two such batches.
 const DEATHS_APART: Span = Span::millis(100);
 
@@ -62,7 +65,8 @@ impl Members {
         let is_overdue = |zone: &Zone| zone.reach.unreachable_since().is_some_and(|at| now.since(at) >= down_after);
         let zones = &self.zones;
         let overdue = (0..zones.all().len()).filter(|at| is_overdue(&zones.all()[*at]) && zones.all()[*at].marked > 0);
-        let of_overdue = overdue.flat_map(|at| zones.ring().members(&self.table, zones.groups_at(at)));
+        let of_overdue =
+            overdue.flat_map(|at| zones.ring().members(&self.table, zones.groups_at(at)).take(SEARCHED_MAX));
         let lost: ArrayVec<_, DEATHS_AT_ONCE> =
             of_overdue.filter(|slot| zones.is_unreachable(*slot)).take(DEATHS_AT_ONCE).collect();
         for slot in &lost {
@@ -78,5 +82,26 @@ impl Members {
         self.apply_member_state(cx, slot, death, cx.now());
         self.gossip.forget(slot);
         self.zones.note_given_up(slot);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::Crowd;
+    use crate::members::zones::reach::Silence;
+
+    #[test]
+    fn a_zone_is_given_up_without_a_search_for_its_marks() {
+        let mut crowd = Crowd::new(|_, profile| profile.zone = "a");
+        let Crowd { cx, members } = &mut crowd;
+        let (zones, long_ago) = (&mut members.zones, cx.now() - Span::from(cx.params.zone_links.down_after()));
+        let slots: Vec<MemberSlot> = zones.ring().members(&members.table, zones.groups_at(0)).collect();
+        (0..100).for_each(|_| zones.all_mut()[0].reach.note_silence(Silence::HeardByNone, long_ago));
+        zones.set_unreachable(slots[slots.len() - 1], true);
+        crowd.briefly(Members::give_up_lost_zones);
+        crowd.members.zones.set_unreachable(slots[0], true);
+        crowd.briefly(Members::give_up_lost_zones);
+        assert!(crowd.members.zones.is_given_up(slots[0]));
     }
 }
