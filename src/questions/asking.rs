@@ -7,9 +7,10 @@ use super::messages::question_piece::PIECE;
 use super::messages::question_status::Status;
 use super::selection::{Selection, measured_wait};
 use super::values::{Question, QuestionError, QuestionId, Unanswered};
+use super::{EXCHANGES_PER_STEP, STEP_PAUSE};
 use crate::bounded::NONE;
 use crate::members::Members;
-use crate::types::{Phase, Span, Topic};
+use crate::types::{Span, Topic};
 use crate::wire::QUESTIONS_VERSION;
 
 /// The number of members whose first response may be outstanding at once, so that the responses fit into a socket's
@@ -45,6 +46,7 @@ impl Lane {
             unlisted: Some(selection),
             near_wait,
             is_over: false,
+            unended: NONE,
         });
         self.timers.set(self.deadline_key(nth as u32), deadline);
         self.list_members(env, nth as u16, self.spare.min(self.awaited_max()).min(selection.count()));
@@ -58,10 +60,11 @@ impl Lane {
         };
         self.spare -= count;
         self.question_mut(nth).reserved += count;
-        // A node that has left takes no further ticks.
-        let mut skips = if env.cx.phase() == Phase::Left { u32::MAX } else { env.members.sweeps.slots_in_step() };
+        let (mut skips, mut listed) = (env.members.sweeps.slots_in_step(), 0);
         while self.question_mut(nth).reserved > 0 {
-            let Some((peer, is_last)) = selection.next(env.members, &mut skips) else {
+            listed += 1;
+            let next = if listed <= EXCHANGES_PER_STEP { selection.next(env.members, &mut skips) } else { None };
+            let Some((peer, is_last)) = next else {
                 self.listing.push(nth.into());
                 break;
             };
@@ -211,35 +214,50 @@ impl Lane {
         self.enter(index, step);
     }
 
-    /// Gives up on the members that have not answered a question. If `is_reported` is not set, the question ends at once,
-    /// and the program gets no further outcome.
-    pub(super) fn end_question(&mut self, env: &mut Env<'_>, nth: u32, is_reported: bool) {
+    /// Takes a step of giving up on the members that have not answered a question. The timer of its deadline runs until
+    /// the last one. Returns the number of exchanges in the step.
+    pub(super) fn end_question(&mut self, env: &mut Env<'_>, nth: u32) -> u32 {
         let question = self.question_mut(nth as u16);
+        let mut next = if question.is_over { question.unended } else { question.ends.0 };
         (question.unsent, question.is_over) = (NONE, true);
-        let mut next = question.ends.0;
-        if !is_reported {
-            self.end_listing(nth as u16);
+        let mut ended = 0;
+        while next != NONE && ended < env.members.sweeps.slots_in_step() {
+            (next, ended) = (self.give_up(env, next), ended + 1);
         }
+        self.question_mut(nth as u16).unended = next;
+        match next {
+            NONE => self.timers.cancel(self.deadline_key(nth)),
+            _ => self.timers.set(self.deadline_key(nth), env.cx.now() + STEP_PAUSE),
+        }
+        ended
+    }
+
+    /// Ends a question at once. The program gets no further outcome.
+    pub(super) fn cancel_question(&mut self, env: &mut Env<'_>, nth: u32) {
+        let mut next = self.question_mut(nth as u16).ends.0;
+        self.end_listing(nth as u16);
         self.timers.cancel(self.deadline_key(nth));
         while next != NONE {
-            let (index, Exchange { step, peer, siblings, .. }) = (next, *self.at(next));
-            next = siblings.1;
-            if !matches!(step, Step::Complete | Step::Missing(_)) {
-                let reason = match step {
-                    _ if !peer.is_up(env.members) && env.cx.is_member() => Unanswered::Dead,
-                    Step::Offering { is_busy: true } => Unanswered::Busy,
-                    _ => Unanswered::Silent,
-                };
-                self.close(env, index, Step::Missing(reason));
-            }
-            if !is_reported {
-                self.take_outcome(env, index);
-            }
+            let index = next;
+            next = self.give_up(env, index);
+            self.take_outcome(env, index);
         }
-        if !is_reported {
-            // It has no exchange while it looks for its next member.
-            self.questions[nth as usize] = None;
+        // It has no exchange while it looks for its next member.
+        self.questions[nth as usize] = None;
+    }
+
+    /// Gives an exchange an outcome, unless it has one. Returns the next exchange of its question.
+    fn give_up(&mut self, env: &mut Env<'_>, index: u32) -> u32 {
+        let Exchange { step, peer, siblings, .. } = *self.at(index);
+        if !matches!(step, Step::Complete | Step::Missing(_)) {
+            let reason = match step {
+                _ if !peer.is_up(env.members) && env.cx.is_member() => Unanswered::Dead,
+                Step::Offering { is_busy: true } => Unanswered::Busy,
+                _ => Unanswered::Silent,
+            };
+            self.close(env, index, Step::Missing(reason));
         }
+        siblings.1
     }
 
     /// Frees an exchange that has an outcome. Returns the id of its question, and how many outcomes are still to come.
@@ -247,6 +265,9 @@ impl Lane {
         self.enter(index, Step::Free);
         let Exchange { question: nth, siblings, .. } = *self.at(index);
         self.link(nth, siblings);
+        if self.question_mut(nth).unended == index {
+            self.question_mut(nth).unended = siblings.1;
+        }
         self.list_members(env, nth, 1);
         let question = self.question_mut(nth);
         question.open -= 1;

@@ -78,6 +78,8 @@ pub(super) struct OwnQuestion {
     pub near_wait: Option<Span>,
     /// Whether the deadline has come.
     pub is_over: bool,
+    /// The first exchange that has not been ended since then.
+    pub unended: u32,
 }
 
 impl OwnQuestion {
@@ -125,6 +127,8 @@ pub(super) struct Lane {
     pub spare: u32,
     /// The number of records that are not free.
     pub open: u32,
+    /// The next record whose peer is checked after members have come or gone, and the number of those that are left.
+    pub unchecked: (u32, u32),
     /// The sum of the weights of all exchanges.
     pub window_used: u32,
     /// The questions that have `Unsent` exchanges. They take turns.
@@ -166,6 +170,7 @@ impl Lane {
             first_free: NONE,
             spare,
             open: 0,
+            unchecked: (0, 0),
             window_used: 0,
             starting: SetQueue::new(asked),
             listing: SetQueue::new(asked),

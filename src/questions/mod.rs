@@ -148,9 +148,16 @@ impl Questions {
         asked.map(Some)
     }
 
-    /// Lets one question of each lane look for its next members.
+    /// Whether the node has left, and a question still looks for members. No tick calls
+    /// [`Questions::continue_listing`] then.
+    pub(crate) fn is_listing_after_leave(&self, cx: &Context) -> bool {
+        cx.phase() == Phase::Left && self.lanes.iter().any(|lane| !lane.listing.is_empty())
+    }
+
+    /// Lets one question of each lane look for its next members, and goes on with the check of the peers.
     pub(crate) fn continue_listing(&mut self, cx: &mut Context, members: &Members) {
         for lane in &mut self.lanes {
+            lane.drop_departed_peers(members);
             if let Some(nth) = lane.listing.pop() {
                 lane.list_members(&Env { cx, members, statuses: &mut self.statuses }, nth as u16, 0);
             }
@@ -167,7 +174,7 @@ impl Questions {
     pub(crate) fn cancel(&mut self, cx: &mut Context, members: &Members, id: QuestionId) {
         if self.remaining(id) > 0 {
             let env = &mut Env { cx, members, statuses: &mut self.statuses };
-            self.lanes[lane_of(id.0)].end_question(env, index_of(id.0), false);
+            self.lanes[lane_of(id.0)].cancel_question(env, index_of(id.0));
             self.settle_after_call(cx, members);
         }
     }
@@ -203,17 +210,19 @@ impl Questions {
         self.is_active() && self.lanes.iter().any(sends)
     }
 
-    /// Returns the next event for the program. With `sends_receipts`, a message is answered at once.
-    pub(crate) fn poll(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sends_receipts: bool,
-    ) -> Option<QuestionEvent<'_>> {
+    /// Returns the next event for the program. `is_bare` says that no event loop is between them. A message is then
+    /// answered at once, and after the node has left, the call looks for members until it has an outcome.
+    pub(crate) fn poll(&mut self, cx: &mut Context, members: &Members, is_bare: bool) -> Option<QuestionEvent<'_>> {
         if self.is_active() && !cx.is_member() {
             self.settle(cx, members);
         }
-        let (nth, index) = self.lanes.iter_mut().zip(0..).find_map(|(lane, nth)| Some((nth, lane.next_report(cx)?)))?;
+        let (nth, index) = loop {
+            match self.lanes.iter_mut().zip(0..).find_map(|(lane, nth)| Some((nth, lane.next_report(cx)?))) {
+                Some(found) => break found,
+                None if is_bare && self.is_listing_after_leave(cx) => self.continue_listing(cx, members),
+                None => return None,
+            }
+        };
         let lane: &mut Lane = &mut self.lanes[nth];
         let record = *lane.at(index);
         let env = Env { cx, members, statuses: &mut self.statuses };
@@ -221,7 +230,7 @@ impl Questions {
         let outcome = (!lane.answers(index)).then(|| lane.take_outcome(&env, index));
         if outcome.is_none() {
             lane.enter(index, Step::Handling);
-            if sends_receipts && lane.terms[index as usize].is_message {
+            if is_bare && lane.terms[index as usize].is_message {
                 let sent = lane.reply(members, QuestionId(record.number), Some(&[]));
                 debug_assert!(sent != Err(QuestionError::NoRoom), "an empty answer needs no room");
             }
@@ -313,10 +322,7 @@ impl Questions {
             let mut handled = 0;
             while let Some((_, key)) = lane.timers.pop_due(env.cx.now()) {
                 match key.checked_sub(lane.deadline_key(0)) {
-                    Some(nth) => {
-                        handled += lane.questions[nth as usize].map_or(0, |question| question.open);
-                        lane.end_question(env, nth, true);
-                    }
+                    Some(nth) => handled += lane.end_question(env, nth),
                     None => {
                         handled += 1;
                         lane.on_exchange_timer(env, key);
@@ -339,11 +345,14 @@ impl Questions {
             if !env.cx.is_member() {
                 lane.end_all(env);
             } else if checks_peers {
+                // An unfinished check goes on from where it is, or frequent changes would keep it from the last records.
+                let (next, left) = lane.unchecked;
+                lane.unchecked = (if left > 0 { next } else { 0 }, lane.exchanges.len() as u32);
                 lane.drop_departed_peers(members);
             }
             lane.make_room();
             lane.fill_window(members);
-            if !lane.listing.is_empty() {
+            if !lane.listing.is_empty() || lane.unchecked.1 > 0 {
                 members.sweeps.wake(env.cx);
             }
         }
@@ -386,9 +395,13 @@ impl Lane {
         None
     }
 
-    /// Ends the exchanges with members that are no longer up. [`Lane::fill_window`] checks the `Unsent` ones.
+    /// Takes a step of ending the exchanges with members that are no longer up. [`Lane::fill_window`] checks the `Unsent`
+    /// ones.
     fn drop_departed_peers(&mut self, members: &Members) {
-        for index in 0..self.exchanges.len() as u32 {
+        let ((next, left), len) = (self.unchecked, self.exchanges.len() as u32);
+        let count = left.min(EXCHANGES_PER_STEP);
+        for index in (next..len).chain(0..next).take(count as usize) {
+            self.unchecked = (index + 1, left - count);
             let record = *self.at(index);
             // A complete question is still handled, since its asker may have left right after sending it. An asker that
             // only seems dead may be back when the program replies.
@@ -407,15 +420,12 @@ impl Lane {
     /// Ends all exchanges, because this node is no member any more. Very many questions end in steps, as the program
     /// takes the outcomes of the earlier ones.
     fn end_all(&mut self, env: &mut Env<'_>) {
+        self.unchecked = (0, 0);
         let mut handled = 0;
         for nth in 0..self.questions.len() as u32 {
             if handled < EXCHANGES_PER_STEP && self.timers.has(self.deadline_key(nth)) {
-                handled += self.questions[nth as usize].map_or(0, |question| question.open);
-                self.end_question(env, nth, true);
+                handled += self.end_question(env, nth);
             }
-        }
-        while let Some(nth) = (env.cx.phase() == Phase::Left).then(|| self.listing.pop()).flatten() {
-            self.list_members(env, nth as u16, 0);
         }
         for index in 0..self.terms.len() as u32 {
             if self.at(index).step != Step::Free {

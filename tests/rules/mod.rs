@@ -18,6 +18,7 @@ mod join;
 mod labels;
 mod lies;
 mod links;
+mod long_work;
 mod moved_hosts;
 mod one_way;
 mod overload;

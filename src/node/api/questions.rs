@@ -60,6 +60,9 @@ impl Node {
 
     /// Returns the next question for this node, or the next outcome of a question that it has asked. Drain these after
     /// the datagrams, like the events. None is lost if the program is slow: the node stops fetching payloads instead.
+    ///
+    /// A node that has left takes no ticks. So if it has left amid a question without a name, this call compares the
+    /// remaining members with the question until it has an outcome.
     #[must_use]
     pub fn poll_question(&mut self, now: Instant) -> Option<QuestionEvent<'_>> {
         self.set_now(now);
@@ -92,10 +95,23 @@ impl Node {
 
 #[cfg(feature = "net")]
 impl Node {
-    /// Like [`Node::poll_question`], but the caller sends the receipt of a message, as an empty reply.
+    /// Like [`Node::poll_question`], but the caller sends the receipt of a message, as an empty reply. It
+    /// also calls [`Node::continue_listing_after_leave`].
     pub(crate) fn poll_question_without_receipt(&mut self, now: Instant) -> Option<QuestionEvent<'_>> {
         self.set_now(now);
         self.questions.poll(&mut self.cx, &self.members, false)
+    }
+
+    /// Whether the node has left, and a question still looks for its members.
+    pub(crate) fn is_listing_after_leave(&self) -> bool {
+        self.questions.is_listing_after_leave(&self.cx)
+    }
+
+    /// Takes a step of that search, if there is one.
+    pub(crate) fn continue_listing_after_leave(&mut self) {
+        if self.is_listing_after_leave() {
+            self.questions.continue_listing(&mut self.cx, &self.members);
+        }
     }
 
     /// Returns the tables of questions.

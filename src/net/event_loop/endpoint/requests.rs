@@ -84,9 +84,12 @@ impl Endpoint {
 
     /// Passes on the questions and answers that have arrived. That frees room, so the node may request more.
     pub(super) fn report_questions(&mut self, now: Instant, buffers: &mut Buffers) {
-        while self.questions.report_events(now, &mut self.node) {
+        self.node.continue_listing_after_leave();
+        // The last outcomes of a node that has left wait for each other, since few batches may be left for them.
+        while !self.node.is_listing_after_leave() && self.questions.report_events(now, &mut self.node) {
             self.take_output(now, buffers);
         }
+        self.pending.work |= self.node.is_listing_after_leave();
         self.questions.report_room(&self.node);
     }
 
@@ -197,6 +200,6 @@ impl Endpoint {
     /// case if a handle has told the node to leave and then to end, and the node has left.
     pub(crate) fn is_over(&self) -> bool {
         let departs = self.shared.departure.is_requested();
-        self.shared.is_stopping() || departs && self.node.phase() == Phase::Left
+        self.shared.is_stopping() || departs && self.node.phase() == Phase::Left && !self.node.is_listing_after_leave()
     }
 }
