@@ -351,13 +351,17 @@ const fn untested(now: Instant) -> Stage {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::members::tests::Crowd;
+    use crate::types::NodeId;
 
     #[test]
     fn neighbours_are_found_among_many_older_members() {
-        let mut crowd = Crowd::new(|n, profile| profile.protocol.1 = if n <= 2 { 4 } else { 3 });
+        // Only the members on the far side of the ring answer fast pings.
+        let is_far = |id: NodeId| id.as_u64().wrapping_sub(NodeId::from_name("n").as_u64()) >> 60 == 8;
+        let mut crowd = Crowd::new(|_, profile| profile.protocol.1 = if is_far(profile.claim.subject) { 4 } else { 3 });
         crowd.briefly(|members, cx| members.choose_fast_neighbours(cx, cx.params.fast.expect("it is on")));
-        let found = crowd.members.fast_watch.neighbours.map(|it| it.map(|neighbour| neighbour.slot.number()));
-        assert!(found.contains(&Some(1)) && found.contains(&Some(2)), "{found:?}");
+        let Members { fast_watch, table, .. } = &crowd.members;
+        assert!(fast_watch.neighbours.iter().all(|it| it.is_some_and(|it| is_far(table.get(it.slot).id))));
     }
 }
