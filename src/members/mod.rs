@@ -220,7 +220,8 @@ impl Members {
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.ring().group(slot), self.zones.group_for(&self.table, slot), "{slot:?}");
-            let is_accused = self.suspicion(slot).accusers().contains(&self.table.get(LOCAL_SLOT).id.tag());
+            let accusers = self.suspicions.get(member.suspicion).accusers();
+            let is_accused = accusers.contains(&self.table.get(LOCAL_SLOT).id.tag());
             assert_eq!(self.zones.is_accused(slot), is_accused, "{slot:?}");
             assert_eq!(self.roster.dead().contains(slot), member.state == State::Dead, "{slot:?}");
             let probed = member.probe.map(|index| self.probes.get(index.into()).map(|probe| probe.target));
