@@ -114,6 +114,11 @@ impl<S: Slot + Eq> Index<S> {
         super::fault_in(&mut self.cells);
     }
 
+    /// Removes all ids.
+    pub fn clear(&mut self) {
+        self.cells.fill(EMPTY);
+    }
+
     /// Returns the home cell of an id, where a search for the id begins: the upper half of the id, scaled to the number
     /// of cells.
     fn home(&self, id: NodeId) -> usize {
