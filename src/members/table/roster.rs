@@ -9,7 +9,7 @@
 //! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
 
 use super::Member;
-use crate::bounded::{MemberSlot, NONE, SlotSet, boxed_slice};
+use crate::bounded::{Marks, MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::types::{Instant, Rng};
 use crate::wire::{FOLDS_SINCE, State};
 
@@ -32,6 +32,8 @@ pub struct Roster {
     down_cursor: u32,
     /// The index in `listed` of each slot, or `NONE` if the slot is not listed.
     index_of: Box<[u32]>,
+    /// The members that are up.
+    up_marks: Marks<MemberSlot>,
     /// The members that are down and have not left.
     dead: SlotSet<MemberSlot>,
     dead_len: u32,
@@ -54,6 +56,7 @@ impl Roster {
             down_len: 0,
             down_cursor: 0,
             index_of: boxed_slice(members, NONE),
+            up_marks: Marks::new(members),
             dead: SlotSet::new(members),
             dead_len: 0,
             older: SlotSet::new(members),
@@ -65,7 +68,7 @@ impl Roster {
     /// Returns the number of bytes that [`Roster::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(members: usize) -> usize {
-        2 * (members * size_of::<u32>() + SlotSet::memory_bytes(members))
+        2 * (members * size_of::<u32>() + SlotSet::memory_bytes(members)) + Marks::memory_bytes(members)
     }
 
     /// Returns the number of members that are up.
@@ -119,6 +122,12 @@ impl Roster {
         &self.listed[..self.up_len as usize]
     }
 
+    /// Returns the members that are up, with one bit for each slot.
+    #[must_use]
+    pub const fn up_marks(&self) -> &Marks<MemberSlot> {
+        &self.up_marks
+    }
+
     /// Returns the slots of all members that are down. Their order has no meaning.
     #[cfg(any(test, feature = "sim"))]
     #[must_use]
@@ -143,6 +152,7 @@ impl Roster {
         self.remove(slot, down_since);
         self.put(self.up_len, slot);
         self.up_len += 1;
+        self.up_marks.insert(slot);
         self.set_near(slot, true);
         debug_assert!(self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
     }
@@ -216,6 +226,7 @@ impl Roster {
         }
         if index < self.up_len {
             self.remove_up(index);
+            self.up_marks.remove(slot);
             self.older.remove(slot);
         } else {
             let node = self.listed.len() as u32 - 1 - index;
@@ -406,6 +417,7 @@ impl Roster {
         for slot in self.up().iter().chain(self.down()) {
             assert_eq!(self.listed[self.index_of[slot.index()] as usize], *slot);
         }
+        assert!(self.up_marks.iter().count() == self.up().len() && self.up_marks.iter().all(|slot| self.is_up(slot)));
         assert_eq!(self.dead.iter().count(), self.dead_len as usize);
         let listed = self.index_of.iter().filter(|index| **index != NONE).count();
         assert_eq!(listed, self.up().len() + self.down().len());
