@@ -1,6 +1,5 @@
 //! One process: the engine's votes, with a member table and a store that have only what the votes read.
 
-use arrayvec::ArrayVec;
 use bruit::{Instant, NodeId, Span};
 
 use crate::bounded::MemberSlot;
@@ -82,7 +81,7 @@ impl Node {
 
     /// Returns the input of the votes. The settle time is zero, so that each of their waits may be over at any step.
     pub fn input(&self, now: Tick) -> Input<Facts> {
-        let up = (0..HOSTS).filter(|host| self.peers[*host].is_up).map(|host| self.slot_of(host)).collect();
+        let up = (0..HOSTS).filter(|host| self.peers[*host].is_up).map(|host| 1 << self.slot_of(host).index()).sum();
         let boot_at = |host: usize| match self.peers[host] {
             _ if host == self.host => self.boot,
             peer => peer.boot * u8::from(peer.is_up),
@@ -139,19 +138,20 @@ impl Node {
 /// The view of the votes. A digest is the set itself, so there are no collisions.
 pub struct Facts {
     host: usize,
-    up: ArrayVec<MemberSlot, HOSTS>,
+    up: u64,
     pub members: u64,
     pub peers: [Peer; HOSTS],
     pub writes: Writes,
 }
 
 impl View for Facts {
-    fn up(&self) -> &[MemberSlot] {
-        &self.up
+    fn up(&self) -> &[u64] {
+        std::slice::from_ref(&self.up)
     }
 
     fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId> {
-        self.up().iter().map(|slot| self.id_at(*slot)).filter(move |other| *other < id)
+        let up = (0..HOSTS).filter(|slot| self.up >> slot & 1 == 1);
+        up.map(|slot| self.id_at(MemberSlot(slot))).filter(move |other| *other < id)
     }
 
     fn id_at(&self, slot: MemberSlot) -> NodeId {

@@ -7,6 +7,10 @@ pub mod bounded {
     impl MemberSlot {
         pub const FIRST: Self = Self(0);
 
+        pub const fn new(number: u32) -> Self {
+            Self(number as usize)
+        }
+
         pub const fn next(self) -> Self {
             Self(self.0 + 1)
         }

@@ -183,8 +183,8 @@ impl Facts<'_> {
 }
 
 impl View for Facts<'_> {
-    fn up(&self) -> &[MemberSlot] {
-        self.members.roster.up()
+    fn up(&self) -> &[u64] {
+        self.members.roster.up_marks().words()
     }
 
     fn id_at(&self, slot: MemberSlot) -> NodeId {

@@ -1,13 +1,14 @@
 //! Tests the rules of the votes one by one. `models/tests/folds` checks how they work together.
 
 use super::votes::{Disk, Input, Output, Pledge, Process, Request, Tally, View, Vote, Votes};
-use crate::bounded::{LogSlot, MemberSlot};
+use crate::bounded::{LogSlot, MemberSlot, marked};
 use crate::state::installed::Installed;
 use crate::state::manifest::{Checkpoint, Seal};
 use crate::state::store::LogId;
 use crate::types::{Instant, NodeId, Span};
 
 const PEER: MemberSlot = MemberSlot::new(1);
+const UP: &[u64] = &[1 << PEER.number()];
 const ABSENT: NodeId = NodeId::from_u64(9);
 
 /// One other member, with the id 1. All digests of logs are `logs`.
@@ -17,11 +18,11 @@ struct Facts {
 }
 
 impl View for Facts {
-    fn up(&self) -> &[MemberSlot] {
-        &[PEER]
+    fn up(&self) -> &[u64] {
+        UP
     }
     fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId> {
-        self.up().iter().map(|slot| self.id_at(*slot)).filter(move |other| *other < id)
+        [self.id_at(PEER)].into_iter().filter(move |other| *other < id)
     }
     fn id_at(&self, _: MemberSlot) -> NodeId {
         process(1).id
@@ -71,10 +72,14 @@ fn round(votes: &mut Votes, input: &Input<Facts>, random: u32) -> Output {
     output
 }
 
+fn asks_peer(votes: &Votes) -> bool {
+    votes.asked(UP).eq(UP.iter().copied())
+}
+
 /// Returns a leader whose peer has confirmed `id(5, 0)`.
 fn confirmed_leader() -> Votes {
     let mut votes = Votes::new(2, at(0));
-    assert!(round(&mut votes, &input(0), 0).store && votes.asks(PEER));
+    assert!(round(&mut votes, &input(0), 0).store && asks_peer(&votes));
     assert_eq!(votes.on_vote(PEER, Vote { proposal: id(5, 1), waits_for: None }), Tally::Late);
     assert_eq!(votes.on_vote(PEER, Vote { proposal: id(5, 0), waits_for: None }), Tally::Complete);
     votes
@@ -129,10 +134,10 @@ fn a_confirmed_proposal_is_made_unless_something_has_changed() {
 #[test]
 fn a_new_process_votes_on_the_same_proposal() {
     let mut votes = confirmed_leader();
-    assert!(!votes.asks(PEER));
+    assert!(!asks_peer(&votes));
     votes.on_member_change(Some(PEER));
     assert_eq!(round(&mut votes, &input(1), 1).make, None);
-    assert_eq!((votes.asks(PEER), votes.request(None)), (true, Some(request())));
+    assert_eq!((asks_peer(&votes), votes.request(None)), (true, Some(request())));
 }
 
 #[test]
@@ -145,6 +150,57 @@ fn a_proposal_is_repeated_twice_if_processes_end_without_a_vote() {
         round(&mut votes, &input(1), nth + 1).make
     });
     assert_eq!(made, [None, None, Some(id(5, 2))]);
+}
+
+#[test]
+fn a_leader_finds_the_silent_among_many_members() {
+    /// All of 6,400 slots but the first have a member, whose id is its slot.
+    struct Many([u64; 100]);
+    impl View for Many {
+        fn up(&self) -> &[u64] {
+            &self.0
+        }
+        fn ids_below(&self, _: NodeId) -> impl Iterator<Item = NodeId> {
+            core::iter::empty()
+        }
+        fn id_at(&self, slot: MemberSlot) -> NodeId {
+            process(slot.number()).id
+        }
+        fn absent_before(&self, _: Instant) -> Option<NodeId> {
+            None
+        }
+        fn members_digest(&self) -> u64 {
+            0
+        }
+        fn versions_digest(&self, _: u32) -> Option<u64> {
+            Some(0)
+        }
+        fn logs_digest(&self, _: u32) -> Option<u64> {
+            Some(0)
+        }
+        fn totals_digest(&self, _: LogId) -> u64 {
+            0
+        }
+    }
+    let view = Many(core::array::from_fn(|nth| u64::MAX << u32::from(nth == 0)));
+    let input =
+        Input { now: at(0), settle_time: Span::secs(1), me: process(0), installed: None, disk: Disk::None, view };
+    let round = |votes: &mut Votes| {
+        let made = votes.on_timer(&input, Some(5), |era| id(era, 0)).make;
+        votes.on_asked(None, input.settle_time, Span::ZERO);
+        made
+    };
+    let (mut votes, vote) = (Votes::new(6_400, at(0)), Vote { proposal: id(5, 0), waits_for: None });
+    let silent = [191, 6_399].map(MemberSlot::new);
+    round(&mut votes);
+    for slot in (1..6_400).map(MemberSlot::new).filter(|slot| !silent.contains(slot)) {
+        assert_eq!(votes.on_vote(slot, vote), Tally::Recorded);
+    }
+    assert!((0..40).all(|_| round(&mut votes).is_none()));
+    assert!(marked::<MemberSlot>(votes.asked(input.view.up())).eq(silent));
+    assert_eq!(votes.waits_for(), Some(process(191).id));
+    assert_eq!(silent.map(|slot| votes.on_vote(slot, vote)), [Tally::Recorded, Tally::Complete]);
+    assert_eq!(round(&mut votes), Some(id(5, 0)));
 }
 
 #[test]

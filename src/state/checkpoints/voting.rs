@@ -4,7 +4,7 @@ use super::digests::{Digests, Facts};
 use super::need::Change;
 use super::votes::{Disk, Input, Output, Pledge, Process, Request, Tally, Vote, Votes};
 use super::{Folds, Job};
-use crate::bounded::MemberSlot;
+use crate::bounded::{MemberSlot, marked};
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
 use crate::members::Members;
@@ -296,8 +296,10 @@ impl States {
 /// Sends the request to the members of the present round, from the slot `first` on. If the budget or the outbox refuses
 /// a request, returns the member with which the round must continue.
 fn ask(cx: &mut Context, members: &Members, votes: &Votes, first: MemberSlot) -> Option<MemberSlot> {
-    let is_up = |slot: &MemberSlot| members.roster.is_up(*slot);
-    let mut slots = members.table.used_slots(first).filter(is_up).filter(|slot| votes.asks(*slot)).enumerate();
+    let from_first =
+        |(nth, word): (u32, u64)| word & u64::MAX.checked_shl(first.number().saturating_sub(64 * nth)).unwrap_or(0);
+    let asked = (0..).zip(votes.asked(members.roster.up_marks().words())).map(from_first);
+    let mut slots = marked::<MemberSlot>(asked).enumerate();
     let rest = slots.find(|(nth, slot)| {
         let has_budget =
             *nth < ASKED_PER_INTERVAL && cx.has_budget() && cx.budgets.datagrams.covers(cx.now(), *nth as u32 + 1);

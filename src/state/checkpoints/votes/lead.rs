@@ -8,6 +8,7 @@
 //! voted yet, and whose own vote would reveal the write. If such a process may have ended, the proposal is *doubtful*.
 //! When all have confirmed it, the leader repeats it under a new id, so that all compare their logs again.
 
+use super::answers::Answer;
 use super::{Input, Output, Pledge, Request, View, Vote, Votes};
 use crate::bounded::MemberSlot;
 use crate::state::store::LogId;
@@ -27,17 +28,6 @@ pub(super) const SILENCE: u32 = 3 * SLOW_ROUND;
 const RANK_MAX: usize = 3;
 /// The time between two notices to the program that a compaction is waiting for a member.
 const NOTICE_PAUSE: Span = Span::secs(60);
-
-/// The answer of a member to the checkpoint that this node has proposed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Answer {
-    /// No member has been up in this slot since the proposal.
-    Vacant,
-    None,
-    /// The member has agreed, but waits for an unreachable member that may have further writes.
-    Waiting,
-    Confirmed,
-}
 
 /// The progress of the fold that this node leads.
 #[derive(Clone, Copy, Debug)]
@@ -125,8 +115,8 @@ impl Votes {
     pub fn on_member_change(&mut self, up: Option<MemberSlot>) {
         let Some(leading) = &mut self.leading else { return };
         if let Some(slot) = up {
-            let former = core::mem::replace(&mut self.answers[slot.index()], Answer::None);
-            leading.proposal.is_doubtful |= former == Answer::None;
+            let former = self.answers.replace(slot, Answer::None);
+            leading.proposal.is_doubtful |= former == Some(Answer::None);
         }
         leading.rounds.count = 0;
     }
@@ -181,7 +171,7 @@ impl Votes {
         let versions = if is_due { view.versions_digest(id.era()) } else { Some(proposed) };
         let is_agreed = is_confirmed && versions == Some(proposed);
         // All members that are up have answered, so a missing answer is that of a member that has gone.
-        let is_repeated = is_agreed && repeats < REPEATS_MAX && (is_doubtful || self.answers.contains(&Answer::None));
+        let is_repeated = is_agreed && repeats < REPEATS_MAX && (is_doubtful || self.answers.contains(Answer::None));
         if is_agreed && !is_repeated {
             output.make = Some(id);
             return None;
@@ -190,7 +180,7 @@ impl Votes {
             let notice_from = leading.rounds.notice_from;
             leading = self.propose(input, id.era(), new_id, output)?;
             (leading.rounds.notice_from, leading.proposal.repeats) = (notice_from, repeats + u8::from(is_repeated));
-        } else if is_due && (leading.rounds.missing_votes > 0 || self.answers.contains(&Answer::Waiting)) {
+        } else if is_due && (leading.rounds.missing_votes > 0 || self.answers.contains(Answer::Waiting)) {
             leading.proposal.logs = view.logs_digest(id.era()).unwrap_or(leading.proposal.logs);
             (leading.proposal.totals, leading.rounds.digests_at) = (view.totals_digest(id), now);
         }
@@ -229,11 +219,8 @@ impl Votes {
             output.end_era = Some(id);
         }
         output.store = true;
-        self.answers.fill(Answer::Vacant);
-        for slot in view.up() {
-            self.answers[slot.index()] = Answer::None;
-        }
-        let missing_votes = view.up().len() as u32;
+        self.answers.begin(view.up());
+        let missing_votes = self.answers.count(view.up(), Answer::None);
         Some(Leading {
             proposal: Proposal {
                 id,
@@ -259,10 +246,10 @@ impl Votes {
     /// Returns whether all members that are up have confirmed the proposal, and no absent member blocks it.
     fn count_votes(&mut self, input: &Input<impl View>, leading: &mut Leading, output: &mut Output) -> bool {
         let (Leading { proposal, rounds }, answers, view) = (leading, &self.answers, &input.view);
-        let with = |answer| view.up().iter().copied().filter(move |slot| answers[slot.index()] == answer);
-        let (silent, is_anyone_waiting) = (with(Answer::None).next(), with(Answer::Waiting).next().is_some());
-        debug_assert!(with(Answer::Vacant).next().is_none(), "each member that comes up is reported");
-        rounds.missing_votes = with(Answer::None).count() as u32;
+        let silent = answers.first(view.up(), Answer::None);
+        let is_anyone_waiting = answers.first(view.up(), Answer::Waiting).is_some();
+        debug_assert!(answers.covers(view.up()), "each member that comes up is reported");
+        rounds.missing_votes = answers.count(view.up(), Answer::None);
         if silent.is_none() {
             proposal.cutoff.get_or_insert(input.now);
         }
@@ -276,13 +263,15 @@ impl Votes {
         silent.is_none() && !is_anyone_waiting && absent.is_none()
     }
 
-    /// Whether the present round includes the member at `slot`.
-    pub fn asks(&self, slot: MemberSlot) -> bool {
-        self.leading.as_ref().is_some_and(|Leading { rounds, .. }| match self.answers[slot.index()] {
-            Answer::Vacant | Answer::None => true,
-            Answer::Waiting => rounds.is_slow || rounds.count == 1,
-            Answer::Confirmed => rounds.is_slow,
-        })
+    /// Returns the bits of those members in `up` that the present round includes.
+    pub fn asked<'a>(&'a self, up: &'a [u64]) -> impl Iterator<Item = u64> + 'a {
+        let (up, spared): (&[u64], &[Answer]) = match self.leading.map(|leading| leading.rounds) {
+            None => (&[], &[]),
+            Some(Rounds { is_slow: true, .. }) => (up, &[]),
+            Some(Rounds { count: 1, .. }) => (up, &[Answer::Confirmed]),
+            Some(_) => (up, &[Answer::Waiting, Answer::Confirmed]),
+        };
+        self.answers.without(up, spared)
     }
 
     /// Notes how far the present round has come: `rest` is the first member that could not be asked. Returns the pause
@@ -313,12 +302,12 @@ impl Votes {
         // This node will not see how an absence ends of which only the voter knows.
         proposal.is_doubtful |= vote.waits_for.is_some() && !proposal.had_absences;
         let new = if vote.waits_for.is_some() { Answer::Waiting } else { Answer::Confirmed };
-        match (core::mem::replace(&mut self.answers[slot.index()], new), new) {
+        match (self.answers.replace(slot, new), new) {
             // The member for which this voter waited may be back. Reset the cutoff time, so that the leader waits for
             // that member again if it fails before voting.
-            (Answer::Waiting, Answer::Confirmed) => proposal.cutoff = None,
-            (Answer::None, _) => rounds.missing_votes = rounds.missing_votes.saturating_sub(1),
-            (Answer::Vacant | Answer::Waiting | Answer::Confirmed, _) => return Tally::Recorded,
+            (Some(Answer::Waiting), Answer::Confirmed) => proposal.cutoff = None,
+            (Some(Answer::None), _) => rounds.missing_votes = rounds.missing_votes.saturating_sub(1),
+            (None | Some(Answer::Waiting | Answer::Confirmed), _) => return Tally::Recorded,
         }
         if rounds.missing_votes == 0 && rounds.next_slot.is_none() { Tally::Complete } else { Tally::Recorded }
     }

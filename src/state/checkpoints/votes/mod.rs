@@ -2,6 +2,7 @@
 //!
 //! `models/tests/folds` compiles this folder, and checks it for three nodes. So it imports only plain values.
 
+mod answers;
 mod lead;
 mod pledges;
 mod vote;
@@ -11,15 +12,15 @@ pub(crate) use pledges::Pledge;
 
 use core::hash::{Hash, Hasher};
 
-use crate::bounded::{MemberSlot, boxed_slice};
+use crate::bounded::MemberSlot;
 use crate::state::store::LogId;
 use crate::types::{Instant, NodeId, Span};
 
 /// The members and the logs, as the votes see them. A digest takes a pass through the store, which the caller makes
 /// before the step that reads it.
 pub(crate) trait View {
-    /// Returns the other members that are up.
-    fn up(&self) -> &[MemberSlot];
+    /// Returns the other members that are up, with one bit for each slot.
+    fn up(&self) -> &[u64];
     fn id_at(&self, slot: MemberSlot) -> NodeId;
     /// Returns the ids of the other members that are up and lower than `id`.
     fn ids_below(&self, id: NodeId) -> impl Iterator<Item = NodeId>;
@@ -87,7 +88,7 @@ pub(crate) struct Output {
     pub needs_digests: bool,
     /// Answer the request with this vote.
     pub vote: Option<Vote>,
-    /// Send [`Votes::request`] to the members from this slot on that [`Votes::asks`], then call [`Votes::on_asked`].
+    /// Send [`Votes::request`] to the [asked](Votes::asked) members from this slot on, then call [`Votes::on_asked`].
     pub ask_from: Option<MemberSlot>,
     /// Write this checkpoint and install it.
     pub make: Option<LogId>,
@@ -131,8 +132,8 @@ pub(crate) struct Votes {
     leading: Option<lead::Leading>,
     /// The number of proposals that this process has made.
     proposals: u32,
-    /// The answer of each member to this node's proposal, by slot.
-    answers: Box<[lead::Answer]>,
+    /// The answer of each member to this node's proposal.
+    answers: answers::Answers,
     /// The time of the last request of another leader.
     asked_at: Option<Instant>,
     /// A rate limit: the earliest time at which this node computes digests for a leader again.
@@ -143,11 +144,11 @@ pub(crate) struct Votes {
 
 impl Votes {
     pub fn new(members: usize, now: Instant) -> Self {
-        Self { answers: boxed_slice(members, lead::Answer::None), checks_from: now, ..Self::default() }
+        Self { answers: answers::Answers::new(members), checks_from: now, ..Self::default() }
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
-        members * size_of::<lead::Answer>()
+        answers::Answers::memory_bytes(members)
     }
 
     pub const fn waits_for(&self) -> Option<NodeId> {
