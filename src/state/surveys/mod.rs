@@ -1,4 +1,4 @@
-//! Finds out which members hold a write. [`Survey`](survey::Survey) has the rules, and this file connects it to the
+//! Finds out which members hold a write. [`Survey`] has the rules, and this file connects it to the
 //! members, the store and the disk.
 
 mod overwrites;
@@ -20,12 +20,29 @@ use crate::state::{States, answer};
 use crate::types::{NodeId, Phase, Refusal};
 use crate::wire::{Kind, Progress, RawSurvey, RawSurveyed, StateWant, Writer};
 use pages::Archived;
-use survey::{Coverage, Inability, Reply, as_confirmed};
+use survey::{Coverage, Inability, Next, Reply, Survey, as_confirmed};
 
 const _: () = assert!(RECENT_LOGS + 2 <= LOGS_MAX, "a question holds a write, the named log and the recent ones");
 
 /// The protocol version from which on members answer a survey of logs.
 const LOGS_VERSION: u8 = 4;
+
+impl Survey {
+    /// Takes the next step of the round of questions, if one is under way.
+    pub(crate) fn continue_round(&mut self, cx: &mut Context, members: &Members) {
+        let is_member = cx.is_member();
+        let knows_logs = |slot| (is_member && is_surveyed(members, slot)).then(|| answers_about_logs(members, slot));
+        let send = |slot, question| cx.try_push(members.table.outgoing(slot, question));
+        match self.ask_next(members.sweeps.slots_in_step(), knows_logs, send) {
+            Next::None => {}
+            Next::Step => {
+                cx.disarm(Timer::Survey);
+                members.sweeps.wake(cx);
+            }
+            Next::Round { after } => cx.arm(Timer::Survey, cx.now().max(after + cx.params.gossip_interval)),
+        }
+    }
+}
 
 impl States {
     /// Begins a survey: asks all members whether they hold the writes of one generation of an owner up to a version.
@@ -78,11 +95,8 @@ impl States {
         if holds_all(self.reader(), self.survey.logs()) {
             self.survey.store_own_copy(|| Some(self.kept.as_mut()?.request_entries(self.store.durable_changes())));
         }
-        let knows_logs = |slot| is_surveyed(members, slot).then(|| answers_about_logs(members, slot));
-        let send = |slot, question| cx.try_push(members.table.outgoing(slot, question));
-        if self.survey.ask_round(members.table.end() as usize, knows_logs, send) {
-            cx.arm(Timer::Survey, cx.now() + cx.params.gossip_interval);
-        }
+        self.survey.begin_round(cx.now(), members.table.end());
+        self.survey.continue_round(cx, members);
     }
 
     /// Returns the status with which this node would answer its own survey.

@@ -3,7 +3,7 @@
 //! The last question has the recent logs. The pages before it have the [archived](Store::archive) ones, in the order of
 //! their numbers. These never change, so each member confirms them once, and later surveys skip them.
 
-use crate::bounded::MemberSlot;
+use crate::bounded::{MemberSlot, boxed_slice};
 use crate::state::messages::survey_of_logs::Logs;
 use crate::state::store::{Stamp, Store};
 use crate::types::NodeId;
@@ -46,11 +46,11 @@ impl Archived {
 /// For each member, the number up to which it has confirmed the archived logs. The memory is not touched before the
 /// first confirmation.
 #[derive(Debug)]
-pub(super) struct Confirmed(Vec<u64>);
+pub(super) struct Confirmed(Box<[u64]>);
 
 impl Confirmed {
     pub fn new(members: usize) -> Self {
-        Self(Vec::with_capacity(members))
+        Self(boxed_slice(members, 0))
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
@@ -58,18 +58,16 @@ impl Confirmed {
     }
 
     pub fn get(&self, slot: MemberSlot) -> u64 {
-        self.0.get(slot.index()).copied().unwrap_or(0)
+        self.0[slot.index()]
     }
 
     pub fn set(&mut self, slot: MemberSlot, number: u64) {
-        debug_assert!(slot.index() < self.0.capacity(), "nothing is allocated after start");
-        self.0.resize(self.0.len().max(slot.index() + 1), 0);
         self.0[slot.index()] = number;
     }
 
     pub fn forget(&mut self, slot: MemberSlot) {
-        if let Some(number) = self.0.get_mut(slot.index()) {
-            *number = 0;
+        if self.get(slot) != 0 {
+            self.set(slot, 0);
         }
     }
 }

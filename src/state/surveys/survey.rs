@@ -18,7 +18,7 @@ use crate::state::disk::Ticket;
 use crate::state::disk::kept::Kept;
 use crate::state::messages::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
 use crate::state::store::{Stamp, Store};
-use crate::types::{NodeId, Span};
+use crate::types::{Instant, NodeId, Span};
 use crate::wire::{Progress, RawSurvey, Writer};
 
 /// The maximum number of members that a survey asks per gossip interval. With the settings for a LAN, a thousand
@@ -72,8 +72,10 @@ struct SurveyRequest {
     asks_for_disk: bool,
     /// The snapshot that will put the writes on this node's own disk. `None` until it has received them.
     own_ticket: Option<Ticket>,
-    /// The slot of the member with which the next round of requests begins.
+    /// The slot of the member with which the requests go on.
     next_slot: MemberSlot,
+    /// The round of requests, while it has steps left.
+    round: Option<Round>,
     /// The number of gossip intervals since the survey began.
     intervals: u32,
     /// The number of requests that were sent.
@@ -82,6 +84,26 @@ struct SurveyRequest {
     is_running: bool,
     /// Whether the survey waits for writes that this node has yet to make. Until then, nobody holds them.
     is_postponed: bool,
+}
+
+/// The requests of one gossip interval. A round visits each slot at most once.
+#[derive(Clone, Copy, Debug)]
+struct Round {
+    began_at: Instant,
+    slots: u32,
+    slots_left: u32,
+    questions_left: usize,
+}
+
+/// The work that follows a step of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    None,
+    Step,
+    /// Another round, one gossip interval after this time.
+    Round {
+        after: Instant,
+    },
 }
 
 /// The progress of a survey.
@@ -161,6 +183,7 @@ impl Survey {
             asks_for_disk,
             own_ticket: None,
             next_slot,
+            round: None,
             intervals: 0,
             sent: 0,
             is_running: true,
@@ -183,7 +206,7 @@ impl Survey {
     /// Stops asking members. Their answers still count, and can be read.
     pub(super) const fn end(&mut self) {
         if let Some(request) = &mut self.request {
-            request.is_running = false;
+            (request.is_running, request.round) = (false, None);
         }
     }
 
@@ -218,42 +241,47 @@ impl Survey {
         }
     }
 
-    /// Asks the next members in the slots `0..slots` that have not confirmed yet. Returns whether another round
-    /// follows.
+    /// Begins a round of questions to the members in the slots `0..slots`.
+    pub(super) fn begin_round(&mut self, now: Instant, slots: u32) {
+        let Some(request) = &mut self.request else { return };
+        debug_assert!(request.is_running && request.round.is_none());
+        request.intervals += 1;
+        let questions_left = if self.overwrites.begin_round() { ASKED_WITH_ENTRIES } else { ASKED_PER_INTERVAL };
+        request.round = Some(Round { began_at: now, slots, slots_left: slots, questions_left });
+    }
+
+    /// Visits the next `step` slots of the round, and asks the members that have not confirmed yet.
     ///
     /// `knows_logs` says whether a member answers a survey of logs, or returns `None` if it is not to be asked. `send`
     /// returns `false` if the outbox is full.
-    pub(super) fn ask_round(
+    pub(super) fn ask_next(
         &mut self,
-        slots: usize,
+        step: u32,
         knows_logs: impl Fn(MemberSlot) -> Option<bool>,
         mut send: impl FnMut(MemberSlot, Message) -> bool,
-    ) -> bool {
-        let Some(mut request) = self.request else { return false };
-        debug_assert!(request.is_running);
-        request.intervals += 1;
-        request.is_running = request.intervals < INTERVALS_MAX;
-        // Members that have joined since the last time may be in new slots.
-        self.answers.extend_to(slots);
-        let (end, mut asked) = (self.answers.slots() as u32, 0);
-        let most = if self.overwrites.begin_round() { ASKED_WITH_ENTRIES } else { ASKED_PER_INTERVAL };
-        for _ in 0..end {
-            if asked == most {
-                break;
-            }
-            let slot = MemberSlot::new(request.next_slot.number() % end);
-            request.next_slot = slot.next();
+    ) -> Next {
+        let Some(mut request @ SurveyRequest { round: Some(mut round), .. }) = self.request else { return Next::None };
+        let step_ends = round.slots_left.saturating_sub(step);
+        while round.slots_left > step_ends && round.questions_left > 0 {
+            let slot = MemberSlot::new(request.next_slot.number() % round.slots);
+            (request.next_slot, round.slots_left) = (slot.next(), round.slots_left - 1);
+            self.answers.extend_to(slot.index() + 1);
             let Some(question) = knows_logs(slot).and_then(|knows| self.question_for(slot, knows)) else { continue };
-            if !send(slot, question) {
+            if send(slot, question) {
+                (request.sent, round.questions_left) = (request.sent + 1, round.questions_left - 1);
+            } else {
                 // The next round begins with this member.
-                request.next_slot = slot;
-                break;
+                (request.next_slot, round.questions_left) = (slot, 0);
             }
-            asked += 1;
         }
-        request.sent += asked as u64;
+        request.round = Some(round).filter(|round| round.slots_left > 0 && round.questions_left > 0);
+        request.is_running = request.round.is_some() || request.intervals < INTERVALS_MAX;
         self.request = Some(request);
-        request.is_running
+        match request.round {
+            Some(_) => Next::Step,
+            None if request.is_running => Next::Round { after: round.began_at },
+            None => Next::None,
+        }
     }
 
     /// Asks a member that has confirmed a page, without waiting for the next round.
@@ -409,8 +437,15 @@ mod tests {
     fn begun(asks_for_disk: bool) -> Survey {
         let mut survey = Survey::new(300);
         survey.begin(NONCE, Logs::from_iter([WRITE]), None, asks_for_disk);
-        assert!(survey.ask_round(1, |_| Some(true), |_, _| true));
+        assert!(round(&mut survey, 1, Some(true)));
         survey
+    }
+
+    /// Takes all steps of a round. Returns whether another one follows.
+    fn round(survey: &mut Survey, slots: u32, knows_logs: Option<bool>) -> bool {
+        survey.begin_round(Instant::ZERO, slots);
+        let mut steps = core::iter::repeat_with(|| survey.ask_next(100, |_| knows_logs, |_, _| true));
+        steps.find(|next| *next != Next::Step) != Some(Next::None)
     }
 
     fn coverage_of(survey: &Survey, of: u32) -> Coverage {
@@ -457,10 +492,10 @@ mod tests {
     #[test]
     fn rounds_are_bounded_in_size_and_number() {
         let mut survey = begun(false);
-        assert!(survey.ask_round(300, |_| Some(true), |_, _| true));
+        assert!(round(&mut survey, 300, Some(true)));
         assert_eq!(coverage_of(&survey, 2).asked, 1 + ASKED_PER_INTERVAL as u64);
-        assert!((3..INTERVALS_MAX).all(|_| survey.ask_round(300, |_| None, |_, _| true)));
-        assert!(!survey.ask_round(300, |_| None, |_, _| true) && !coverage_of(&survey, 2).running);
+        assert!((3..INTERVALS_MAX).all(|_| round(&mut survey, 300, None)));
+        assert!(!round(&mut survey, 300, None) && !coverage_of(&survey, 2).running);
     }
 
     #[test]

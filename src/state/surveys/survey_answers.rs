@@ -3,8 +3,9 @@
 //! An answer has 32 bytes. But members that hold the same data give equal answers, so each different answer is stored
 //! once, and each member has only the number of its answer.
 
-use crate::bounded::MemberSlot;
-use crate::wire::Progress;
+use crate::bounded::{Index, MemberSlot};
+use crate::types::NodeId;
+use crate::wire::{Progress, shared_hash};
 
 /// Each member's answer to a survey is kept as a 16-bit code. This code means that the member has not answered.
 const NOT_ANSWERED: u16 = 0;
@@ -23,6 +24,12 @@ struct Stored {
     progress: Progress,
     /// If this is 0, another answer may take the place of this one.
     givers: u32,
+    /// The next place without givers, if this one has none.
+    next_free: Option<u16>,
+}
+
+fn hash_of(&Progress { complete, membership, rumors, state }: &Progress) -> NodeId {
+    shared_hash([complete, membership, rumors, state].map(u64::to_le_bytes).as_flattened())
 }
 
 /// The answers to a survey by slot of the member table. Both lists get their full capacity at the start, but their
@@ -33,6 +40,10 @@ pub struct Answers {
     version: u64,
     numbers: Vec<u16>,
     stored: Vec<Stored>,
+    /// The places in `stored` that have givers, by the hash of the answer.
+    index: Index,
+    /// The first place in `stored` that has no givers.
+    free: Option<u16>,
 }
 
 /// Returns the maximum number of different answers. Clusters of up to 68 members have room for an answer of each.
@@ -47,26 +58,24 @@ impl Answers {
     /// Makes room for the answers of `members` members.
     #[must_use]
     pub fn new(members: usize) -> Self {
-        Self { version: 0, numbers: Vec::with_capacity(members), stored: Vec::with_capacity(stored_max(members)) }
+        let (stored, index) = (Vec::with_capacity(stored_max(members)), Index::dense(stored_max(members)));
+        Self { version: 0, numbers: Vec::with_capacity(members), stored, index, free: None }
     }
 
     /// Returns the number of bytes that [`Answers::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(members: usize) -> usize {
-        members * size_of::<u16>() + stored_max(members) * size_of::<Stored>()
+        members * size_of::<u16>()
+            + stored_max(members) * size_of::<Stored>()
+            + Index::dense_memory_bytes(stored_max(members))
     }
 
     /// Removes all answers, for a new survey that asks whether members hold all writes up to a version.
     pub fn begin(&mut self, version: u64) {
-        self.version = version;
+        (self.version, self.free) = (version, None);
+        self.index.clear();
         self.numbers.clear();
         self.stored.clear();
-    }
-
-    /// Returns the number of slots from which answers are accepted.
-    #[must_use]
-    pub fn slots(&self) -> usize {
-        self.numbers.len()
     }
 
     /// Accepts answers from the slots `0..slots`. The number of slots never decreases.
@@ -103,16 +112,23 @@ impl Answers {
     /// Returns the index at which an answer is stored. If it is a new one, stores it first. Returns `None` if there is
     /// no room.
     fn index_for(&mut self, progress: &Progress) -> Option<usize> {
-        if let Some(index) = self.stored.iter().position(|stored| stored.progress == *progress) {
-            return Some(index);
+        let hash = hash_of(progress);
+        if let Some(index) = self.index.find(hash, |index| self.stored[index as usize].progress == *progress) {
+            return Some(index as usize);
         }
-        let new = Stored { progress: *progress, givers: 0 };
-        if self.stored.len() < self.stored.capacity() {
-            self.stored.push(new);
-            return Some(self.stored.len() - 1);
-        }
-        let index = self.stored.iter().position(|stored| stored.givers == 0)?;
-        self.stored[index] = new;
+        let new = Stored { progress: *progress, givers: 0, next_free: None };
+        let index = match self.free.map(usize::from) {
+            Some(index) => {
+                self.free = core::mem::replace(&mut self.stored[index], new).next_free;
+                index
+            }
+            None if self.stored.len() < self.stored.capacity() => {
+                self.stored.push(new);
+                self.stored.len() - 1
+            }
+            None => return None,
+        };
+        self.index.insert(hash, index as u32);
         Some(index)
     }
 
@@ -133,7 +149,13 @@ impl Answers {
     pub fn remove(&mut self, slot: MemberSlot) {
         let Some(number) = self.numbers.get_mut(slot.index()) else { return };
         if let Some(index) = (core::mem::replace(number, NOT_ANSWERED) & NUMBER).checked_sub(FIRST_STORED) {
-            self.stored[usize::from(index)].givers -= 1;
+            let stored = &mut self.stored[usize::from(index)];
+            stored.givers -= 1;
+            if stored.givers == 0 {
+                stored.next_free = self.free.replace(index);
+                let hash_at = |index: u32| hash_of(&self.stored[index as usize].progress);
+                self.index.remove_slot(hash_at(index.into()), index.into(), hash_at);
+            }
         }
     }
 
@@ -168,6 +190,22 @@ mod tests {
         assert_eq!(answers.stored.len(), 3);
         answers.remove(MemberSlot::new(5));
         assert_eq!((answers.get(MemberSlot::new(5)), answers.get(MemberSlot::new(8))), (None, Some(answer(7, 2))));
+    }
+
+    #[test]
+    fn changed_answers_give_their_places_back() {
+        let (mut answers, mut rng, mut model) = (Answers::new(60), crate::types::Rng::from_seed(1), [None; 60]);
+        for step in 0..5_000 {
+            if step % 1_000 == 0 {
+                answers.begin(0);
+                answers.extend_to(60);
+                model.fill(None);
+            }
+            let (slot, new) = (MemberSlot::new(rng.below(60)), answer(1, rng.below(200).into()));
+            assert!(answers.set(slot, &new));
+            model[slot.index()] = Some(new);
+            assert!((0..60).map(|slot| answers.get(MemberSlot::new(slot))).eq(model));
+        }
     }
 
     #[test]
