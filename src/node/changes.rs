@@ -59,7 +59,7 @@ impl Node {
                     self.states.on_owner_down(&mut self.cx, id);
                     self.states.on_member_change(&mut self.cx, &self.members, None);
                 }
-                MembershipChange::Forgotten(id) => {
+                MembershipChange::Forgotten(id, _) => {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     self.states.emit_owner_changed(&mut self.cx, id, None);
                     self.states.on_owner_forgotten(&mut self.cx, id);
@@ -82,7 +82,7 @@ impl Node {
     fn report_to_rumors(&mut self, change: MembershipChange) {
         let id = match change {
             MembershipChange::Up { slot, .. } => self.members.table.at(slot).map(|member| member.id),
-            MembershipChange::Down(id) | MembershipChange::Forgotten(id) => Some(id),
+            MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) => Some(id),
             MembershipChange::Raised(_) | MembershipChange::Returned(_) => None,
         };
         id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, id));

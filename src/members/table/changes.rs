@@ -21,8 +21,8 @@ pub(crate) enum MembershipChange {
     },
     /// A member has died or left.
     Down(NodeId),
-    /// A member has been removed from the member table.
-    Forgotten(NodeId),
+    /// A member has been removed from the member table, where it had this slot.
+    Forgotten(NodeId, MemberSlot),
     /// This node has begun another generation without a restart. The value is the former generation.
     Raised(u32),
     /// A process that may hold unseen writes, and was missing since this time, is a member again.

@@ -153,7 +153,7 @@ impl Members {
         self.graph.note_change(id, was_up, false);
         self.update_zone(cx, slot, false);
         self.zones.forget_member(slot);
-        self.changes.note(MembershipChange::Forgotten(id));
+        self.changes.note(MembershipChange::Forgotten(id, slot));
         self.arm_forget(cx);
         self.past_instances.remember(self.table.get(slot).boot);
         if let Some(sealer) = &mut self.sealer {
