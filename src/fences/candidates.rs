@@ -1,5 +1,7 @@
 //! Judges the members as voters: who should have a seat, and who should lead the ballot for that.
 
+use arrayvec::ArrayVec;
+
 use super::electorate::{Electorate, is_older};
 use super::poll::Poll;
 use super::seats::choice::{Fitness, choose};
@@ -8,6 +10,12 @@ use crate::bounded::MemberSlot;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId};
 use crate::wire::State;
+
+/// The maximum number of voters to which the leader sends the messages of a ballot. The rest learn the result later.
+pub(super) const TOLD_MAX: usize = 2 * SEATS_MAX;
+/// The search for new holders of seats looks at this many members. It skips only holders of seats and expired votes, and
+/// each round of requests drops those votes.
+const SEARCHED_MAX: usize = 4 * SEATS_MAX;
 
 /// A read-only view of all that this node knows about the voters at one moment.
 #[derive(Clone, Copy)]
@@ -29,7 +37,8 @@ impl Candidates<'_> {
         let declared = electorate.declared().count;
         let id = |slot: MemberSlot| members.table.get(slot).id;
         let fitness = |id| self.fitness(id);
-        let up = electorate.up().iter().copied().map(id);
+        let voting = self.votes.map_or(electorate.up(), Poll::voters);
+        let up = electorate.up().combined(voting, |up, voting| up & voting).take(SEARCHED_MAX).map(id);
         if !seating.is_void {
             let seats = choose(declared, may_shrink, &seating.seats, up, fitness);
             return (seats != seating.seats).then_some(seats);
@@ -39,24 +48,21 @@ impl Candidates<'_> {
         }
         // The first list must have all declared voters: voters that this node has never seen might form a majority
         // elsewhere.
-        let voters = |have_left| {
-            electorate.voters(members).filter(move |slot| (members.table.get(*slot).state == State::Left) == have_left)
-        };
-        let known: Seats = voters(false).chain(voters(true)).map(id).take(SEATS_MAX).collect();
+        let known: Seats = electorate.voters(false).chain(electorate.voters(true)).map(id).take(SEATS_MAX).collect();
         let seats = choose(declared, may_shrink, &known, up, fitness);
         (known.len() >= declared && electorate.can_agree(members, &seats)).then_some(seats)
     }
 
     fn fitness(self, id: NodeId) -> Fitness {
         let Some(slot) = self.members.table.find(id) else {
-            return if self.electorate.is_gone(id) { Fitness::Left } else { Fitness::Down };
+            return if self.electorate.is_gone(self.members, id) { Fitness::Left } else { Fitness::Down };
         };
         let is_voter = self.electorate.is_voter(self.members, slot);
         match self.members.shown_state(slot) {
             State::Left => Fitness::Left,
             State::Dead => Fitness::Down,
             State::Alive | State::Suspect if !is_voter && !self.may_retire => Fitness::Votes,
-            State::Alive | State::Suspect if self.votes.is_some_and(|votes| !votes.has_vote(id, self.now)) => {
+            State::Alive | State::Suspect if self.votes.is_some_and(|votes| !votes.has_vote(slot, self.now)) => {
                 Fitness::Silent
             }
             State::Alive | State::Suspect if is_voter => Fitness::Votes,
@@ -73,9 +79,9 @@ impl Candidates<'_> {
     /// Whether no eligible voter has a lower id than `me`. If all led, voters with different views of the cluster would
     /// undo each other's changes.
     pub fn is_preferred_leader(self, me: NodeId) -> bool {
-        !self.peers().any(|slot| {
-            let id = self.members.table.get(slot).id;
-            id < me && self.votes.is_none_or(|votes| votes.has_informed_vote(id, self.now)) && self.is_decider(slot)
+        !self.other_deciders().into_iter().any(|slot| {
+            self.members.table.get(slot).id < me
+                && self.votes.is_none_or(|votes| votes.has_informed_vote(slot, self.now))
         })
     }
 
@@ -90,9 +96,16 @@ impl Candidates<'_> {
         self.votes.is_none() || seating.is_void || seating.has_proposal() || seating.seats.iter().any(is_lost)
     }
 
-    /// Returns the slots of the other voters that are up and support the agreement on the list of voters.
-    pub fn peers(self) -> impl Iterator<Item = MemberSlot> {
-        let up = self.electorate.up().iter().copied();
-        up.filter(move |slot| *slot != LOCAL_SLOT && !is_older(self.members.table.get(*slot)))
+    /// Returns the first [`TOLD_MAX`] of the [peers](Electorate::peers) that are acceptors. There are more only while the
+    /// seats are void, and no ballot can get a majority of so many.
+    pub fn other_deciders(self) -> ArrayVec<MemberSlot, TOLD_MAX> {
+        if self.seating.is_void {
+            return self.electorate.peers().take(TOLD_MAX).collect();
+        }
+        let is_peer = |slot: &MemberSlot| *slot != LOCAL_SLOT && !is_older(self.members.table.get(*slot));
+        let mut slots: ArrayVec<_, TOLD_MAX> =
+            self.electorate.seated_up(self.members, self.seating).filter(is_peer).collect();
+        slots.sort_unstable();
+        slots
     }
 }

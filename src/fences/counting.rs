@@ -5,19 +5,55 @@ use super::given::Margin;
 use super::messages::seating::SeatingSection;
 use super::seats::majority::majority_until;
 use super::seats::seating::Seating;
+use crate::bounded::MemberSlot;
 use crate::config::Standing;
 use crate::context::Context;
-use crate::members::Members;
+use crate::members::{LOCAL_SLOT, Members};
 use crate::types::Phase;
 
 /// The grace period in which a node learns of the members in a new list of voters, in probe intervals.
 const NEWS_INTERVALS: u32 = 4;
 
 impl Fences {
+    /// Notes that a slot or its member may have changed, and drops its votes if they cannot count any more.
+    pub(super) fn note_member(&mut self, members: &Members, slot: MemberSlot) {
+        let is_same = self.electorate.note_member(members, slot);
+        if !is_same || !self.electorate.may_count(self.seating(), slot) {
+            [&mut self.own_poll, &mut self.release_poll, &mut self.inquiry.poll]
+                .into_iter()
+                .for_each(|poll| poll.remove(slot));
+        }
+    }
+
+    /// Compares the next members with a new tag of the voters.
+    pub(super) fn read_tags(&mut self, cx: &mut Context, members: &Members) {
+        self.electorate.take_unread(members).for_each(|slot| self.note_member(members, slot));
+        if self.electorate.is_reading() {
+            members.sweeps.wake(cx);
+        }
+    }
+
+    /// Takes the next step of the work that is too long for one call.
+    pub(crate) fn take_step(&mut self, cx: &mut Context, members: &Members) {
+        self.prune_lost_holders(cx, members);
+        if !self.electorate.is_reading() {
+            return;
+        }
+        self.read_tags(cx, members);
+        if !self.electorate.is_reading() {
+            self.recount(cx, members);
+            // Votes, timers and ballots have waited for the count.
+            self.extend_fence(cx, members);
+            if cx.phase() == Phase::Joined {
+                self.hurry(cx);
+            }
+        }
+    }
+
     /// Counts the voters again if members have changed. Declares the agreed list of voters invalid if too few of them
     /// are left to ever change it.
     pub(super) fn refresh(&mut self, cx: &mut Context, members: &Members) {
-        if !core::mem::take(&mut self.is_outdated) {
+        if self.electorate.is_reading() || !core::mem::take(&mut self.is_outdated) {
             return;
         }
         self.count(cx, members);
@@ -28,7 +64,7 @@ impl Fences {
     }
 
     fn void_seats(&mut self, cx: &mut Context, members: &Members) {
-        let replaced = self.agreement.void(|id| self.electorate.is_gone(id));
+        let replaced = self.agreement.void(|id| self.electorate.is_gone(members, id));
         self.note_seating(cx, members, replaced);
     }
 
@@ -36,7 +72,8 @@ impl Fences {
     /// A majority of the listed voters must hold that proposal, so that no member elsewhere still gets a fence by the
     /// list.
     pub(super) fn give_up_lost_proposal(&mut self, cx: &mut Context, members: &Members) {
-        let is_known = || majority_until(&self.seating().seats, self.own_poll.votes(), false) > cx.now();
+        let votes = || self.own_poll.votes_of_seats(&members.table, self.seating());
+        let is_known = || majority_until(&self.seating().seats, &votes(), false) > cx.now();
         if !self.seating().is_void && self.electorate.is_proposal_lost(self.seating()) && is_known() {
             self.void_seats(cx, members);
         }
@@ -65,15 +102,23 @@ impl Fences {
 
     /// Counts the voters, and drops the votes of members that are no voters any more.
     fn count(&mut self, cx: &mut Context, members: &Members) {
+        if self.electorate.is_reading() {
+            return;
+        }
+        // No change of this node is reported.
+        self.note_member(members, LOCAL_SLOT);
         let (counted, summary) = (self.electorate.counted(), self.electorate.summary());
         let was_proposal_lost = self.electorate.is_proposal_lost(self.seating());
         self.electorate.update(members, self.agreement.seating());
         self.note_if_proposal_lost(was_proposal_lost);
         let (electorate, seating) = (&self.electorate, self.agreement.seating());
-        let counts = |id| members.table.find(id).is_some_and(|slot| electorate.counts(members, seating, slot));
-        self.own_poll.retain(counts);
-        self.release_poll.retain(counts);
-        self.inquiry.poll.retain(counts);
+        // Only members that have or had a seat are doubtful: `note_member` has dropped the other votes.
+        for poll in [&mut self.own_poll, &mut self.release_poll, &mut self.inquiry.poll] {
+            let mut kept = 0;
+            while let Some(slot) = electorate.nth_doubtful(poll, kept) {
+                if electorate.counts(members, seating, slot) { kept += 1 } else { poll.remove(slot) }
+            }
+        }
         if self.seating().is_void && self.electorate.counted() < counted {
             self.delay_releases(cx);
         }

@@ -41,6 +41,7 @@ impl Fences {
             return Err(VotersError::NoSeats);
         }
         self.electorate.declare(members, &declared);
+        self.read_tags(cx, members);
         if cx.phase() == Phase::Joined {
             self.hurry(cx);
         }

@@ -1,11 +1,15 @@
 //! Finds the voters among the members, and decides which sets of them are a quorum for fences and releases.
 
-use arrayvec::ArrayString;
+use core::ops::Range;
 
+use arrayvec::{ArrayString, ArrayVec};
+
+use super::census::{Census, Entry};
 use super::poll::Poll;
+use super::remembered::Remembered;
 use super::seats::majority::{Needed, quorum_until};
 use super::seats::seating::{SEATS_MAX, Seating, Seats, majority_of};
-use crate::bounded::{MemberSlot, SlotSet};
+use crate::bounded::{Marks, MemberSlot, marked};
 use crate::config::{SeenVoters, Voters};
 use crate::members::table::{Member, raw_tags};
 use crate::members::{LOCAL_SLOT, Members};
@@ -47,27 +51,21 @@ impl Declared {
     }
 }
 
-/// A voter that counts even if the member table has forgotten it.
-#[derive(Clone, Copy, Debug)]
-struct Remembered {
-    id: NodeId,
-    /// Whether the voter was last known to have left, been removed, or stopped being a voter.
-    is_gone: bool,
-}
-
 /// The members that vote, as this node knows them.
 #[derive(Debug)]
 pub(super) struct Electorate {
     declared: Declared,
-    /// The slots of the members that may have the tag of the voters, so that a count need not pass over all members. Each
-    /// count removes those that have none, except this node's, whose tags can change at any time.
-    tagged: SlotSet<MemberSlot>,
-    /// The slots of the members that are up and whose votes count: the voters, and former voters that are still in the
-    /// agreed list.
-    up: Vec<MemberSlot>,
+    census: Census,
+    /// The slots whose members have not been compared with the tag since it has changed. While there are any, there is no
+    /// count, and no quorum.
+    unread: Range<u32>,
+    /// The members that were up at the last count, and whose votes count: the voters, and former voters that are still in
+    /// the agreed list.
+    up: Marks<MemberSlot>,
+    up_len: usize,
     /// The voters in the agreed list or, without a valid list, the largest set of voters that were up together. This
     /// keeps the quorum from shrinking when the member table forgets dead voters.
-    remembered: Vec<Remembered>,
+    remembered: Remembered,
     /// The voters in the proposed next list that have left. The member table may have forgotten them, or never
     /// have heard of it.
     left_proposal: Seats,
@@ -82,13 +80,13 @@ pub(super) struct Electorate {
 
 impl Electorate {
     pub fn new(voters: &Voters, members: usize) -> Self {
-        let mut tagged = SlotSet::new(members);
-        tagged.insert(LOCAL_SLOT);
         Self {
             declared: voters.into(),
-            tagged,
-            up: Vec::with_capacity(members),
-            remembered: Vec::with_capacity(members + SEATS_MAX),
+            census: Census::new(members),
+            unread: 0..0,
+            up: Marks::new(members),
+            up_len: 0,
+            remembered: Remembered::new(members),
             left_proposal: Seats::new(),
             counted: voters.count() as usize,
             reachable: 0,
@@ -98,7 +96,7 @@ impl Electorate {
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
-        members * size_of::<u32>() + (members + SEATS_MAX) * size_of::<Remembered>() + SlotSet::memory_bytes(members)
+        Census::memory_bytes(members) + Marks::memory_bytes(members) + Remembered::memory_bytes(members)
     }
 
     pub const fn declared(&self) -> &Declared {
@@ -108,16 +106,44 @@ impl Electorate {
     /// Replaces the number and the tag of the voters.
     pub fn declare(&mut self, members: &Members, declared: &Declared) {
         if declared.tag != self.declared.tag {
-            self.tagged.insert_below(members.table.end() as usize);
+            self.unread = 0..members.table.end();
         }
         self.declared = *declared;
     }
 
-    /// Notes that a member is new, or may have other tags.
-    pub fn note_profile(&mut self, members: &Members, slot: MemberSlot) {
-        if self.is_voter(members, slot) {
-            self.tagged.insert(slot);
+    /// Whether members have yet to be compared with a new tag.
+    pub const fn is_reading(&self) -> bool {
+        self.unread.start < self.unread.end
+    }
+
+    /// Returns the next step of these members. The caller must [note](Electorate::note_member) each.
+    pub fn take_unread(&mut self, members: &Members) -> impl Iterator<Item = MemberSlot> + use<> {
+        members.sweeps.take_step(&mut self.unread)
+    }
+
+    /// Notes that a slot or its member may have changed. Returns whether it still has the same member.
+    pub fn note_member(&mut self, members: &Members, slot: MemberSlot) -> bool {
+        let (former, entry) = (self.census.id_at(slot), self.entry_at(members, slot));
+        let id = entry.map(|entry| entry.id);
+        self.census.set(slot, entry);
+        if let Some(former) = former.filter(|former| Some(*former) != id) {
+            self.remembered.note_forgotten(former, slot);
         }
+        if let Some(id) = id {
+            self.remembered.note_known(id, slot);
+        }
+        former == id
+    }
+
+    fn entry_at(&self, members: &Members, slot: MemberSlot) -> Option<Entry> {
+        let member = members.table.at(slot)?;
+        Some(Entry {
+            id: member.id,
+            is_tagged: self.is_voter(members, slot),
+            is_up: members.shown_state(slot).is_up(),
+            has_left: member.state == State::Left,
+            is_older: is_older(member),
+        })
     }
 
     /// Whether the slot holds a member with the tag of the voters.
@@ -126,9 +152,14 @@ impl Electorate {
         members.table.at(slot).is_some() && has_tag()
     }
 
-    /// Returns the slots of all members with the tag of the voters, in whatever state.
-    pub fn voters<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = MemberSlot> + 'a {
-        self.tagged.iter().filter(|slot| self.is_voter(members, *slot))
+    /// Returns the slots of the members with the tag of the voters that have left, or else of those that have not.
+    pub fn voters(&self, have_left: bool) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.census.voters(have_left)
+    }
+
+    /// Whether a vote of this member may count after the next count. Only a member with a seat needs a closer look then.
+    pub fn may_count(&self, seating: &Seating, slot: MemberSlot) -> bool {
+        self.census.get(slot).is_some_and(|entry| entry.is_tagged && !entry.has_left || seating.has(entry.id))
     }
 
     /// Whether the member counts while no seats are in force.
@@ -146,57 +177,56 @@ impl Electorate {
     pub fn note_seats(&mut self, members: &Members, former: &Seating, seating: &Seating) {
         if seating.is_void {
             // The sender of the list may know that voters have left which this node's member table has forgotten.
-            let is_given_up = |id| former.epoch == seating.epoch && !seating.seats.contains(&id);
-            for voter in &mut self.remembered {
-                voter.is_gone |= is_given_up(voter.id) && members.table.find(voter.id).is_none();
+            if former.epoch == seating.epoch {
+                self.remembered.give_up_forgotten(seating.seats.iter().copied());
             }
             return;
         }
-        self.remembered.retain(|voter| seating.has(voter.id));
-        for id in &seating.seats {
-            if !self.remembered.iter().any(|voter| voter.id == *id) {
-                self.remembered.push(Remembered { id: *id, is_gone: false });
-            }
-        }
+        let voters: ArrayVec<_, SEATS_MAX> = seating.seats.iter().map(|id| (*id, self.is_gone(members, *id))).collect();
+        self.remembered.clear();
+        voters.into_iter().for_each(|(id, is_gone)| self.remember(members, id, is_gone));
     }
 
     /// Notes that the operator has removed a voter that the member table has forgotten. Returns whether it counted.
     pub fn remove(&mut self, id: NodeId) -> bool {
-        let voter = self.remembered.iter_mut().find(|voter| voter.id == id && !voter.is_gone);
-        voter.map(|voter| voter.is_gone = true).is_some()
+        let has_counted = self.remembered.is_gone(id, None) == Some(false);
+        if has_counted {
+            self.remembered.set(id, None, true);
+        }
+        has_counted
     }
 
     /// Notes that the operator has removed all voters that the member table has forgotten.
     pub fn remove_forgotten(&mut self, members: &Members) {
-        for voter in &mut self.remembered {
-            // One that is still missing has failed after the command.
-            voter.is_gone |= members.table.find(voter.id).is_none() && !members.missing.is_missing(voter.id);
-        }
+        // One that is still missing has failed after the command.
+        self.remembered.give_up_forgotten(members.missing.named().map(|missing| missing.id));
     }
 
     /// Returns the voters that count even if the member table has forgotten them, and whether each is gone.
     pub fn remembered(&self) -> impl Iterator<Item = (NodeId, bool)> + '_ {
-        self.remembered.iter().map(|voter| (voter.id, voter.is_gone))
+        self.remembered.iter(&self.census)
     }
 
-    /// Adds a voter from a snapshot, if there is room.
-    pub fn remember(&mut self, id: NodeId, is_gone: bool) {
-        self.remembered.retain(|voter| voter.id != id);
-        if self.remembered.len() < self.remembered.capacity() {
-            self.remembered.push(Remembered { id, is_gone });
-        }
+    /// Adds such a voter, if there is room.
+    pub fn remember(&mut self, members: &Members, id: NodeId, is_gone: bool) {
+        self.remembered.set(id, self.noted_slot(members, id), is_gone);
     }
 
     /// Whether the voter has left or was removed, as far as this node remembers.
-    pub fn is_gone(&self, id: NodeId) -> bool {
-        self.remembered.iter().any(|voter| voter.id == id && voter.is_gone)
+    pub fn is_gone(&self, members: &Members, id: NodeId) -> bool {
+        self.remembered.is_gone(id, self.noted_slot(members, id)) == Some(true)
+    }
+
+    /// Returns the slot of a member, unless the census has not been told of it yet.
+    fn noted_slot(&self, members: &Members, id: NodeId) -> Option<MemberSlot> {
+        members.table.find(id).filter(|slot| self.census.id_at(*slot) == Some(id))
     }
 
     /// Whether a majority of `seats` could still take part in a ballot, assuming that all dead voters come back.
     pub fn can_agree(&self, members: &Members, seats: &Seats) -> bool {
         let takes_part = |id: &&NodeId| match members.table.find(**id).map(|slot| members.table.get(slot)) {
             Some(member) => member.state != State::Left && !is_older(member),
-            None => !self.is_gone(**id),
+            None => !self.is_gone(members, **id),
         };
         seats.iter().filter(takes_part).count() >= majority_of(seats.len())
     }
@@ -223,47 +253,32 @@ impl Electorate {
     pub fn update(&mut self, members: &Members, seating: &Seating) {
         let table = &members.table;
         let is_up = |slot: MemberSlot| members.shown_state(slot).is_up();
-        for voter in &mut self.remembered {
-            if let Some(slot) = table.find(voter.id) {
-                let has_retired = seating.is_void && !self.declared.includes(table.texts(slot).2);
-                voter.is_gone = has_retired || table.get(slot).state == State::Left;
-            }
-        }
+        debug_assert!(!self.is_reading(), "a count needs all members");
+        self.remembered.update(&self.census, seating.is_void);
         let has_left = |id: &NodeId| match table.find(*id).map(|slot| table.get(slot).state) {
             Some(State::Left) => true,
             Some(State::Alive | State::Suspect) => false,
-            Some(State::Dead) | None => self.left_proposal.contains(id) || self.is_gone(*id),
+            Some(State::Dead) | None => self.left_proposal.contains(id) || self.is_gone(members, *id),
         };
         self.left_proposal = seating.proposal.iter().copied().filter(has_left).collect();
-        let mut known = 0;
-        self.up.clear();
-        let mut next = MemberSlot::FIRST;
-        while let Some(slot) = self.tagged.first_from(next) {
-            next = slot.next();
-            if self.is_voter(members, slot) {
-                known += usize::from(table.get(slot).state != State::Left);
-                self.up.extend(is_up(slot).then_some(slot));
-            } else if slot != LOCAL_SLOT {
-                self.tagged.remove(slot);
-            }
-        }
-        let up = self.up.len();
+        self.up.assign(&self.census.tagged, &self.census.up, |tagged, up| tagged & up);
+        let (up, mut known) = (self.up.iter().count(), self.voters(false).count());
+        self.up_len = up;
 
         // A member without the tag of the voters counts only during a transition, in which enough tagged voters are up
         // to take over.
         let (declared, seats) = (self.declared.count, seating.seats.len());
         self.counts_retiring = up >= majority_of(declared.min(seats));
         for slot in seating.seats.iter().chain(&seating.proposal).filter_map(|id| table.find(*id)) {
-            if let (Err(at), true) = (self.up.binary_search(&slot), is_up(slot) && self.counts(members, seating, slot))
-            {
-                self.up.insert(at, slot);
+            if !self.up.contains(slot) && is_up(slot) && self.counts(members, seating, slot) {
+                self.up.insert(slot);
+                self.up_len += 1;
             }
         }
 
-        let mut remaining = self.remembered.iter().filter(|voter| !voter.is_gone).count();
+        let mut remaining = self.remembered.remaining();
         if seating.is_void && up >= remaining {
-            self.remembered.clear();
-            self.remembered.extend(self.up.iter().map(|slot| Remembered { id: table.get(*slot).id, is_gone: false }));
+            self.remembered.replace(&self.up);
             remaining = up;
         }
         known = known.max(remaining);
@@ -277,15 +292,41 @@ impl Electorate {
             (declared, up, known)
         } else {
             let declared = if has_older_seat { declared } else { declared.min(seats) };
-            let up = self.up.iter().filter(|slot| seating.has(table.get(**slot).id)).count();
+            let up = self.seated_up(members, seating).count();
             (declared, up, if seats > declared { seats } else { remaining })
         };
         self.seen = SeenVoters { declared: declared as u32, up: up as u32, known: known as u32 };
     }
 
-    /// Returns the slots of the members that are asked for votes, in ascending order.
-    pub fn up(&self) -> &[MemberSlot] {
+    /// Returns the members that are asked for votes.
+    pub const fn up(&self) -> &Marks<MemberSlot> {
         &self.up
+    }
+
+    pub const fn up_len(&self) -> usize {
+        self.up_len
+    }
+
+    /// Returns those of them that have a seat.
+    pub fn seated_up<'a>(
+        &'a self,
+        members: &'a Members,
+        seating: &'a Seating,
+    ) -> impl Iterator<Item = MemberSlot> + 'a {
+        seating.seats.iter().filter_map(|id| members.table.find(*id)).filter(|slot| self.up.contains(*slot))
+    }
+
+    /// Returns those of them that support the agreement on the list of voters, without this node.
+    pub fn peers(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        const _: () = assert!(LOCAL_SLOT.number() == 0, "this node comes first");
+        let has_local = self.up.contains(LOCAL_SLOT) && !self.census.older.contains(LOCAL_SLOT);
+        self.up.combined(&self.census.older, |up, older| up & !older).skip(usize::from(has_local))
+    }
+
+    /// Returns the `nth` of the members that have a vote in `poll`, but are no voters or have left.
+    pub fn nth_doubtful(&self, poll: &Poll, nth: usize) -> Option<MemberSlot> {
+        let words = poll.voters().words().iter().zip(self.census.tagged.words()).zip(self.census.left.words());
+        marked(words.map(|((votes, tagged), left)| votes & (!tagged | left))).nth(nth)
     }
 
     /// Returns the number of voters, regardless of the list on which they have agreed.
@@ -293,14 +334,15 @@ impl Electorate {
         self.counted
     }
 
-    /// Whether this node counts more voters than are declared, and reaches no majority of them.
+    /// Whether this node counts more voters than are declared, and reaches no majority of them. That is assumed while it
+    /// cannot count.
     pub const fn is_outnumbered(&self) -> bool {
-        self.counted > self.declared.count && self.reachable < majority_of(self.counted)
+        self.is_reading() || self.counted > self.declared.count && self.reachable < majority_of(self.counted)
     }
 
     /// Returns a value that changes whenever the agreed list of voters may have to change.
     pub fn summary(&self) -> impl Eq + use<> {
-        (self.counted, self.reachable, self.up.len(), self.seen)
+        (self.counted, self.reachable, self.up_len, self.seen)
     }
 
     /// Returns how many voters there are, and how many of them this node saw at the last count.
@@ -309,8 +351,24 @@ impl Electorate {
     }
 
     /// Returns the time until which a poll has unexpired votes of a quorum, or zero if it has no quorum.
-    pub fn majority_until(&self, seating: &Seating, poll: &Poll) -> Instant {
+    pub fn majority_until(&self, members: &Members, seating: &Seating, poll: &Poll) -> Instant {
+        if self.is_reading() {
+            return Instant::ZERO;
+        }
         let needed = Needed { by_number: majority_of(self.counted), by_seats: self.seen.majority() as usize };
-        quorum_until(seating, poll.votes(), needed)
+        quorum_until(seating, &poll.votes_of_seats(&members.table, seating), needed, |count| poll.until(count))
+    }
+
+    /// Compares the census with the members. This node's own entry is read at each count.
+    #[cfg(feature = "sim")]
+    pub fn check_invariants(&self, members: &Members) {
+        for slot in members.table.used_slots(LOCAL_SLOT.next()) {
+            let is_read = !self.unread.contains(&slot.number());
+            let entries = [self.census.get(slot), self.entry_at(members, slot)];
+            let [kept, real] = entries.map(|entry| entry.map(|it| Entry { is_tagged: it.is_tagged && is_read, ..it }));
+            assert_eq!(kept, real, "a change of a member was not reported");
+        }
+        assert_eq!(self.up_len, self.up.iter().count());
+        self.remembered.check_invariants(&self.census, |id| self.noted_slot(members, id).is_some());
     }
 }

@@ -1,5 +1,9 @@
 //! Remembers the votes that this node has given, so that it never gives two that contradict each other.
 
+use arrayvec::ArrayVec;
+
+use super::UNKNOWN_RELEASES_MAX;
+use crate::bounded::{Deadlines, Index};
 use crate::types::{BootId, Instant, NodeId, Span};
 
 /// The allowance for clock drift: how much longer a voter honours a vote than the requester may use it. Votes are safe
@@ -54,14 +58,17 @@ struct GivenVote {
 /// it.
 #[derive(Debug)]
 pub(super) struct GivenVotes {
-    /// Sorted by member.
     votes: Vec<GivenVote>,
+    /// The positions in `votes`, by member.
+    index: Index,
+    /// The same by expiry. If `votes` is full, an expired vote gives way.
+    expiries: Deadlines,
+    /// The members of the last releases, each once and with the expiry of its vote. The latest comes last.
+    last_releases: ArrayVec<(NodeId, Instant), UNKNOWN_RELEASES_MAX>,
     max: usize,
     /// No vote is given before this time. Votes are not stored on disk, so an earlier instance of this node may have
     /// given votes that are still valid.
     votes_from: Instant,
-    /// The time until which this node must honour its last vote that some member holds no fence.
-    releases_until: Instant,
     margin: Margin,
 }
 
@@ -70,7 +77,8 @@ impl GivenVotes {
     /// members. `ttl` is the time for which votes count.
     pub fn new(max: usize, now: Instant, ttl: Span, margin: Margin) -> Self {
         let votes_from = now + margin.binding_time(ttl);
-        Self { votes: Vec::with_capacity(max), max, votes_from, releases_until: Instant::ZERO, margin }
+        let (votes, index, expiries) = (Vec::with_capacity(max), Index::dense(max), Deadlines::new(max));
+        Self { votes, index, expiries, last_releases: ArrayVec::new(), max, votes_from, margin }
     }
 
     /// Whether all votes of earlier instances of this node have expired.
@@ -80,12 +88,13 @@ impl GivenVotes {
 
     /// Whether a vote of this node that some member holds no fence may still be valid at its receiver.
     pub fn is_bound_by_a_release(&self, now: Instant) -> bool {
-        now < self.releases_until
+        self.last_releases.last().is_some_and(|(_, until)| now < *until)
     }
 
-    /// Returns the number of votes that some member holds no fence, which still bind this node.
+    /// Returns the number of votes that some member holds no fence, which still bind this node. It counts at most
+    /// [`UNKNOWN_RELEASES_MAX`].
     pub fn releases(&self, now: Instant) -> usize {
-        self.votes.iter().filter(|given| given.vote == Vote::Release && now < given.until).count()
+        self.last_releases.iter().filter(|(_, until)| now < *until).count()
     }
 
     /// Returns until when a vote of this node for the member's fence may be valid, if that is after `now`.
@@ -107,11 +116,11 @@ impl GivenVotes {
     }
 
     fn position(&self, member: NodeId) -> Option<usize> {
-        self.votes.binary_search_by_key(&member, |given| given.member).ok()
+        self.index.find(member, |at| self.votes[at as usize].member == member).map(|at| at as usize)
     }
 
     pub const fn memory_bytes(max: usize) -> usize {
-        max * size_of::<GivenVote>()
+        max * size_of::<GivenVote>() + Index::dense_memory_bytes(max) + Deadlines::memory_bytes(max)
     }
 
     /// Records a vote with the lifetime `span`. Returns `false` if the vote must not be given: the wait after the start
@@ -120,20 +129,35 @@ impl GivenVotes {
         if !self.may_vote(now) {
             return false;
         }
-        if self.votes.len() == self.max {
-            self.votes.retain(|given| now < given.until);
-        }
         let new = GivenVote { member, instance: None, vote, until: now + self.margin.binding_time(span) };
-        match self.votes.binary_search_by_key(&member, |given| given.member) {
-            Ok(at) if self.votes[at].vote != vote && now < self.votes[at].until => return false,
-            Ok(at) => self.votes[at] = GivenVote { instance: self.votes[at].instance, ..new },
-            Err(_) if self.votes.len() == self.max => return false,
-            Err(at) => self.votes.insert(at, new),
+        let Some(at) = self.position(member).or_else(|| self.insert(now, new)) else { return false };
+        if self.votes[at].vote != vote && now < self.votes[at].until {
+            return false;
         }
+        self.votes[at] = GivenVote { instance: self.votes[at].instance, ..new };
+        self.expiries.set(at as u32, new.until);
         if vote == Vote::Release {
-            self.releases_until = new.until;
+            self.last_releases.retain(|(other, _)| *other != member);
+            if self.last_releases.is_full() {
+                self.last_releases.remove(0);
+            }
+            self.last_releases.push((member, new.until));
         }
         true
+    }
+
+    /// Adds the first vote about a member, and returns its position. `None` if there is no room, and no vote has expired.
+    fn insert(&mut self, now: Instant, new: GivenVote) -> Option<usize> {
+        let mut at = self.votes.len();
+        if at < self.max {
+            self.votes.push(new);
+        } else {
+            at = self.expiries.pop_due(now)?.1 as usize;
+            self.index.remove(self.votes[at].member, |other| self.votes[other as usize].member);
+            self.votes[at] = new;
+        }
+        self.index.insert(new.member, at as u32);
+        Some(at)
     }
 }
 
@@ -167,6 +191,17 @@ mod tests {
             assert_eq!(given.give(at(now), member(1), vote, TTL), expected, "at {now} ms: {why}");
         }
         assert!(given.give(at(11_600), member(2), Vote::Release, TTL), "each member by itself");
+    }
+
+    #[test]
+    fn a_repeated_release_counts_once() {
+        let mut given = GivenVotes::new(200, at(0), TTL, Margin::Wide);
+        let mut release = |millis, members: core::ops::Range<u64>| {
+            members.for_each(|n| assert!(given.give(at(millis), member(n), Vote::Release, TTL)));
+            given.releases(at(millis))
+        };
+        assert_eq!([release(10_000, 0..40), release(10_000, 0..41), release(11_000, 30..50)], [40, 41, 50]);
+        assert_eq!([release(13_300, 0..0), release(13_300, 100..200)], [20, UNKNOWN_RELEASES_MAX]);
     }
 
     #[test]

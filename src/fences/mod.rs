@@ -10,6 +10,7 @@
 //! replaced voter from one that is cut off. A node that declares voters but has no fence takes part only in that.
 //!
 //! - `electorate`: finds the voters among the members, and decides what a majority is. `counting` keeps it current.
+//!   `census` has the facts about each member, and `remembered` the voters that count after the table has forgotten them.
 //! - `seats`: the seats and the agreement on them. `reseating` connects it, and `candidates` judges the members for it.
 //! - `voting` gives votes to others, and `given` remembers them.
 //! - `requests` asks for votes, and `poll` holds those that have arrived.
@@ -17,6 +18,7 @@
 //! - `stored`: the seats in a snapshot.
 
 mod candidates;
+mod census;
 mod counting;
 mod declaration;
 mod electorate;
@@ -26,6 +28,7 @@ mod lost_holders;
 pub(crate) mod messages;
 mod poll;
 mod releases;
+mod remembered;
 mod requests;
 mod reseating;
 mod seats;
@@ -50,8 +53,8 @@ use seats::seating::Seating;
 /// A vote names the voter's list of voters by a hash. This many recent hashes are accepted, since one change of the
 /// list takes three steps.
 const DIGESTS_KEPT: usize = 4;
-/// The delay from a membership change to the recount of the voters, for each member in the table. So recounting takes a
-/// bounded share of the time while thousands of members join.
+/// The delay from a membership change to the recount of the voters, for each member in the table. So one count covers
+/// many changes while thousands of members join.
 const COUNT_DELAY: Span = Span::micros(10);
 /// A voter refuses to release a name that it does not know while this many of its releases bind it. So a program that
 /// asks about many names leaves room for the votes that members need.
@@ -124,7 +127,7 @@ impl Fences {
             releases_from: Instant::ZERO,
             electorate: Electorate::new(voters, params.limits.members as usize),
             given_votes: GivenVotes::new(Self::room_for_given_votes(params), now, ttl.unwrap_or_default(), margin),
-            lost_holders: LostHolders::new(params.limits.members as usize),
+            lost_holders: LostHolders::new(members),
             own_poll: Poll::new(members),
             valid_until: Instant::ZERO,
             was_valid: false,
@@ -152,7 +155,7 @@ impl Fences {
         size_of::<Self>()
             + Electorate::memory_bytes(params.limits.members as usize)
             + GivenVotes::memory_bytes(Self::room_for_given_votes(params))
-            + LostHolders::memory_bytes(params.limits.members as usize)
+            + LostHolders::memory_bytes(members)
             + 3 * Poll::memory_bytes(members)
             + SetQueue::memory_bytes(members)
     }
@@ -173,16 +176,18 @@ impl Fences {
         let now = cx.now();
         self.is_outdated = true;
         cx.arm_earlier(Timer::Fence, now + COUNT_DELAY * members.table.len());
-        if let MembershipChange::Up { slot, .. } = change {
-            self.electorate.note_profile(members, slot);
+        if let MembershipChange::Up { slot, .. } | MembershipChange::Forgotten(_, slot) = change {
+            self.note_member(members, slot);
+        }
+        // A forgotten member may be back in another slot already.
+        if let MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) = change {
+            if let Some(slot) = members.table.find(id) {
+                self.note_member(members, slot);
+            }
         }
         if let MembershipChange::Down(id) = change {
-            // The first news of a generation can be its end.
-            if let Some(slot) = members.table.find(id) {
-                self.electorate.note_profile(members, slot);
-                if let Some(until) = self.given_votes.backed_until(now, id) {
-                    self.lost_holders.add(now, slot, until);
-                }
+            if let (Some(slot), Some(_)) = (members.table.find(id), self.given_votes.backed_until(now, id)) {
+                self.lost_holders.add(slot, members.table.get(slot).settles_or_down_at);
             }
             self.former_count = None;
             if self.ttl.is_some() {
@@ -192,11 +197,15 @@ impl Fences {
         }
     }
 
-    /// Checks that the electorate finds all voters.
+    /// Compares all that is kept about the voters with the members.
     #[cfg(feature = "sim")]
     pub(crate) fn check_invariants(&self, members: &Members) {
-        let voters = members.table.slots().filter(|slot| self.electorate.is_voter(members, *slot));
-        assert!(voters.eq(self.electorate.voters(members)), "a voter was not reported");
+        self.electorate.check_invariants(members);
+        for poll in [&self.own_poll, &self.release_poll, &self.inquiry.poll] {
+            poll.check_invariants(|slot| {
+                self.electorate.is_reading() || self.electorate.may_count(self.seating(), slot)
+            });
+        }
     }
 
     /// Recounts the voters, reports a change of this node's fence, requests the next votes, and drives the agreement on
@@ -204,13 +213,14 @@ impl Fences {
     pub(crate) fn on_fence_timer(&mut self, cx: &mut Context, members: &Members) {
         let (now, me) = (cx.now(), cx.me.id);
         self.refresh(cx, members);
+        self.prune_lost_holders(cx, members);
         self.notify_if_changed(cx);
         self.former_count
             .take_if(|(_, until)| now >= *until || self.electorate.seen().standing() == Standing::Majority);
         if let Some((_, until)) = self.former_count {
             cx.arm_earlier(Timer::Fence, until);
         }
-        if cx.phase() != Phase::Joined {
+        if cx.phase() != Phase::Joined || self.electorate.is_reading() {
             return;
         }
         let polls = self.ttl.is_some() && now >= self.poll_at;

@@ -1,30 +1,37 @@
 //! Asks the voters about one member, a few at a time, and counts their votes.
 
+use core::cmp::Reverse;
 use core::ops::Range;
 
+use arrayvec::ArrayVec;
+
 use super::seats::majority::ReceivedVote;
+use super::seats::seating::{SEATS_MAX, Seating};
+use crate::bounded::{Marks, MemberSlot, Ranking};
+use crate::members::table::Table;
 use crate::types::{Instant, NodeId};
 
 /// The maximum number of voters that are asked at the same moment.
-const AT_ONCE: usize = 32;
+pub(super) const AT_ONCE: usize = 32;
 
-/// The votes about one member that this node has received.
+/// The votes about one member that this node has received, by the slot of the voter.
 #[derive(Debug)]
 pub(super) struct Poll {
-    /// Sorted by expiry, the latest first.
-    votes: Vec<ReceivedVote>,
-    max: usize,
+    /// The expiry of each vote, the latest first.
+    votes: Ranking<Reverse<Instant>, MemberSlot>,
+    /// Those votes that are [informed](ReceivedVote::is_informed). The bit of a slot without a vote means nothing.
+    informed: Marks<MemberSlot>,
     /// The index of the next voter to ask. It is 0 when all of them have been asked, or none yet.
     next: usize,
 }
 
 impl Poll {
-    pub fn new(max: usize) -> Self {
-        Self { votes: Vec::with_capacity(max), max, next: 0 }
+    pub fn new(members: usize) -> Self {
+        Self { votes: Ranking::new(members, Reverse(Instant::ZERO)), informed: Marks::new(members), next: 0 }
     }
 
-    pub const fn memory_bytes(max: usize) -> usize {
-        max * size_of::<ReceivedVote>()
+    pub const fn memory_bytes(members: usize) -> usize {
+        Ranking::<Instant>::memory_bytes(members) + Marks::memory_bytes(members)
     }
 
     /// Forgets all votes, for a poll about another member.
@@ -47,38 +54,59 @@ impl Poll {
         from..to
     }
 
-    /// Adds a vote. Of two votes of one voter, keeps the one that expires later. If the list is full, the new vote
-    /// replaces the one that expires first.
-    pub fn count_vote(&mut self, vote: ReceivedVote) {
-        match self.votes.iter().position(|other| other.voter == vote.voter) {
-            Some(at) if self.votes[at].until >= vote.until => return,
-            Some(at) => drop(self.votes.remove(at)),
-            None if self.votes.len() == self.max => drop(self.votes.pop()),
-            None => {}
+    /// Adds a vote. Of two votes of one voter, keeps the one that expires later.
+    pub fn count_vote(&mut self, slot: MemberSlot, vote: ReceivedVote) {
+        if self.votes.get(slot).is_none_or(|Reverse(until)| until < vote.until) {
+            self.votes.set(slot, Reverse(vote.until));
+            self.informed.set(slot, vote.is_informed);
         }
-        let at = self.votes.partition_point(|other| other.until > vote.until);
-        self.votes.insert(at, vote);
     }
 
-    /// Drops the votes of all voters for which `counts` is false.
-    pub fn retain(&mut self, counts: impl Fn(NodeId) -> bool) {
-        self.votes.retain(|vote| counts(vote.voter));
+    /// Drops the vote of a member, if there is one.
+    pub fn remove(&mut self, slot: MemberSlot) {
+        self.votes.remove(slot);
+    }
+
+    /// Returns the members that have a vote, which may have expired.
+    pub const fn voters(&self) -> &Marks<MemberSlot> {
+        self.votes.slots()
     }
 
     /// Whether this voter has an unexpired vote.
-    pub fn has_vote(&self, voter: NodeId, now: Instant) -> bool {
-        self.votes.iter().any(|vote| vote.voter == voter && now < vote.until)
+    pub fn has_vote(&self, slot: MemberSlot, now: Instant) -> bool {
+        self.votes.get(slot).is_some_and(|Reverse(until)| now < until)
     }
 
     /// Whether this voter has an unexpired vote which proves that it has accepted no list of voters unknown to this
     /// node.
-    pub fn has_informed_vote(&self, voter: NodeId, now: Instant) -> bool {
-        self.votes.iter().any(|vote| vote.voter == voter && now < vote.until && vote.is_informed)
+    pub fn has_informed_vote(&self, slot: MemberSlot, now: Instant) -> bool {
+        self.has_vote(slot, now) && self.informed.contains(slot)
     }
 
-    /// Returns the votes, the one that expires last first.
-    pub fn votes(&self) -> &[ReceivedVote] {
-        &self.votes
+    /// Returns the time until which at least `count` votes are unexpired, or zero if there are fewer.
+    pub fn until(&self, count: usize) -> Instant {
+        count.checked_sub(1).and_then(|rank| self.votes.nth(rank)).map_or(Instant::ZERO, |Reverse(until)| until)
+    }
+
+    /// Returns the votes of the seats and of the proposal, the one that expires last first.
+    pub fn votes_of_seats(&self, table: &Table, seating: &Seating) -> ArrayVec<ReceivedVote, { 2 * SEATS_MAX }> {
+        let vote_of = |voter: &NodeId| {
+            let slot = table.find(*voter)?;
+            let Reverse(until) = self.votes.get(slot)?;
+            Some(ReceivedVote { voter: *voter, until, is_informed: self.informed.contains(slot) })
+        };
+        let proposed = seating.proposal.iter().filter(|id| seating.seats.binary_search(id).is_err());
+        let mut votes: ArrayVec<_, { 2 * SEATS_MAX }> =
+            seating.seats.iter().chain(proposed).filter_map(vote_of).collect();
+        votes.sort_unstable_by_key(|vote| Reverse(vote.until));
+        votes
+    }
+
+    /// Checks the order of the votes, and that all their voters may count.
+    #[cfg(feature = "sim")]
+    pub fn check_invariants(&self, may_count: impl Fn(MemberSlot) -> bool) {
+        self.votes.check_invariants();
+        assert!(self.voters().iter().all(may_count), "a vote was not dropped");
     }
 }
 
@@ -88,18 +116,18 @@ mod tests {
 
     #[test]
     fn the_latest_votes_come_first() {
-        let mut poll = Poll::new(3);
-        let mut count = |voter, until| {
-            let (voter, until) = (NodeId::from_u64(voter), Instant::from_nanos(until));
-            poll.count_vote(ReceivedVote { voter, until, is_informed: true });
-            [0, 1, 2].map(|nth| poll.votes().get(nth).map_or(0, |vote| vote.until.as_nanos()))
+        let mut poll = Poll::new(5);
+        let mut count = |slot: u32, until| {
+            let (voter, until) = (NodeId::from_u64(slot.into()), Instant::from_nanos(until));
+            poll.count_vote(MemberSlot::new(slot), ReceivedVote { voter, until, is_informed: true });
+            [1, 2, 3].map(|count| poll.until(count).as_nanos())
         };
         assert_eq!(count(1, 50), [50, 0, 0]);
         assert_eq!(count(1, 40), [50, 0, 0], "a late answer to an earlier request");
         assert_eq!(count(2, 70), [70, 50, 0]);
         assert_eq!(count(3, 60), [70, 60, 50]);
         assert_eq!(count(1, 80), [80, 70, 60]);
-        assert_eq!(count(4, 75), [80, 75, 70], "the oldest vote gives way");
+        assert_eq!(count(4, 75), [80, 75, 70]);
     }
 
     #[test]

@@ -3,10 +3,16 @@
 use super::poll::Poll;
 use super::seats::majority::ReceivedVote;
 use super::{Fences, Purpose};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::events::Notice;
 use crate::members::Members;
-use crate::types::{Instant, NodeId, Phase};
+use crate::types::{Instant, NodeId, Phase, Span};
+
+/// The pause after a step through the queue of releases, and while the voters cannot be counted.
+const STEP_PAUSE: Span = Span::millis(1);
+/// A release takes as much of a step as skipping this many members.
+const RELEASE_COST: u32 = 8;
 
 impl Fences {
     /// Requests votes which confirm that a member that is down holds no fence (its *release*). Such members are polled
@@ -25,6 +31,9 @@ impl Fences {
             cx.arm(Timer::Release, self.releases_from);
             return;
         }
+        if self.electorate.is_reading() {
+            return cx.arm(Timer::Release, now + STEP_PAUSE);
+        }
         if self.release_poll.begins_anew() {
             // All voters were asked, but no majority has confirmed that the member holds no fence. Move it to the end
             // of the queue.
@@ -33,15 +42,22 @@ impl Fences {
                 self.await_release(members, unreleased);
             }
         }
-        let subject = loop {
-            if let Some(subject) = self.release_subject {
-                break subject;
+        // Many members in the queue may have come back, and a sole voter releases each of the others at once.
+        let mut work = 0;
+        while work < members.sweeps.slots_in_step() {
+            if self.release_subject.is_none() {
+                let Some(slot) = self.unreleased.pop() else { return };
+                self.release_subject = members.table.at(slot).map(|member| member.id).filter(|id| !is_up(members, *id));
+                work += 1;
             }
-            let Some(slot) = self.unreleased.pop() else { return };
-            self.release_subject = members.table.at(slot).map(|member| member.id).filter(|id| !is_up(members, *id));
-        };
-        let wait = self.request_votes(cx, members, Purpose::Release, subject);
-        cx.arm_earlier(Timer::Release, now + wait);
+            let Some(subject) = self.release_subject else { continue };
+            let wait = self.request_votes(cx, members, Purpose::Release, subject);
+            if self.release_subject.is_some() {
+                return cx.arm_earlier(Timer::Release, now + wait);
+            }
+            work += RELEASE_COST;
+        }
+        cx.arm(Timer::Release, now + STEP_PAUSE);
     }
 
     /// Queues a member that is down for the vote that it holds no fence any more.
@@ -60,7 +76,7 @@ impl Fences {
         }
         let now = cx.now();
         self.refresh(cx, members);
-        let is_open = !self.inquiry.is_released(now, id) && now >= self.releases_from;
+        let is_open = !self.inquiry.is_released(now, id) && now >= self.releases_from && !self.electorate.is_reading();
         if is_open && self.inquiry.begin(now, id, cx.params.ack_prior) {
             self.request_votes(cx, members, Purpose::Inquiry, id);
         }
@@ -68,19 +84,25 @@ impl Fences {
     }
 
     /// Counts a vote that the member `subject` holds no fence.
-    pub(super) fn count_release(&mut self, cx: &mut Context, members: &Members, subject: NodeId, vote: ReceivedVote) {
+    pub(super) fn count_release(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        subject: NodeId,
+        (slot, vote): (MemberSlot, ReceivedVote),
+    ) {
         let now = cx.now();
         if self.inquiry.is_about(subject) {
-            self.inquiry.poll.count_vote(vote);
-            if let Some(until) = self.released_until(now, &self.inquiry.poll) {
+            self.inquiry.poll.count_vote(slot, vote);
+            if let Some(until) = self.released_until(now, members, &self.inquiry.poll) {
                 self.inquiry.note_release(subject, until);
             }
         }
         if self.release_subject != Some(subject) {
             return;
         }
-        self.release_poll.count_vote(vote);
-        let Some(until) = self.released_until(now, &self.release_poll) else { return };
+        self.release_poll.count_vote(slot, vote);
+        let Some(until) = self.released_until(now, members, &self.release_poll) else { return };
         self.inquiry.note_release(subject, until);
         self.release_subject = None;
         self.release_poll.clear();
@@ -91,8 +113,8 @@ impl Fences {
     }
 
     /// Returns until when the votes of a poll show that its member holds no fence. `None` if they do not show that now.
-    fn released_until(&self, now: Instant, poll: &Poll) -> Option<Instant> {
-        let until = self.electorate.majority_until(self.seating(), poll);
+    fn released_until(&self, now: Instant, members: &Members, poll: &Poll) -> Option<Instant> {
+        let until = self.electorate.majority_until(members, self.seating(), poll);
         (self.releases_from <= now && now < until).then_some(until)
     }
 }

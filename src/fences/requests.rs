@@ -1,13 +1,17 @@
 //! Requests votes, counts those that arrive, and extends the fence of this node.
 
+use arrayvec::ArrayVec;
+
 use super::electorate::is_older;
 use super::given::{Margin, Vote};
 use super::messages::seating::OwnSeating;
 use super::messages::vote::RawVote;
 use super::messages::vote_request::RawVoteRequest;
+use super::poll::AT_ONCE;
 use super::seats::majority::ReceivedVote;
 use super::seats::seating::SEATS_MAX;
 use super::{Fences, Purpose};
+use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
 use crate::members::{LOCAL_SLOT, Members};
@@ -33,34 +37,38 @@ impl Fences {
         let vote = if purpose == Purpose::OwnFence { Vote::Fence } else { Vote::Release };
         let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
         let may_vote = self.may_give(now, vote) && self.has_room_for(now, members, subject);
-        let voters = self.electorate.up();
+        let up = self.electorate.up_len();
         let turn = match purpose {
-            Purpose::OwnFence => self.own_poll.next_voters(voters.len()),
-            Purpose::Release => self.release_poll.next_voters(voters.len()),
-            Purpose::Inquiry => self.inquiry.poll.next_voters(voters.len()),
+            Purpose::OwnFence => self.own_poll.next_voters(up),
+            Purpose::Release => self.release_poll.next_voters(up),
+            Purpose::Inquiry => self.inquiry.poll.next_voters(up),
         };
+        let voters: ArrayVec<_, AT_ONCE> = self.electorate.up().iter().skip(turn.start).take(turn.len()).collect();
         // The wait gets jitter, so that nodes that started together do not stay in step.
-        let wait = self.request_interval() * turn.len().max(1) as u32 / voters.len().max(1) as u32;
-        let has_older = voters[turn.clone()].iter().any(|slot| is_older(members.table.get(*slot)));
+        let wait = self.request_interval() * turn.len().max(1) as u32 / up.max(1) as u32;
+        let has_older = voters.iter().any(|slot| is_older(members.table.get(*slot)));
         let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
         let wait = wait.permille(1_000 - u64::from(cx.rng.below(100)));
         let mut votes_itself = false;
-        for slot in &voters[turn] {
-            if *slot == LOCAL_SLOT {
+        for slot in voters {
+            if slot == LOCAL_SLOT {
                 votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
                 continue;
             }
-            // A voter that has just started may have no other way to learn the agreed list of voters.
-            let voter = members.table.get(*slot);
-            let may_lack_seats = !is_older(voter) && !self.own_poll.has_informed_vote(voter.id, now);
-            if vote == Vote::Fence && !self.seating().is_void && may_lack_seats {
-                cx.push(members.table.outgoing(*slot, OwnSeating { asks: false }.into()));
+            // Expired votes would hide the others from the search for new holders of seats.
+            if !self.own_poll.has_vote(slot, now) {
+                self.own_poll.remove(slot);
             }
-            cx.push(members.table.outgoing(*slot, RawVoteRequest::new(subject, now).into()));
+            // A voter that has just started may have no other way to learn the agreed list of voters.
+            let may_lack_seats = !is_older(members.table.get(slot)) && !self.own_poll.has_informed_vote(slot, now);
+            if vote == Vote::Fence && !self.seating().is_void && may_lack_seats {
+                cx.push(members.table.outgoing(slot, OwnSeating { asks: false }.into()));
+            }
+            cx.push(members.table.outgoing(slot, RawVoteRequest::new(subject, now).into()));
         }
         if votes_itself {
             let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.agreement.is_informed() };
-            self.count_vote(cx, members, subject, vote);
+            self.count_vote(cx, members, subject, (LOCAL_SLOT, vote));
         }
         wait
     }
@@ -84,7 +92,9 @@ impl Fences {
     ) {
         let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
         self.refresh(cx, members);
-        if self.electorate.up().binary_search(&slot).is_err() || vote.sent() > cx.now() {
+        // While a new tag is read, the last count is out of date.
+        let counts = self.electorate.up().contains(slot) && self.electorate.may_count(self.seating(), slot);
+        if !counts || vote.sent() > cx.now() {
             return;
         }
         if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
@@ -100,30 +110,42 @@ impl Fences {
         // A voter of an older protocol version takes no part in Paxos, so it cannot have forgotten a proposal.
         let is_informed = is_older || digest.is_some();
         let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
-        self.count_vote(cx, members, vote.subject(), received);
+        self.count_vote(cx, members, vote.subject(), (slot, received));
     }
 
     /// Counts a vote. If this makes a majority, extends the fence of this node, or reports that the member `subject`
     /// holds no fence any more.
-    fn count_vote(&mut self, cx: &mut Context, members: &Members, subject: NodeId, vote: ReceivedVote) {
+    fn count_vote(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        subject: NodeId,
+        (slot, vote): (MemberSlot, ReceivedVote),
+    ) {
         let now = cx.now();
         if subject == cx.me.id {
-            let is_first = !self.own_poll.has_vote(vote.voter, now) && vote.until > now;
-            if is_first && cx.phase() == Phase::Joined && self.electorate.up().len() <= SEATS_MAX {
+            let is_first = !self.own_poll.has_vote(slot, now) && vote.until > now;
+            if is_first && cx.phase() == Phase::Joined && self.electorate.up_len() <= SEATS_MAX {
                 self.hurry(cx);
             }
-            self.own_poll.count_vote(vote);
-            self.valid_until = self.valid_until.max(self.electorate.majority_until(self.seating(), &self.own_poll));
-            // Until the wait after the start is over, a ballot may still count an answer of the former process. Votes
-            // that were requested before then need not show its result.
-            let requested_at = self.valid_until - self.ttl.unwrap_or_default();
-            if self.is_valid(cx) && self.given_votes.may_vote(requested_at) {
-                self.agreement.note_fence();
-            }
-            self.notify_if_changed(cx);
+            self.own_poll.count_vote(slot, vote);
+            self.extend_fence(cx, members);
         } else {
-            self.count_release(cx, members, subject, vote);
+            self.count_release(cx, members, subject, (slot, vote));
         }
+    }
+
+    /// Extends the fence of this node as far as its votes allow.
+    pub(super) fn extend_fence(&mut self, cx: &mut Context, members: &Members) {
+        let until = self.electorate.majority_until(members, self.seating(), &self.own_poll);
+        self.valid_until = self.valid_until.max(until);
+        // Until the wait after the start is over, a ballot may still count an answer of the former process. Votes
+        // that were requested before then need not show its result.
+        let requested_at = self.valid_until - self.ttl.unwrap_or_default();
+        if self.is_valid(cx) && self.given_votes.may_vote(requested_at) {
+            self.agreement.note_fence();
+        }
+        self.notify_if_changed(cx);
     }
 
     /// Whether the fence of this node is valid now.

@@ -1,7 +1,7 @@
 //! Connects the state machines of the [seats](super::seats) with the members, the timer and the outbox.
 
 use super::Fences;
-use super::candidates::Candidates;
+use super::candidates::{Candidates, TOLD_MAX};
 use super::messages::seating::{OwnSeating, SeatingSection};
 use super::seats::agreement::{Received, Voting};
 use super::seats::pacing::Intervals;
@@ -10,9 +10,6 @@ use crate::config::Standing;
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, Phase};
-
-/// The maximum number of voters to which the leader sends the messages of a ballot. The rest learn the result later.
-const TOLD_MAX: usize = 2 * SEATS_MAX;
 
 impl Fences {
     /// Schedules [`Fences::tend_seats`] at once.
@@ -107,7 +104,7 @@ impl Fences {
 
     /// Takes the next steps of this node's ballot, as far as a majority has agreed.
     fn advance_ballot(&mut self, cx: &mut Context, members: &Members) {
-        if !self.agreement.is_leading() {
+        if !self.agreement.is_leading() || self.electorate.is_reading() {
             return;
         }
         let (now, counted) = (cx.now(), self.electorate.counted());
@@ -121,16 +118,16 @@ impl Fences {
     /// Sends this node's list of voters and its Paxos state to the voters, first to those in the list.
     fn tell_voters(&self, cx: &mut Context, members: &Members, asks: bool) {
         let candidates = self.candidates(cx.now(), members);
-        let peers = |have_seats| candidates.peers().filter(move |slot| candidates.is_decider(*slot) == have_seats);
-        for slot in peers(true).chain(peers(false)).take(TOLD_MAX) {
+        let deciders = candidates.other_deciders();
+        let others = self.electorate.peers().filter(|slot| !deciders.contains(slot));
+        for slot in deciders.iter().copied().chain(others).take(TOLD_MAX) {
             cx.push(members.table.outgoing(slot, OwnSeating { asks }.into()));
         }
     }
 
     fn ask_a_voter(&self, cx: &mut Context, members: &Members) {
-        let candidates = self.candidates(cx.now(), members);
-        let nth = cx.rng.below(candidates.peers().count().max(1) as u32);
-        if let Some(slot) = candidates.peers().nth(nth as usize) {
+        let nth = cx.rng.below(self.electorate.peers().count().max(1) as u32);
+        if let Some(slot) = self.electorate.peers().nth(nth as usize) {
             cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
         }
     }

@@ -74,17 +74,17 @@ impl Fences {
     }
 
     /// Restores what [`Fences::store_voters`] has written. Returns `None` if it is malformed.
-    pub(crate) fn restore_voters(&mut self, body: &[u8]) -> Option<()> {
+    pub(crate) fn restore_voters(&mut self, members: &Members, body: &[u8]) -> Option<()> {
         for voter in <[RawVoter]>::ref_from_bytes(body).ok()? {
-            self.electorate.remember(NodeId::from_u64(voter.id.get()), voter.is_gone != 0);
+            self.electorate.remember(members, NodeId::from_u64(voter.id.get()), voter.is_gone != 0);
         }
         Some(())
     }
 
     /// Counts a member that was up in a snapshot without voters, if all members vote.
-    pub(crate) fn restore_member(&mut self, id: NodeId) {
+    pub(crate) fn restore_member(&mut self, members: &Members, id: NodeId) {
         if self.electorate.declared().tag.is_none() {
-            self.electorate.remember(id, false);
+            self.electorate.remember(members, id, false);
         }
     }
 }

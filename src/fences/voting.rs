@@ -37,7 +37,7 @@ impl Fences {
         };
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
         let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
-        let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(now, members, slot));
+        let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(cx, members, slot));
         let may_give = self.may_give(now, vote) && self.has_room_for(now, members, subject);
         if may_vote && !misleads && !waits && may_give && self.given_votes.give(now, subject, vote, ttl) {
             if let (Vote::Fence, Some(slot)) = (vote, newcomer) {
@@ -76,13 +76,19 @@ impl Fences {
 
     /// Whether a member died before the one at `newcomer` had joined, and may still hold a fence by a vote of this node.
     /// A newcomer never hears of such a member, so its first fence waits until that vote has expired.
-    fn has_missed_a_holder(&self, now: Instant, members: &Members, newcomer: MemberSlot) -> bool {
+    /// In doubt, the answer is `true`.
+    fn has_missed_a_holder(&mut self, cx: &mut Context, members: &Members, newcomer: MemberSlot) -> bool {
+        self.prune_lost_holders(cx, members);
         let joined_at = members.table.get(newcomer).settles_or_down_at;
-        self.lost_holders.any(now, |slot| {
-            let member = members.table.get(slot);
-            members.roster.dead().contains(slot)
-                && member.settles_or_down_at < joined_at
-                && self.given_votes.backed_until(now, member.id).is_some()
-        })
+        self.lost_holders.first_down_at().is_some_and(|down_at| down_at < joined_at)
+    }
+
+    /// Takes a step to forget the members that are not dead any more, or whose votes have expired.
+    pub(super) fn prune_lost_holders(&mut self, cx: &mut Context, members: &Members) {
+        let is_backed = |slot| self.given_votes.backed_until(cx.now(), members.table.get(slot).id).is_some();
+        let is_holder = |slot| members.roster.dead().contains(slot) && is_backed(slot);
+        if !self.lost_holders.prune(members.sweeps.slots_in_step(), is_holder) {
+            members.sweeps.wake(cx);
+        }
     }
 }

@@ -22,9 +22,16 @@ pub(crate) struct Needed {
     pub by_seats: usize,
 }
 
-/// Returns the time until which `votes` has unexpired votes of a quorum, or zero if it has no quorum.
-pub(crate) fn quorum_until(seating: &Seating, votes: &[ReceivedVote], needed: Needed) -> Instant {
-    let by_number = until(votes.iter(), needed.by_number);
+/// Returns the time until which there are unexpired votes of a quorum, or zero if there is no quorum.
+///
+/// `votes` has at least those of the seats and of the proposal. `all_until` is [`until`] for the votes of all voters.
+pub(crate) fn quorum_until(
+    seating: &Seating,
+    votes: &[ReceivedVote],
+    needed: Needed,
+    all_until: impl Fn(usize) -> Instant,
+) -> Instant {
+    let by_number = all_until(needed.by_number);
     let by_seats = |only_informed: bool| {
         let lists = [(!seating.is_void, &seating.seats), (seating.has_proposal(), &seating.proposal)];
         let until = |seats| majority_until(seats, votes, only_informed);
@@ -34,7 +41,7 @@ pub(crate) fn quorum_until(seating: &Seating, votes: &[ReceivedVote], needed: Ne
     // also be a majority by number.
     let with_all = by_seats(false).map_or(by_number, |until| until.min(by_number));
     match by_seats(true) {
-        Some(informed) if !seating.is_void => with_all.max(informed.min(until(votes.iter(), needed.by_seats))),
+        Some(informed) if !seating.is_void => with_all.max(informed.min(all_until(needed.by_seats))),
         Some(_) | None => with_all,
     }
 }
@@ -47,7 +54,7 @@ pub(crate) fn majority_until(seats: &Seats, votes: &[ReceivedVote], only_informe
 }
 
 /// Returns the time until which at least `count` votes are unexpired, or zero if there are fewer.
-fn until<'a>(mut votes: impl Iterator<Item = &'a ReceivedVote>, count: usize) -> Instant {
+pub(crate) fn until<'a>(mut votes: impl Iterator<Item = &'a ReceivedVote>, count: usize) -> Instant {
     count.checked_sub(1).and_then(|last| votes.nth(last)).map_or(Instant::ZERO, |vote| vote.until)
 }
 
@@ -78,7 +85,8 @@ mod tests {
                 is_informed: letter.is_ascii_uppercase(),
             };
             let votes: Vec<_> = voters.bytes().zip((0..10).rev()).map(vote).collect();
-            let until = quorum_until(seating, &votes, Needed { by_number: 3, by_seats: 2 });
+            let until =
+                quorum_until(seating, &votes, Needed { by_number: 3, by_seats: 2 }, |count| until(votes.iter(), count));
             assert_eq!(until.as_nanos(), expected, "{why}");
         }
     }

@@ -58,7 +58,7 @@ impl Node {
                 }
                 (Kind::Missing, _) => self.restore_missing(record.body),
                 (Kind::Seating, Some(fences)) => fences.restore_seating(&mut self.cx, &self.members, record.body),
-                (Kind::Voters, Some(fences)) => fences.restore_voters(record.body),
+                (Kind::Voters, Some(fences)) => fences.restore_voters(&self.members, record.body),
                 _ => Some(()),
             };
             restored.ok_or(record.malformed())
@@ -74,7 +74,7 @@ impl Node {
             Presence::Forgotten => {}
         }
         if let (Some(fences), Presence::Up, false) = (&mut self.fences, presence, has_voters) {
-            fences.restore_member(id);
+            fences.restore_member(&self.members, id);
         }
     }
 
