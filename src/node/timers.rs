@@ -50,6 +50,8 @@ impl Node {
             continue_sweeps(&mut self.cx, &mut self.members);
             self.report_changes();
             self.questions.continue_listing(&mut self.cx, &self.members);
+            self.states.survey.continue_round(&mut self.cx, &self.members);
+            self.with_fences(Fences::take_step);
         }
         if has_work {
             let has_majority = self.minority().is_none();
