@@ -6,11 +6,14 @@
 //!
 //! - `ballots`: a restart of a voter in the middle of a ballot.
 //! - `changes`: the same graphs while the voters change.
+//! - `long_work`: no call passes over the voters.
 //! - `resizing`: the procedures of the manual, in which nobody may lose a fence.
 
 mod ballots;
 mod changes;
 mod checker;
+#[cfg(debug_assertions)]
+mod long_work;
 mod resizing;
 
 use std::sync::Arc;
