@@ -22,7 +22,7 @@ pub(super) enum Sweep {
     RepeatDeaths(Instant),
     /// Sorts the members that are up into near and far ones.
     Regroup,
-    /// Adds members to their zones, for which the table of zones had no room.
+    /// Adds members to their zones, for which the table of zones had no room, and makes that room.
     RetryZones,
     /// Counts the members that were heard after a time, of the `up_before` that were up at its first step.
     RollCall { since: Instant, heard: u32, up_before: u32 },
@@ -82,6 +82,11 @@ impl Sweeps {
         self.unfinished.iter().all(Option::is_none)
     }
 
+    /// Whether [`Sweep::RetryZones`] has steps left. It begins again at its end if that is needed.
+    pub(super) const fn is_retrying_zones(&self) -> bool {
+        self.unfinished[Sweep::RetryZones.place()].is_some()
+    }
+
     /// Whether the queue of updates may still have claims that must not be sent.
     pub(super) const fn is_withdrawing(&self) -> bool {
         matches!(self.unfinished, [Some((Sweep::WithdrawDeaths(_), _)), ..])
@@ -103,6 +108,9 @@ impl Sweep {
             self.visit(cx, members, slot);
         }
         members.sweeps.unfinished[self.place()] = (!rest.is_empty()).then_some((self, rest.start));
+        if self == Self::RetryZones && rest.is_empty() && members.zones.take_new_room() {
+            members.sweeps.unfinished[self.place()] = Some((self, 0));
+        }
         if let (Self::RollCall { since, heard, up_before }, true) = (self, rest.is_empty()) {
             let (up, table) = (members.topology().reachable_count(), &members.table);
             // Members may have gone since they were counted, and another roll call may have begun.
@@ -136,6 +144,7 @@ impl Sweep {
                 }
             }
             Self::RetryZones => {
+                zones.continue_eviction(slot);
                 if roster.is_up(slot) && zones.get(slot).is_none() && !table.text_parts(slot).1.is_empty() {
                     members.enter_or_leave_zone(cx, slot, true);
                 }

@@ -164,8 +164,8 @@ impl Recall {
         self.stage = Stage::NotRestored;
     }
 
-    /// Returns the first member from a position on, and the position after it. A recalled member that is in the table
-    /// by now is left out, and only its position is passed.
+    /// Returns the member at a position, and the next position. A free slot has no member, nor has the position of a
+    /// recalled member that is in the table by now.
     pub(crate) fn next_known(
         &self,
         table: &Table,
@@ -174,10 +174,10 @@ impl Recall {
     ) -> Option<(Option<Known>, KnownCursor)> {
         match cursor {
             KnownCursor::Table(first) => {
-                let Some(slot) = table.first_taken(first) else {
+                let Some(slot) = table.used_slots(first).next() else {
                     return self.next_known(table, forgotten, KnownCursor::Recalled(None));
                 };
-                let member = table.get(slot);
+                let Some(member) = table.at(slot) else { return Some((None, KnownCursor::Table(slot.next()))) };
                 let presence = match member.state {
                     State::Alive | State::Suspect => Presence::Up,
                     State::Dead => Presence::Dead,

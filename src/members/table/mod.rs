@@ -37,7 +37,7 @@ use core::net::SocketAddr;
 #[cfg(all(feature = "sim", debug_assertions))]
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::bounded::{Arena, Index, MemberSlot, NONE, SlotSet, boxed_slice};
+use crate::bounded::{Arena, Index, MemberSlot, NONE, boxed_slice};
 use crate::config::Limits;
 use crate::events::Capacity;
 use crate::types::{BootId, Incarnation, Instant, NodeId};
@@ -75,8 +75,6 @@ pub struct Table {
     pub(super) family_heard_at: [Instant; 2],
     /// The address of this node itself. It includes the IPv6 scope, which other hosts cannot use.
     own_addr: Option<SocketAddr>,
-    /// The slots that hold a member.
-    taken: SlotSet<MemberSlot>,
     /// The first free slot. Each free slot holds the index of the next free one.
     free: u32,
     len: u32,
@@ -147,7 +145,6 @@ impl Table {
             free: 0,
             len: 0,
             bucket_lens: boxed_slice(BUCKETS, 0),
-            taken: SlotSet::new(slots),
             index: Index::new(slots).for_ranges(),
             by_addr: Index::dense(slots),
             family_heard_at: [Instant::ZERO; 2],
@@ -168,7 +165,6 @@ impl Table {
                 text_capacity(limits) + members * TEXT_HEADER,
                 TEXT_MAX + TEXT_HEADER,
             )
-            + SlotSet::memory_bytes(members)
             + Index::memory_bytes_for_ranges(Index::memory_bytes(members))
             + Index::dense_memory_bytes(members)
             + BUCKETS * size_of::<u32>()
@@ -257,12 +253,7 @@ impl Table {
 
     /// Returns the slots that are taken.
     pub fn slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
-        self.taken.iter()
-    }
-
-    /// Returns the first slot from `first` on that is taken.
-    pub fn first_taken(&self, first: MemberSlot) -> Option<MemberSlot> {
-        self.taken.first_from(first)
+        self.used_slots(MemberSlot::FIRST).filter(|slot| self.get(*slot).taken)
     }
 
     /// Returns the numbers of the slots that have ever held a member.
@@ -334,7 +325,6 @@ impl Table {
         self.bucket_lens[bucket_of(profile.claim.subject)] += 1;
         self.end = self.end.max(slot.number() + 1);
         self.members[slot.index()] = BLANK;
-        self.taken.insert(slot);
         self.index.insert(profile.claim.subject, slot);
         self.write(slot, profile);
         debug_assert_eq!(self.find(profile.claim.subject), Some(slot));
@@ -425,7 +415,6 @@ impl Table {
         member.taken = false;
         member.texts_or_next_free = self.free;
         self.free = slot.number();
-        self.taken.remove(slot);
         self.len -= 1;
         self.bucket_lens[bucket_of(id)] -= 1;
         debug_assert_eq!(self.find(id), None, "a member has one slot");
@@ -471,7 +460,7 @@ impl Table {
         assert_eq!(free.take(self.members.len() + 1).count(), self.members.len() - self.slots().count());
         assert_eq!(self.slots().count(), self.len as usize);
         for slot in self.slots() {
-            assert!(self.get(slot).taken && self.range(self.get(slot).id, self.get(slot).id).eq([slot]));
+            assert!(self.range(self.get(slot).id, self.get(slot).id).eq([slot]));
             assert_eq!(self.find(self.get(slot).id), Some(slot));
             assert!(slot == LOCAL_SLOT || self.others_at(self.addr(slot)).any(|other| other == slot));
         }

@@ -22,17 +22,17 @@ pub(crate) struct PushGraph {
     /// Grows whenever a member comes up, goes down or restarts.
     version: u32,
     ranks: Ranks,
-    /// The ranks among the members of this node's zone.
+    /// The ranks among the members of this node's zone. These are fewer, so half of the buckets are enough.
     ranks_in_zone: Ranks,
 }
 
 impl PushGraph {
     pub(crate) fn new(members: usize) -> Self {
-        Self { version: 1, ranks: Ranks::new(members), ranks_in_zone: Ranks::new(members) }
+        Self { version: 1, ranks: Ranks::new(members), ranks_in_zone: Ranks::new(members / 2) }
     }
 
     pub(crate) const fn memory_bytes(members: usize) -> usize {
-        2 * Ranks::memory_bytes(members)
+        Ranks::memory_bytes(members) + Ranks::memory_bytes(members / 2)
     }
 
     /// Notes that a member has come up, has gone down, or has restarted while it counted as up.

@@ -20,7 +20,7 @@ use crate::types::NodeId;
 /// Returns the number of buckets into which the id space is divided. The upper bits of an id select its bucket. At most
 /// 16 members share a bucket, on average.
 const fn buckets_for(members: usize) -> usize {
-    if members > 16 * 1_024 { members.div_ceil(16).next_power_of_two() } else { 1_024 }
+    if members > 16 * 512 { members.div_ceil(16).next_power_of_two() } else { 512 }
 }
 
 /// Finds members by their rank, which is their position in the order of ids. Holds the number of members that are up in

@@ -99,7 +99,7 @@ impl Members {
     /// Adds a member to its zone, or removes it if it is not up. Then updates which members are near.
     pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         self.enter_or_leave_zone(cx, slot, is_up);
-        if self.zones.take_new_room() {
+        if !self.sweeps.is_retrying_zones() && self.zones.take_new_room() {
             Sweep::RetryZones.begin(cx, self);
         }
     }

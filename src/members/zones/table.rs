@@ -15,7 +15,7 @@ use arrayvec::ArrayVec;
 
 use super::reach::{Reach, Route};
 use super::zone::{BRIDGES, LARGE_MIN, Zone, ZoneLink, ZoneTraffic};
-use crate::bounded::{MemberSlot, boxed_slice};
+use crate::bounded::{MemberSlot, SlotSet, boxed_slice};
 use crate::members::table::{LOCAL_SLOT, MemberRing, Rtt, SITES};
 use crate::types::{Instant, Name, Span};
 
@@ -28,22 +28,16 @@ const SILENT_MAX: usize = 16;
 const SILENT_FOR: Span = Span::secs(30);
 
 /// The lowest bits of an entry in `Zones::by_slot` are the [site](Zone::site) of the zone; 0 stands for no zone.
-const SITE_MASK: u32 = ZONES_MAX as u32 - 1;
-/// The bits from this one on count the zones that had the site before.
-const NEXT_ZONE: u32 = 1 << 9;
-/// Both together are the *key* of a zone.
-const KEY_MASK: u32 = SITE_MASK | !(NEXT_ZONE - 1);
-/// The flag in `Zones::by_slot` for a member that this node accuses.
-const ACCUSED: u32 = 1 << 8;
+const SITE_MASK: u8 = ZONES_MAX as u8 - 1;
 /// The flag in `Zones::by_slot` for a member that is up.
-const UP: u32 = 1 << 7;
+const UP: u8 = 1 << 7;
 /// The flag in `Zones::by_slot` for a member that supports zones.
-const SUPPORTS_ZONES: u32 = 1 << 6;
+const SUPPORTS_ZONES: u8 = 1 << 6;
 /// The flag in `Zones::by_slot` for a member that only this node treats as down, because its zone does not answer. With
 /// `UP`, the member is marked unreachable. Without `UP`, this node has declared it dead locally (*given it up*).
-const SILENT_ZONE: u32 = 1 << 5;
+const SILENT_ZONE: u8 = 1 << 5;
 
-const _: () = assert!(ZONES_MAX.is_power_of_two() && KEY_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE | ACCUSED) == 0);
+const _: () = assert!(ZONES_MAX.is_power_of_two() && SITE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
 
 /// Which members a change may have moved between near (probed regularly) and far (in another large zone).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,10 +51,14 @@ pub enum Regrouped {
 /// The zones of all members.
 #[derive(Debug)]
 pub struct Zones {
-    /// The key of each slot's zone, with the flags. The key of a forgotten zone stays, and means no zone.
-    by_slot: Box<[u32]>,
-    /// For each site, the key of its present or next zone, and the index of that zone in `known` plus 1, or else 0.
-    sites: [(u32, u8); ZONES_MAX],
+    /// The site of each slot's zone, with the flags `UP`, `SUPPORTS_ZONES` and `SILENT_ZONE`.
+    by_slot: Box<[u8]>,
+    /// For each site, the index of its zone in `known` plus 1; 0 if there is none.
+    sites: [u8; ZONES_MAX],
+    /// The site of the zone that has to make room for a new one; 0 if there is none.
+    evicted: u8,
+    /// The members that this node accuses.
+    accused: SlotSet<MemberSlot>,
     /// The zones that the members in the table have named.
     pub(super) known: Vec<Zone>,
     /// The index of this node's own zone in `known`, plus 1; 0 if this node is in no zone.
@@ -91,7 +89,9 @@ impl Zones {
     pub fn new(members: usize) -> Self {
         Self {
             by_slot: boxed_slice(members, 0),
-            sites: core::array::from_fn(|site| (site as u32, 0)),
+            sites: [0; ZONES_MAX],
+            evicted: 0,
+            accused: SlotSet::new(members),
             known: Vec::with_capacity(ZONES_MAX - 1),
             own: 0,
             uses_bridges: false,
@@ -116,7 +116,10 @@ impl Zones {
     #[must_use]
     pub const fn memory_bytes(members: usize, has_fast_ring: bool) -> usize {
         let rings = 1 + has_fast_ring as usize;
-        members * size_of::<u32>() + (ZONES_MAX - 1) * size_of::<Zone>() + rings * MemberRing::memory_bytes(members)
+        members
+            + SlotSet::memory_bytes(members)
+            + (ZONES_MAX - 1) * size_of::<Zone>()
+            + rings * MemberRing::memory_bytes(members)
     }
 
     /// Whether any member has named a zone.
@@ -133,9 +136,7 @@ impl Zones {
 
     /// Returns the index of a member's zone plus 1, or 0 if the member is in no zone.
     fn index(&self, slot: MemberSlot) -> u8 {
-        let entry = self.by_slot[slot.index()];
-        let (key, index) = self.sites[(entry & SITE_MASK) as usize];
-        if entry & KEY_MASK == key { index } else { 0 }
+        self.sites[usize::from(self.by_slot[slot.index()] & SITE_MASK)]
     }
 
     /// Returns the zone of a member, or `None` if the member is in no zone.
@@ -231,9 +232,8 @@ impl Zones {
         if self.index(slot) != index {
             self.known[usize::from(index) - 1].listed += 1;
         }
-        let key = index.checked_sub(1).map_or(0, |at| self.sites[usize::from(self.known[usize::from(at)].site)].0);
-        let entry = &mut self.by_slot[slot.index()];
-        *entry = *entry & ACCUSED | key | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
+        let site = index.checked_sub(1).map_or(0, |at| self.known[usize::from(at)].site);
+        self.by_slot[slot.index()] = site | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
         self.change_count(slot, true)
     }
 
@@ -254,30 +254,40 @@ impl Zones {
         let at = self.position(slot);
         self.by_slot[slot.index()] = 0;
         if let Some(at) = at {
-            // A key returns after millions of zones. A member that has kept it since then was not counted.
-            let zone = &mut self.known[at];
-            zone.listed = zone.listed.saturating_sub(1);
-            if zone.listed == 0 && zone.entered == 0 {
+            self.known[at].listed -= 1;
+            if self.known[at].listed == 0 {
                 self.forget_zone(at);
             }
         }
     }
 
-    /// Forgets a zone in which no member is up. The last zone takes its index.
+    /// Removes a member from its zone if that has to make room for a new one. A sweep does this for all members.
+    pub fn continue_eviction(&mut self, slot: MemberSlot) {
+        if self.get(slot).is_some_and(|zone| zone.site == self.evicted && zone.entered == 0) {
+            let flags = self.by_slot[slot.index()] & !SITE_MASK;
+            self.forget_member(slot);
+            self.by_slot[slot.index()] = flags;
+        }
+    }
+
+    /// Forgets a zone that has no member. The last zone takes its index.
     fn forget_zone(&mut self, at: usize) {
         let forgotten = self.known.swap_remove(at);
         self.forgotten_traffic.add(&forgotten.traffic);
-        let site = &mut self.sites[usize::from(forgotten.site)];
-        *site = (site.0.wrapping_add(NEXT_ZONE), 0);
+        self.sites[usize::from(forgotten.site)] = 0;
+        if forgotten.site == self.evicted {
+            // The sweep may have passed the member that waits for this room.
+            (self.evicted, self.has_refused) = (0, true);
+        }
         if let Some(moved) = self.known.get(at) {
-            self.sites[usize::from(moved.site)].1 = at as u8 + 1;
+            self.sites[usize::from(moved.site)] = at as u8 + 1;
         }
         if self.own != 0 {
             self.own = self.index(LOCAL_SLOT);
         }
     }
 
-    /// Returns `true`, once, when the zone table has room again after it has refused a zone.
+    /// Returns `true`, once, when the zone table has or can make room after it has refused a zone.
     pub fn take_new_room(&mut self) -> bool {
         let has_room = || self.known.len() < ZONES_MAX - 1 || self.known.iter().any(|zone| zone.entered == 0);
         self.has_refused && has_room() && core::mem::take(&mut self.has_refused)
@@ -354,7 +364,7 @@ impl Zones {
     /// Whether this node accuses a member.
     #[must_use]
     pub fn is_accused(&self, slot: MemberSlot) -> bool {
-        self.by_slot[slot.index()] & ACCUSED != 0
+        self.accused.contains(slot)
     }
 
     /// Notes whether this node accuses a member.
@@ -362,7 +372,11 @@ impl Zones {
         if is_accused == self.is_accused(slot) {
             return;
         }
-        self.by_slot[slot.index()] ^= ACCUSED;
+        if is_accused {
+            self.accused.insert(slot)
+        } else {
+            self.accused.remove(slot)
+        }
         if let (true, Some(zone)) = (self.takes_part(slot), self.get_mut(slot)) {
             zone.accused = if is_accused { zone.accused + 1 } else { zone.accused - 1 };
         }
@@ -394,7 +408,7 @@ impl Zones {
         zone.entered = changed(zone.entered);
         if self.by_slot[slot.index()] & SUPPORTS_ZONES != 0 {
             zone.up_count = changed(zone.up_count);
-            if self.by_slot[slot.index()] & ACCUSED != 0 {
+            if self.accused.contains(slot) {
                 zone.accused = changed(zone.accused);
             }
         }
@@ -420,17 +434,16 @@ impl Zones {
         }
         let Some(name) = Name::new(zone) else { return 0 };
         if self.known.len() == ZONES_MAX - 1 {
-            let Some(unused) = self.known.iter().position(|zone| zone.entered == 0) else {
-                self.has_refused = true;
-                return 0;
-            };
-            self.forget_zone(unused);
+            let unused =
+                self.known.iter().filter(|zone| zone.entered == 0).min_by_key(|zone| zone.site != self.evicted);
+            (self.evicted, self.has_refused) = (unused.map_or(0, |zone| zone.site), true);
+            return 0;
         }
         let own = self.own.checked_sub(1).map_or("", |at| self.known[usize::from(at)].name.as_str());
         let link = link(own, zone);
         let site = (1..SITES).find(|site| self.known.iter().all(|zone| zone.site != *site));
         let site = site.expect("there are as many sites as zones");
-        self.sites[usize::from(site)].1 = self.known.len() as u8 + 1;
+        self.sites[usize::from(site)] = self.known.len() as u8 + 1;
         self.known.push(Zone {
             name,
             site,
@@ -631,10 +644,11 @@ mod tests {
         let before = zones.by_slot.clone();
         zones.enter(NOW, MemberSlot::new(310), ("new", true), |_, _| LINK);
         assert_eq!(before.iter().zip(&zones.by_slot).filter(|(a, b)| a != b).count(), 1);
-        assert_eq!([10, 300, 310].map(|slot| name(&zones, slot)), [None, Some("31".into()), Some("new".into())]);
-        zones.forget_member(MemberSlot::new(10));
+        assert!(name(&zones, 310).is_none() && zones.take_new_room());
+        (0..311).for_each(|slot| zones.continue_eviction(MemberSlot::new(slot)));
+        assert!(zones.take_new_room() && zones.by_slot[20..310] == before[20..310]);
         zones.leave(MemberSlot::new(310));
-        zones.enter(NOW, MemberSlot::new(11), ("new", true), |_, _| LINK);
-        assert_eq!(zones.get(MemberSlot::new(11)).map(|zone| zone.listed), Some(2), "its former members do not count");
+        zones.enter(NOW, MemberSlot::new(310), ("new", true), |_, _| LINK);
+        assert_eq!([10, 300, 310].map(|slot| name(&zones, slot)), [None, Some("31".into()), Some("new".into())]);
     }
 }
