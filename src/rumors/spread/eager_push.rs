@@ -48,7 +48,7 @@ impl Rumors {
         }
     }
 
-    /// Makes a batch of all rumors in the push queue, and selects its peers: the default peers for eager push, the
+    /// Makes a batch of the next rumors in the push queue, and selects its peers: the default peers for eager push, the
     /// Plumtree links of the origins, and the members of other zones in `bridges`. [`Rumors::needs`] decides who gets
     /// which rumor.
     pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[MemberSlot]) {

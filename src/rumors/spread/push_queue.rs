@@ -1,6 +1,6 @@
 //! The queue of rumors for eager push.
 //!
-//! The rumors are forwarded in batches. A batch holds all rumors that have arrived since the last batch, and goes to a
+//! The rumors are forwarded in batches. A batch holds the rumors that have arrived since the last batch, and goes to a
 //! few peers, one after the other. Each peer gets the rumors that it needs, in as many datagrams as necessary.
 
 use core::ops::Range;
@@ -17,6 +17,8 @@ use crate::types::Instant;
 const PEERS_MAX: usize = DEGREE_MAX + LINKS_MAX + BRIDGES_MAX;
 /// The maximum number of members of other zones that get a batch.
 const BRIDGES_MAX: usize = 128;
+/// The maximum number of rumors in a batch. One call passes over them, and thousands may wait for a budget.
+const BATCH_MAX: usize = 1_024;
 
 /// The rumors that this node has to forward, and the progress of the current batch.
 #[derive(Debug)]
@@ -137,13 +139,14 @@ impl PushQueue {
         &self.rumors[self.begin..self.end]
     }
 
-    /// Returns the rumors that wait for the next batch, because they have arrived since the current one began.
+    /// Returns the rumors that will form the next batch.
     #[must_use]
     pub fn waiting(&self) -> &[u32] {
-        &self.all()[self.batch_len..]
+        let waiting = &self.all()[self.batch_len..];
+        &waiting[..waiting.len().min(BATCH_MAX)]
     }
 
-    /// Makes a batch of all waiting rumors. The batch goes to `peers`, and to the members of other zones in `bridges`.
+    /// Makes a batch of the [waiting](Self::waiting) rumors. The batch goes to `peers`, and to the members of other zones in `bridges`.
     pub fn begin_batch(&mut self, peers: &[MemberSlot], bridges: &[MemberSlot]) {
         debug_assert!(!self.has_batch(), "one batch at a time");
         debug_assert!(peers.len() <= DEGREE_MAX, "there is room left for the peers of streams");
@@ -152,12 +155,12 @@ impl PushQueue {
         for list in [peers, bridges] {
             list.iter().for_each(|slot| self.peers.push(Peer::new(*slot)));
         }
-        (self.batch_len, self.current_peer, self.handled) = (self.end - self.begin, 0, 0);
+        (self.batch_len, self.current_peer, self.handled) = (self.waiting().len(), 0, 0);
     }
 
     /// Adds to the new batch the peers that `stream_peers` returns for any of its rumors, as many as fit.
     pub fn add_peers<I: Iterator<Item = MemberSlot>>(&mut self, stream_peers: impl Fn(u32) -> I) {
-        for peer in self.rumors[self.begin..self.end].iter().flat_map(|rumor| stream_peers(*rumor)) {
+        for peer in self.rumors[self.begin..][..self.batch_len].iter().flat_map(|rumor| stream_peers(*rumor)) {
             let is_listed = self.peers.iter().any(|listed| listed.slot == peer);
             if !is_listed && self.peers.try_push(Peer::new(peer)).is_err() {
                 break;
@@ -295,6 +298,18 @@ mod tests {
         assert_eq!(queue.next(), Some((MemberSlot::new(2), &[10, 11, 12][..])));
         queue.advance(3);
         assert_eq!((queue.next(), queue.waiting()), (None, &[13, 14][..]));
+    }
+
+    #[test]
+    fn a_backlog_forms_several_batches() {
+        let mut queue = PushQueue::new(2 * BATCH_MAX);
+        assert!(queue.push_all(0..BATCH_MAX as u32 + 1));
+        for (first, len) in [(0, BATCH_MAX), (BATCH_MAX as u32, 1)] {
+            queue.begin_batch(&[MemberSlot::new(1)], &[]);
+            assert_eq!(queue.next().map(|(_, batch)| (batch[0], batch.len())), Some((first, len)));
+            queue.skip_peer();
+        }
+        assert!(queue.is_empty());
     }
 
     #[test]
