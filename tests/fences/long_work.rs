@@ -144,8 +144,6 @@ fn forgotten_voters_count_until_they_return_or_are_removed() {
     set_state(network, 2..502, State::Left, 2);
     network.run(1_000);
     assert_eq!(seen(network), (MEMBERS - 5_500, MEMBERS - 500));
-    // A snapshot skips the free slots of the member table, which has nothing to do with the voters.
-    network.calls.retain(|call| call.method != "poll_snapshot");
     assert_bounded(network);
 
     network.command(0, "remove_missing", Node::remove_missing).expect("it is a member");
