@@ -127,8 +127,10 @@ pub(super) struct Lane {
     pub spare: u32,
     /// The number of records that are not free.
     pub open: u32,
-    /// The next record whose peer is checked after members have come or gone, and the number of those that are left.
-    pub unchecked: (u32, u32),
+    /// The records whose peers have yet to be checked after a change of the members. The range wraps at `checked_len`, the
+    /// number of records at that change.
+    pub unchecked: core::ops::Range<u32>,
+    pub checked_len: u32,
     /// The sum of the weights of all exchanges.
     pub window_used: u32,
     /// The questions that have `Unsent` exchanges. They take turns.
@@ -170,7 +172,8 @@ impl Lane {
             first_free: NONE,
             spare,
             open: 0,
-            unchecked: (0, 0),
+            unchecked: 0..0,
+            checked_len: 0,
             window_used: 0,
             starting: SetQueue::new(asked),
             listing: SetQueue::new(asked),

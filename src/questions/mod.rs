@@ -346,13 +346,14 @@ impl Questions {
                 lane.end_all(env);
             } else if checks_peers {
                 // An unfinished check goes on from where it is, or frequent changes would keep it from the last records.
-                let (next, left) = lane.unchecked;
-                lane.unchecked = (if left > 0 { next } else { 0 }, lane.exchanges.len() as u32);
+                let (first, len) = (lane.unchecked.start, lane.exchanges.len() as u32);
+                let first = if lane.unchecked.is_empty() { 0 } else { first % lane.checked_len };
+                (lane.unchecked, lane.checked_len) = (first..first + len, len);
                 lane.drop_departed_peers(members);
             }
             lane.make_room();
             lane.fill_window(members);
-            if !lane.listing.is_empty() || lane.unchecked.1 > 0 {
+            if !lane.listing.is_empty() || !lane.unchecked.is_empty() {
                 members.sweeps.wake(env.cx);
             }
         }
@@ -398,10 +399,8 @@ impl Lane {
     /// Takes a step of ending the exchanges with members that are no longer up. [`Lane::fill_window`] checks the `Unsent`
     /// ones.
     fn drop_departed_peers(&mut self, members: &Members) {
-        let ((next, left), len) = (self.unchecked, self.exchanges.len() as u32);
-        let count = left.min(EXCHANGES_PER_STEP);
-        for index in (next..len).chain(0..next).take(count as usize) {
-            self.unchecked = (index + 1, left - count);
+        for _ in 0..EXCHANGES_PER_STEP {
+            let Some(index) = self.unchecked.next().map(|nth| nth % self.checked_len) else { return };
             let record = *self.at(index);
             // A complete question is still handled, since its asker may have left right after sending it. An asker that
             // only seems dead may be back when the program replies.
@@ -420,7 +419,7 @@ impl Lane {
     /// Ends all exchanges, because this node is no member any more. Very many questions end in steps, as the program
     /// takes the outcomes of the earlier ones.
     fn end_all(&mut self, env: &mut Env<'_>) {
-        self.unchecked = (0, 0);
+        self.unchecked = 0..0;
         let mut handled = 0;
         for nth in 0..self.questions.len() as u32 {
             if handled < EXCHANGES_PER_STEP && self.timers.has(self.deadline_key(nth)) {
