@@ -114,7 +114,7 @@ impl<S: Slot + Eq> Index<S> {
         super::fault_in(&mut self.cells);
     }
 
-    /// Removes all ids.
+    /// Removes all ids. The index must not be one for ranges.
     pub fn clear(&mut self) {
         self.cells.fill(EMPTY);
     }

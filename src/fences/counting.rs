@@ -51,7 +51,7 @@ impl Fences {
     }
 
     /// Counts the voters again if members have changed. Declares the agreed list of voters invalid if too few of them
-    /// are left to ever change it.
+    /// are left to ever change it. Does nothing while a new tag is being read.
     pub(super) fn refresh(&mut self, cx: &mut Context, members: &Members) {
         if self.electorate.is_reading() || !core::mem::take(&mut self.is_outdated) {
             return;
@@ -100,7 +100,7 @@ impl Fences {
         }
     }
 
-    /// Counts the voters, and drops the votes of members that are no voters any more.
+    /// Counts the voters, and drops the votes of members that are no voters any more. Does nothing while a new tag is being read.
     fn count(&mut self, cx: &mut Context, members: &Members) {
         if self.electorate.is_reading() {
             return;

@@ -29,8 +29,8 @@ impl Node {
     /// The call changes no majority by itself: the voters first agree on new [seats](Node::seated_voters). A new voter
     /// gets a seat as soon as it votes. A departed voter loses its seat once the declared number is reached without it.
     ///
-    /// Among more than 256 members, another tag takes effect after some ticks, which read the tags of the members. Until
-    /// then, the fence is not extended, and [`Node::seen_voters`] returns the former numbers.
+    /// Once the member table has had more than 256 members, another tag takes effect after some ticks, which read their
+    /// tags. Until then, the fence is not extended, no member is released, and [`Node::seen_voters`] returns the former numbers.
     ///
     /// # Errors
     /// If the node was started without voters, if it has no room for that many members, or if the tag would change

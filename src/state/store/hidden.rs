@@ -7,7 +7,7 @@
 //! - A *discarded* log waits for its removal.
 //! - *Doomed* logs and entries are marked one by one, and stay visible until all of them are hidden together. Pages
 //!   still have a doomed entry, since its log goes on. A doomed log leaves the lists of all logs at once, so that no listing
-//!   or tour has to skip thousands of them.
+//!   or tour has to skip thousands of them. Only reads of keys and the search by id still find it.
 
 use super::{Aside, Shape, Store};
 use crate::bounded::{EntrySlot, LogSlot, SlotSet};

@@ -207,7 +207,7 @@ impl Store {
         self.logs_between(self.log(log).id(), self.log(log).owner)
     }
 
-    /// Whether no log in the store has the same owner id. Two such logs would replace each other's entries under
+    /// Whether no log has the same owner id, unless it is doomed. Two such logs would replace each other's entries under
     /// reserved keys.
     pub fn is_unused(&self, id: LogId) -> bool {
         self.all_logs_in(LogId { generation: 0, ..id }, id.owner).next().is_none()

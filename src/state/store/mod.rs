@@ -139,6 +139,7 @@ pub struct Store {
     /// This node's id, between two such steps. The room of its attributes that go meanwhile is reserved too.
     pub reserved_by: Option<NodeId>,
     /// The room for the retractions that the [marked](unset_marks) entries wait for. Nothing else may take it.
+    /// It grows by the room that a retraction frees, and ends with the last mark.
     pub for_unsets: LogRoom,
     /// The time of the earliest write that the store has ever held.
     oldest: Option<Born>,
