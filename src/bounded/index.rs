@@ -266,13 +266,18 @@ impl<S: Slot + Eq> Index<S> {
         // The bits of the tag that must match.
         let mask = u32::MAX.checked_shl(self.slot_bits + below - u32::BITS).unwrap_or(0);
         let tag = self.tag(first) & mask;
-        self.cells_between(first, last).filter(move |here| here & mask == tag).map(|here| self.slot_in(here))
+        self.cells_between(first, last, |_| 0).filter(move |here| here & mask == tag).map(|here| self.slot_in(here))
     }
 
     /// Returns the slots of all ids in `first..=last`, in no particular order. May also return slots of ids just
     /// outside this range.
     pub fn near(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = S> + '_ {
-        self.cells_between(first, last).map(|here| self.slot_in(here))
+        self.cells_between(first, last, |position| self.empty_cells_from(position)).map(|here| self.slot_in(here))
+    }
+
+    /// Like [`Index::near`], for a range of a few dozen cells. Reading them all is quicker than skipping the empty ones.
+    pub(crate) fn near_in_short_range(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = S> + '_ {
+        self.cells_between(first, last, |_| 0).map(|here| self.slot_in(here))
     }
 
     /// Returns the number of cells from `position` on that are known to be empty. The last cell does not count.
@@ -282,8 +287,13 @@ impl<S: Slot + Eq> Index<S> {
     }
 
     /// Returns the full cells from the home cell of `first` to the first empty cell at or after the home cell of
-    /// `last`.
-    fn cells_between(&self, first: NodeId, last: NodeId) -> impl Iterator<Item = u32> + '_ {
+    /// `last`. `empty_from` says how many cells may be skipped at a position.
+    fn cells_between<'a>(
+        &'a self,
+        first: NodeId,
+        last: NodeId,
+        empty_from: impl Fn(usize) -> usize + 'a,
+    ) -> impl Iterator<Item = u32> + 'a {
         let (mut position, end) = (self.home(first), self.home(last));
         // An entry whose home cell was taken lies further on, but before the next empty cell. `left` ends the search
         // when each cell was read once.
@@ -297,7 +307,7 @@ impl<S: Slot + Eq> Index<S> {
                 match here {
                     EMPTY if homes == 0 => left = 0,
                     EMPTY => {
-                        let skipped = self.empty_cells_from(position).min(homes - 1);
+                        let skipped = empty_from(position).min(homes - 1);
                         (position, homes, left) = (position + skipped, homes - skipped, left - skipped);
                     }
                     here => return Some(here),

@@ -218,7 +218,7 @@ impl MemberRing {
     ) -> impl Iterator<Item = MemberSlot> {
         let is_there =
             move |slot: &MemberSlot| self.is_in(*slot, groups) && (first..=last).contains(&table.get(*slot).id);
-        table.index.near(first, last).filter(is_there)
+        table.index.near_in_short_range(first, last).filter(is_there)
     }
 
     /// Returns the next leaf that has members of `groups`, or `None` at the end of the id space.

@@ -89,7 +89,10 @@ impl States {
         self.sync.on_equal(now, slot, position);
         self.gossip.end_pulling();
         let action = self.session.on_equal_fingerprint(slot);
-        self.act(cx, members, action);
+        // Nearly every datagram comes here, and needs no action.
+        if !matches!(action, Action::None) {
+            self.act(cx, members, action);
+        }
         if self.gap_search.is_due(now)
             && self.gap_search.step((now, pause), &self.store, cx.me.id, slot, &mut self.gaps)
         {
@@ -286,6 +289,7 @@ impl States {
     }
 
     /// Continues to request missing versions, after a datagram was read or gaps were recorded.
+    #[inline]
     pub(crate) fn continue_fetching(&mut self, cx: &mut Context, members: &Members) {
         if self.fetching.on_datagram(cx, members, &self.store, &mut self.gaps) {
             self.act(cx, members, self.session.on_all_fetched());
