@@ -139,7 +139,7 @@ impl Electorate {
         let member = members.table.at(slot)?;
         Some(Entry {
             id: member.id,
-            is_tagged: self.is_voter(members, slot),
+            is_tagged: self.has_tag(members, slot),
             is_up: members.shown_state(slot).is_up(),
             has_left: member.state == State::Left,
             is_older: is_older(member),
@@ -148,8 +148,12 @@ impl Electorate {
 
     /// Whether the slot holds a member with the tag of the voters.
     pub fn is_voter(&self, members: &Members, slot: MemberSlot) -> bool {
-        let has_tag = || self.declared.tag.is_none() || self.declared.includes(members.table.text_parts(slot).2);
-        members.table.at(slot).is_some() && has_tag()
+        members.table.at(slot).is_some() && self.has_tag(members, slot)
+    }
+
+    /// Like [`Self::is_voter`], for a slot that is not free.
+    fn has_tag(&self, members: &Members, slot: MemberSlot) -> bool {
+        self.declared.tag.is_none() || self.declared.includes(members.table.text_parts(slot).2)
     }
 
     /// Returns the slots of the members with the tag of the voters that have left, or else of those that have not.
