@@ -22,6 +22,7 @@ pub use budget::TokenBucket;
 pub use compact_timers::CompactTimers;
 pub use deadlines::Deadlines;
 pub use index::Index;
+pub(crate) use lists::Lists;
 pub(crate) use marks::{Marks, marked};
 pub(crate) use ranking::Ranking;
 pub use ring::Ring;

@@ -82,6 +82,20 @@ impl<K: Copy + Ord, S: Slot> Ranking<K, S> {
         None
     }
 
+    /// Returns the number of keys before this one, which need not be in the ranking.
+    pub fn rank(&self, key: K) -> usize {
+        let (mut at, mut before) = (self.link(ROOT), 0);
+        while at != 0 {
+            if self.keys[at as usize - 1] < key {
+                before += 1 + self.size(self.link((at, LEFT))) as usize;
+                at = self.link((at, RIGHT));
+            } else {
+                at = self.link((at, LEFT));
+            }
+        }
+        before
+    }
+
     /// Gives a slot this key, in place of its former one.
     pub fn set(&mut self, slot: S, key: K) {
         self.remove(slot);
@@ -191,6 +205,7 @@ mod tests {
             }
             ranking.check_invariants();
             assert!((0..100).map(|slot| ranking.get(slot)).eq(model));
+            assert_eq!(ranking.rank(key), model.iter().flatten().filter(|other| **other < key).count());
             assert_eq!(ranking.find(key).and_then(|slot| ranking.get(slot)), model.contains(&Some(key)).then_some(key));
         }
     }

@@ -1,8 +1,9 @@
 //! The answerer's side: admits offers, and takes the replies of the program.
 
+use super::PAYLOADS_PER_STEP;
 use super::buffer::Extent;
 use super::exchange::{Exchange, Peer, Step};
-use super::lane::{Answered, Env, Lane, Terms};
+use super::lane::{Answered, Env, Lane, Queue, Terms};
 use super::messages::question_offer::RawOffer;
 use super::messages::question_status::Status;
 use super::values::{QuestionError, QuestionId};
@@ -13,27 +14,25 @@ impl Lane {
     /// Handles an offer for a topic of this lane.
     pub(super) fn on_offer(&mut self, env: &mut Env<'_>, peer: Peer, offer: &RawOffer) {
         let (topic, from) = (Topic::from_u64(offer.topic.get()), offer.from.get());
-        let used = || self.exchanges.iter().zip(&self.terms).zip(0..).filter(|((one, _), _)| one.step != Step::Free);
-        let known = used().find(|((one, _), _)| one.peer == peer && one.peer_number == from).map(|(_, index)| index);
+        let known = self.admitted.find(peer, from);
         // A slow handler must leave room for the other topics.
-        let has_share =
-            used().filter(|((_, terms), _)| terms.topic == topic).count() < self.limits.handled as usize / 2;
+        let has_share = self.admitted.count(topic) < self.limits.handled as usize / 2;
         let Some(index) = known.or_else(|| has_share.then(|| self.admit(env, peer, offer)).flatten()) else {
             env.cx.refused.questions_busy += 1;
             return env.respond(peer, (from, 0), Status::Busy);
         };
+        self.begin_deferred(topic);
         if matches!(self.at(index).step, Step::Deferred | Step::Queued) {
             env.cx.refused.questions_busy += 1;
             env.respond(peer, (from, 0), Status::Busy);
         } else if self.at(index).step == Step::Fetching {
-            self.to_send.push(index);
+            self.enqueue(Queue::Send, index);
         }
     }
 
     /// Creates the record for a new offer, if the table has room.
     fn admit(&mut self, env: &Env<'_>, peer: Peer, offer: &RawOffer) -> Option<u32> {
-        let is_free = |index: &u32| self.exchanges.get(*index as usize).is_none_or(|one| one.step == Step::Free);
-        let index = (0..self.limits.handled).find(is_free)?;
+        let index = self.admitted.first_free()?;
         let terms = Terms {
             topic: Topic::from_u64(offer.topic.get()),
             deadline: env.cx.now() + Span::millis(offer.timeout_ms.get().into()),
@@ -43,39 +42,33 @@ impl Lane {
         self.terms.resize(self.terms.len().max(index as usize + 1), terms);
         self.terms[index as usize] = terms;
         let (number, peer_number, repeat_ms) = (self.new_number(index), offer.from.get(), offer.repeat_ms.get());
-        *self.at(index) = Exchange { number, peer_number, peer, repeat_ms, ..Exchange::FREE };
+        let payload = Extent::of_len(offer.len.get());
+        *self.at(index) = Exchange { number, peer_number, peer, repeat_ms, payload, ..Exchange::FREE };
         self.open += 1;
-        if self.has_free_handler(terms.topic) {
-            self.expect_payload(index, offer.len.get());
-        } else {
-            self.at(index).payload = Extent::of_len(offer.len.get());
-            self.enter(index, Step::Deferred);
-        }
+        self.enter(index, Step::Deferred);
         Some(index)
+    }
+
+    /// Returns the position of a topic among those that this node answers, or else the one where it belongs.
+    pub(super) fn find_topic(&self, topic: Topic) -> Result<usize, usize> {
+        self.topics.binary_search_by_key(&topic, |answered| answered.topic)
     }
 
     /// Returns the settings of a topic, if this node answers it.
     pub(super) fn answered(&mut self, topic: Topic) -> Option<&mut Answered> {
-        self.topics.iter_mut().find(|answered| answered.topic == topic)
+        self.find_topic(topic).ok().map(|nth| &mut self.topics[nth])
     }
 
-    /// Returns the answerer's records for a topic, each with its index.
-    fn records_of(&self, topic: Topic) -> impl Iterator<Item = (&Exchange, u32)> {
-        let all = self.exchanges.iter().zip(0..).zip(&self.terms);
-        all.filter(move |(_, terms)| terms.topic == topic).map(|(record, _)| record)
-    }
-
-    fn has_free_handler(&mut self, topic: Topic) -> bool {
-        let Some(at_once) = self.answered(topic).and_then(|answered| answered.at_once) else { return true };
-        self.records_of(topic).filter(|(record, _)| record.step.takes_handler()).count() < at_once.into()
-    }
-
-    /// Gives the free handlers of a topic to the questions that have waited longest.
+    /// Takes a step of giving the free handlers of a topic to the questions that have waited longest. The askers of the
+    /// others repeat their offers, and each offer takes another step.
     pub(super) fn begin_deferred(&mut self, topic: Topic) {
-        while self.answered(topic).is_some_and(|answered| answered.at_once.is_some()) && self.has_free_handler(topic) {
-            let deferred = self.records_of(topic).filter(|(record, _)| record.step == Step::Deferred);
-            let Some((record, index)) = deferred.min_by_key(|(record, _)| record.number) else { return };
-            self.expect_payload(index, record.payload.len);
+        let Some(&mut Answered { at_once, .. }) = self.answered(topic) else { return };
+        let free =
+            at_once.map_or(usize::MAX, |all| usize::from(all).saturating_sub(self.admitted.count_handled(topic)));
+        for _ in 0..free.min(PAYLOADS_PER_STEP) {
+            let Some(index) = self.admitted.first_deferred(topic) else { return };
+            let len = self.at(index).payload.len;
+            self.expect_payload(index, len);
         }
     }
 

@@ -26,14 +26,16 @@ impl Lane {
         selection: Selection,
         near_wait: Option<Span>,
     ) -> Result<QuestionId, QuestionError> {
-        let nth = self.questions.iter().position(Option::is_none).unwrap_or(self.questions.len());
+        let nth = self.free_questions.first_from(0).ok_or(QuestionError::NoRoom)? as usize;
         // A question keeps the number of records with which it begins, so it must not begin with very few.
-        if self.spare < selection.count().min(self.awaited_max() / 4) || nth == self.limits.asked as usize {
+        if self.spare < selection.count().min(self.awaited_max() / 4) {
             return Err(QuestionError::NoRoom);
         }
         let payload = self.sent_questions.store(question.payload).ok_or(QuestionError::NoRoom)?;
         let (number, deadline) = (self.new_number(nth as u32), env.cx.now() + question.timeout);
         self.questions.resize(self.questions.len().max(nth + 1), None);
+        self.free_questions.remove(nth as u32);
+        self.unended.insert(nth as u32);
         self.questions[nth] = Some(OwnQuestion {
             number,
             terms: Terms { topic: Topic::new(question.topic), deadline, is_message: question.is_message },
@@ -47,14 +49,25 @@ impl Lane {
             near_wait,
             is_over: false,
             unended: NONE,
+            is_cancelled: false,
         });
         self.timers.set(self.deadline_key(nth as u32), deadline);
         self.list_members(env, nth as u16, self.spare.min(self.awaited_max()).min(selection.count()));
         Ok(QuestionId(number))
     }
 
+    /// Takes a step for the question that has waited longest to list its members, or to be cancelled.
+    pub(super) fn continue_question(&mut self, env: &mut Env<'_>) {
+        let Some(nth) = self.listing.pop() else { return };
+        if self.questions[nth as usize].is_some_and(|question| question.is_cancelled) {
+            self.cancel_question(env, nth);
+        } else {
+            self.list_members(env, nth as u16, 0);
+        }
+    }
+
     /// Reserves `count` more records for a question, and takes a step of creating exchanges in its reserved records.
-    pub(super) fn list_members(&mut self, env: &Env<'_>, nth: u16, count: u32) {
+    fn list_members(&mut self, env: &Env<'_>, nth: u16, count: u32) {
         let Some(mut selection) = self.questions[usize::from(nth)].and_then(|question| question.unlisted) else {
             return;
         };
@@ -140,13 +153,18 @@ impl Lane {
 
     /// Returns the question with this id, unless it has ended.
     pub(super) fn question(&self, id: QuestionId) -> Option<&OwnQuestion> {
-        self.questions.get(index_of(id.0) as usize)?.as_ref().filter(|question| question.number == id.0)
+        let question = self.questions.get(index_of(id.0) as usize)?.as_ref()?;
+        (question.number == id.0 && !question.is_cancelled).then_some(question)
     }
 
-    /// Begins further exchanges while the window has room.
-    pub(super) fn fill_window(&mut self, members: &Members) {
-        while self.window_used < WINDOW {
-            let Some(nth) = self.starting.pop() else { return };
+    /// Takes a step of beginning further exchanges while the window has room. Returns whether another step is due.
+    pub(super) fn fill_window(&mut self, members: &Members) -> bool {
+        // Only the exchanges with members that are gone leave the window empty.
+        for _ in 0..WINDOW + members.sweeps.slots_in_step() {
+            if self.window_used >= WINDOW {
+                return false;
+            }
+            let Some(nth) = self.starting.pop() else { return false };
             let Some(question) = self.questions[nth as usize].filter(|question| question.unsent != NONE) else {
                 continue;
             };
@@ -162,6 +180,7 @@ impl Lane {
                 self.enter(index, Step::Missing(Unanswered::Dead));
             }
         }
+        true
     }
 
     /// Returns the offer of an exchange.
@@ -225,25 +244,47 @@ impl Lane {
             (next, ended) = (self.give_up(env, next), ended + 1);
         }
         self.question_mut(nth as u16).unended = next;
-        match next {
-            NONE => self.timers.cancel(self.deadline_key(nth)),
-            _ => self.timers.set(self.deadline_key(nth), env.cx.now() + STEP_PAUSE),
+        if next == NONE {
+            self.end_deadline(nth);
+        } else {
+            self.timers.set(self.deadline_key(nth), env.cx.now() + STEP_PAUSE);
         }
         ended
     }
 
-    /// Ends a question at once. The program gets no further outcome.
+    /// Takes a step of freeing the exchanges of a question. From the first step on, the question sends nothing but their
+    /// ends, and the program gets no further outcome.
     pub(super) fn cancel_question(&mut self, env: &mut Env<'_>, nth: u32) {
-        let mut next = self.question_mut(nth as u16).ends.0;
+        let question = self.question_mut(nth as u16);
+        (question.unsent, question.is_cancelled) = (NONE, true);
+        let mut next = question.ends.0;
         self.end_listing(nth as u16);
-        self.timers.cancel(self.deadline_key(nth));
-        while next != NONE {
+        self.end_deadline(nth);
+        for _ in 0..env.members.sweeps.slots_in_step() {
+            if next == NONE {
+                break;
+            }
             let index = next;
             next = self.give_up(env, index);
             self.take_outcome(env, index);
         }
-        // It has no exchange while it looks for its next member.
+        if next == NONE {
+            // It has no exchange while it looks for its next member, so no outcome may have ended it.
+            self.forget_question(nth);
+        } else {
+            self.listing.push(nth);
+        }
+    }
+
+    fn forget_question(&mut self, nth: u32) {
         self.questions[nth as usize] = None;
+        self.free_questions.insert(nth);
+        self.end_deadline(nth);
+    }
+
+    fn end_deadline(&mut self, nth: u32) {
+        self.unended.remove(nth);
+        self.timers.cancel(self.deadline_key(nth));
     }
 
     /// Gives an exchange an outcome, unless it has one. Returns the next exchange of its question.
@@ -273,8 +314,7 @@ impl Lane {
         question.open -= 1;
         let (number, remaining) = (question.number, question.remaining());
         if remaining == 0 {
-            self.questions[usize::from(nth)] = None;
-            self.timers.cancel(self.deadline_key(nth.into()));
+            self.forget_question(nth.into());
         }
         (QuestionId(number), remaining)
     }

@@ -13,7 +13,7 @@ use crate::types::{BootId, NodeId, Span};
 const QUICK_SENDS: u8 = 3;
 
 /// The instance of a member at the other side of an exchange. It may be this node itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Peer {
     pub slot: MemberSlot,
     pub id: NodeId,

@@ -3,11 +3,12 @@
 
 use arrayvec::ArrayString;
 
+use super::admitted::Admitted;
 use super::buffer::{Buffer, Extent};
 use super::exchange::{Exchange, Peer, Step};
 use super::messages::question_status::{RawStatus, Status};
 use super::selection::Selection;
-use crate::bounded::{Deadlines, NONE, Ring, SetQueue};
+use crate::bounded::{Deadlines, Lists, NONE, Ring, SetQueue, SlotSet};
 use crate::config::QuestionLimits;
 use crate::context::Context;
 use crate::members::Members;
@@ -80,6 +81,8 @@ pub(super) struct OwnQuestion {
     pub is_over: bool,
     /// The first exchange that has not been ended since then.
     pub unended: u32,
+    /// Whether the program has cancelled it. It stays until all its exchanges are freed.
+    pub is_cancelled: bool,
 }
 
 impl OwnQuestion {
@@ -105,13 +108,24 @@ pub(super) struct Answered {
     pub at_once: Option<u16>,
 }
 
+/// The queues in which an exchange can wait. It leaves its queue when it enters another step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Queue {
+    Send,
+    Report,
+    /// Its payload waits for room.
+    Room,
+}
+
+const QUEUES: u8 = 3;
+
 /// The questions of one lane that this node asks and answers.
 #[derive(Debug)]
 pub(super) struct Lane {
     pub limits: QuestionLimits,
     /// The last number that was given out, without its index.
     serial: u64,
-    /// The topics that this node answers.
+    /// The topics that this node answers, in ascending order.
     pub topics: Vec<Answered>,
     /// The first `limits.handled` records are the answerer's, the others the asker's. Like the next two tables, this
     /// one is reserved at the start and filled as needed.
@@ -120,7 +134,12 @@ pub(super) struct Lane {
     records: u32,
     /// The terms of the answerer's records.
     pub terms: Vec<Terms>,
+    pub admitted: Admitted,
     pub questions: Vec<Option<OwnQuestion>>,
+    /// The free slots of `questions`.
+    pub free_questions: SlotSet,
+    /// The questions that have not been ended in whole, and are not cancelled.
+    pub unended: SlotSet,
     /// The first of the asker's free records.
     pub first_free: u32,
     /// The number of the asker's records that are free or were never used, and are not reserved.
@@ -135,12 +154,9 @@ pub(super) struct Lane {
     pub window_used: u32,
     /// The questions that have `Unsent` exchanges. They take turns.
     pub starting: SetQueue,
-    /// The questions that look for members for their reserved records.
+    /// The questions that look for members for their reserved records, or are being cancelled.
     pub listing: SetQueue,
-    // A record may change or be reused while its index waits in one of these queues, so the reader checks its step.
-    pub to_send: SetQueue,
-    pub to_report: SetQueue,
-    pub to_make_room: SetQueue,
+    queues: Lists,
     /// A timer for each exchange, followed by the deadline of each own question.
     pub timers: Deadlines,
     pub sent_questions: Buffer,
@@ -161,6 +177,8 @@ impl Lane {
     pub(super) fn new(lane: u64, limits: &QuestionLimits, members: u32) -> Self {
         let ((spare, records), asked) = (record_counts(limits, members), limits.asked as usize);
         assert!(records < 1 << INDEX_BITS, "the limits keep an index within its bits");
+        let mut free_questions = SlotSet::new(asked);
+        free_questions.insert_below(asked);
         Self {
             limits: limits.clone(),
             serial: lane << INDEX_BITS,
@@ -168,7 +186,10 @@ impl Lane {
             exchanges: Vec::with_capacity(records),
             records: records as u32,
             terms: Vec::with_capacity(limits.handled as usize),
+            admitted: Admitted::new(limits.handled as usize),
             questions: Vec::with_capacity(asked),
+            free_questions,
+            unended: SlotSet::new(asked),
             first_free: NONE,
             spare,
             open: 0,
@@ -177,9 +198,7 @@ impl Lane {
             window_used: 0,
             starting: SetQueue::new(asked),
             listing: SetQueue::new(asked),
-            to_send: SetQueue::new(records),
-            to_report: SetQueue::new(records),
-            to_make_room: SetQueue::new(records),
+            queues: Lists::new(QUEUES, records),
             timers: Deadlines::new(records + asked),
             sent_questions: Buffer::new(limits.bytes, limits.asked),
             sent_answers: Buffer::new(limits.bytes, limits.handled),
@@ -195,8 +214,10 @@ impl Lane {
             + records * size_of::<Exchange>()
             + limits.handled as usize * size_of::<Terms>()
             + asked * size_of::<Option<OwnQuestion>>()
+            + Admitted::memory_bytes(limits.handled as usize)
+            + 2 * SlotSet::memory_bytes(asked)
             + 2 * SetQueue::memory_bytes(asked)
-            + 3 * SetQueue::memory_bytes(records)
+            + Lists::memory_bytes(QUEUES, records)
             + Deadlines::memory_bytes(records + asked)
             + Buffer::memory_bytes(limits.bytes, limits.asked)
             + Buffer::memory_bytes(limits.bytes, limits.handled)
@@ -235,6 +256,28 @@ impl Lane {
         &mut self.exchanges[index as usize]
     }
 
+    /// Puts an exchange at the end of a queue, unless it waits there already.
+    pub(super) fn enqueue(&mut self, queue: Queue, index: u32) {
+        if self.queues.list_of(index) != Some(queue as u8) {
+            self.queues.append(queue as u8, index);
+        }
+    }
+
+    /// Returns the exchange that has waited longest in a queue.
+    pub(super) fn first_in(&self, queue: Queue) -> Option<u32> {
+        self.queues.front(queue as u8)
+    }
+
+    pub(super) fn dequeue(&mut self, queue: Queue) -> Option<u32> {
+        self.first_in(queue).inspect(|index| self.queues.remove(*index))
+    }
+
+    /// Whether an exchange belongs to a question of this node that is being cancelled.
+    pub(super) fn is_cancelled(&self, index: u32) -> bool {
+        let nth = usize::from(self.exchanges[index as usize].question);
+        !self.answers(index) && self.questions[nth].as_ref().is_some_and(|question| question.is_cancelled)
+    }
+
     /// Returns the key of the timer for the deadline of an own question.
     pub(super) fn deadline_key(&self, question: u32) -> u32 {
         self.records + question
@@ -264,17 +307,22 @@ impl Lane {
         }
         (self.at(index).step, self.at(index).sends) = (step, 0);
         self.arm(index, None);
+        self.queues.remove(index);
         match step {
-            Step::Offering { .. } | Step::Sending | Step::Fetching | Step::Refusing(_) => self.to_send.push(index),
-            Step::Complete | Step::Missing(_) => self.to_report.push(index),
-            Step::Free => {
-                self.recycle(index);
-                false
+            Step::Offering { .. } | Step::Sending | Step::Fetching | Step::Refusing(_) => {
+                self.enqueue(Queue::Send, index);
             }
-            Step::Unsent | Step::Waiting | Step::Deferred | Step::Queued | Step::Handling | Step::Abandoned => false,
-        };
-        if self.answers(index) && former.takes_handler() && !step.takes_handler() {
-            self.begin_deferred(self.terms[index as usize].topic);
+            Step::Complete | Step::Missing(_) => self.enqueue(Queue::Report, index),
+            Step::Queued => self.enqueue(Queue::Room, index),
+            Step::Free => self.recycle(index),
+            Step::Unsent | Step::Waiting | Step::Deferred | Step::Handling | Step::Abandoned => {}
+        }
+        if self.answers(index) {
+            let topic = self.terms[index as usize].topic;
+            self.admitted.update(index, &self.exchanges[index as usize], topic);
+            if former.takes_handler() && !step.takes_handler() {
+                self.begin_deferred(topic);
+            }
         }
     }
 
@@ -326,6 +374,9 @@ impl Lane {
             assert_eq!(core::iter::successors(linked(question.ends.0), next).count(), question.open as usize);
         }
         assert!(used().all(|(_, index)| !self.answers(index) || self.timers.has(index)), "each has its deadline");
+        let answered = self.exchanges.iter().zip(&self.terms).map(|(record, terms)| (*record, terms.topic));
+        self.admitted.check_invariants(&answered.collect::<Vec<_>>());
+        self.queues.check_invariants();
         let buffers = [&self.sent_questions, &self.sent_answers, &self.arriving];
         assert!(self.is_active() || buffers.iter().all(|buffer| buffer.is_empty()), "no payload is left behind");
     }

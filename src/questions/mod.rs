@@ -14,6 +14,7 @@
 //! The offer costs a round trip, but makes "at most once" independent of memory and clocks: only pieces make a record
 //! complete, the asker sends them to one number only, and no number is used twice.
 
+mod admitted;
 mod answering;
 mod asking;
 mod buffer;
@@ -36,7 +37,7 @@ use crate::members::Members;
 use crate::types::{Instant, Phase, Span, Topic};
 use crate::wire::QUESTIONS_VERSION;
 use exchange::{Peer, Step};
-use lane::{Answered, Env, Lane, index_of, lane_of};
+use lane::{Answered, Env, Lane, Queue, index_of, lane_of};
 use messages::question_offer::RawOffer;
 use messages::question_piece::Piece;
 use messages::question_status::{RawStatus, Status};
@@ -44,7 +45,9 @@ use messages::question_status::{RawStatus, Status};
 const LANES: usize = 2;
 /// Long work pauses after it has handled this many exchanges in one call.
 const EXCHANGES_PER_STEP: u32 = 256;
-/// The length of that pause.
+/// The greatest number of waiting payloads that get room or a handler in one call.
+const PAYLOADS_PER_STEP: usize = 64;
+/// The length of a pause in long work.
 const STEP_PAUSE: Span = Span::micros(100);
 
 /// Whether a topic has the lane that is reserved for bruit's own tools.
@@ -104,12 +107,11 @@ impl Questions {
     /// Makes the node answer a topic.
     pub(crate) fn answer(&mut self, topic: &str) -> Result<(), QuestionError> {
         let lane = self.lanes.get_mut(usize::from(is_reserved(topic))).ok_or(QuestionError::Disabled)?;
-        if lane.answered(Topic::new(topic)).is_some() {
-            return Err(QuestionError::TopicTaken);
-        } else if lane.topics.len() == lane.limits.topics as usize {
+        let Err(nth) = lane.find_topic(Topic::new(topic)) else { return Err(QuestionError::TopicTaken) };
+        if lane.topics.len() == lane.limits.topics as usize {
             return Err(QuestionError::TooManyTopics);
         }
-        lane.topics.push(Answered { topic: Topic::new(topic), at_once: None });
+        lane.topics.insert(nth, Answered { topic: Topic::new(topic), at_once: None });
         Ok(())
     }
 
@@ -148,19 +150,17 @@ impl Questions {
         asked.map(Some)
     }
 
-    /// Whether the node has left, and a question still looks for members. No tick calls
+    /// Whether the node has left, and questions still look for members or have yet to end. No tick calls
     /// [`Questions::continue_listing`] then.
     pub(crate) fn is_listing_after_leave(&self, cx: &Context) -> bool {
-        cx.phase() == Phase::Left && self.lanes.iter().any(|lane| !lane.listing.is_empty())
+        cx.phase() == Phase::Left && self.lanes.iter().any(|lane| !lane.listing.is_empty() || !lane.unended.is_empty())
     }
 
-    /// Lets one question of each lane look for its next members, and goes on with the check of the peers.
+    /// Lets one question of each lane take its next step, and goes on with the check of the peers.
     pub(crate) fn continue_listing(&mut self, cx: &mut Context, members: &Members) {
         for lane in &mut self.lanes {
             lane.drop_departed_peers(members);
-            if let Some(nth) = lane.listing.pop() {
-                lane.list_members(&Env { cx, members, statuses: &mut self.statuses }, nth as u16, 0);
-            }
+            lane.continue_question(&mut Env { cx, members, statuses: &mut self.statuses });
         }
         self.settle(cx, members);
     }
@@ -205,9 +205,8 @@ impl Questions {
     }
 
     /// Whether an answer or a receipt is on its way, and its asker has not confirmed it.
-    pub(crate) fn is_sending_answers(&self) -> bool {
-        let sends = |lane: &Lane| lane.exchanges[..lane.terms.len()].iter().any(|one| one.step == Step::Sending);
-        self.is_active() && self.lanes.iter().any(sends)
+    pub(crate) fn is_sending_answers(&self, cx: &Context) -> bool {
+        cx.is_member() && self.lanes.iter().any(|lane| lane.admitted.is_sending())
     }
 
     /// Returns the next event for the program. `is_bare` says that no event loop is between them. A message is then
@@ -281,7 +280,7 @@ impl Questions {
 
     fn take_offer(&mut self, cx: &mut Context, members: &Members, peer: Peer, offer: &RawOffer) {
         let (env, topic) = (&mut Env { cx, members, statuses: &mut self.statuses }, Topic::from_u64(offer.topic.get()));
-        if let Some(lane) = self.lanes.iter_mut().find(|lane| lane.topics.iter().any(|other| other.topic == topic)) {
+        if let Some(lane) = self.lanes.iter_mut().find(|lane| lane.find_topic(topic).is_ok()) {
             return lane.on_offer(env, peer, offer);
         }
         env.cx.refused.questions_without_handler += 1;
@@ -321,12 +320,10 @@ impl Questions {
         for lane in &mut self.lanes {
             let mut handled = 0;
             while let Some((_, key)) = lane.timers.pop_due(env.cx.now()) {
+                handled += 1;
                 match key.checked_sub(lane.deadline_key(0)) {
                     Some(nth) => handled += lane.end_question(env, nth),
-                    None => {
-                        handled += 1;
-                        lane.on_exchange_timer(env, key);
-                    }
+                    None => lane.on_exchange_timer(env, key),
                 }
                 if handled >= EXCHANGES_PER_STEP {
                     self.paused_until = env.cx.now() + STEP_PAUSE;
@@ -342,8 +339,9 @@ impl Questions {
         let checks_peers = core::mem::take(&mut self.have_members_changed);
         let env = &mut Env { cx, members, statuses: &mut self.statuses };
         for lane in &mut self.lanes {
+            let mut has_steps = false;
             if !env.cx.is_member() {
-                lane.end_all(env);
+                has_steps = lane.end_all(env);
             } else if checks_peers {
                 // An unfinished check goes on from where it is, or frequent changes would keep it from the last records.
                 let (first, len) = (lane.unchecked.start, lane.exchanges.len() as u32);
@@ -351,14 +349,13 @@ impl Questions {
                 (lane.unchecked, lane.checked_len) = (first..first + len, len);
                 lane.drop_departed_peers(members);
             }
-            lane.make_room();
-            lane.fill_window(members);
-            if !lane.listing.is_empty() || !lane.unchecked.is_empty() {
+            has_steps |= lane.make_room() | lane.fill_window(members);
+            if has_steps || !lane.listing.is_empty() || !lane.unchecked.is_empty() {
                 members.sweeps.wake(env.cx);
             }
         }
-        self.may_send =
-            cx.is_member() && (!self.statuses.is_empty() || self.lanes.iter().any(|lane| !lane.to_send.is_empty()));
+        let has_sections = |lane: &Lane| lane.first_in(Queue::Send).is_some();
+        self.may_send = cx.is_member() && (!self.statuses.is_empty() || self.lanes.iter().any(has_sections));
         match self.lanes.iter().filter_map(|lane| lane.timers.first()).min().filter(|_| cx.is_member()) {
             Some((at, _)) => cx.arm(Timer::Questions, at.max(self.paused_until)),
             None => cx.disarm(Timer::Questions),
@@ -381,12 +378,20 @@ impl Questions {
 }
 
 impl Lane {
-    /// Returns the index of the next exchange that has something for the program.
+    /// Returns the index of the next exchange that has something for the program. Gives up if many have nothing. They
+    /// are being ended in steps then, so the driver comes back.
     fn next_report(&mut self, cx: &mut Context) -> Option<u32> {
-        while let Some(index) = self.to_report.pop() {
-            if !matches!(self.at(index).step, Step::Complete | Step::Missing(_)) {
+        let mut skipped = 0;
+        while skipped < EXCHANGES_PER_STEP {
+            let index = self.dequeue(Queue::Report)?;
+            if self.answers(index) && !cx.is_member() {
+                // Nothing brings the driver back for these, and to skip one takes nanoseconds.
                 continue;
-            } else if !self.answers(index) || self.answered(self.terms[index as usize].topic).is_some() {
+            }
+            skipped += 1;
+            if self.is_cancelled(index) {
+                continue;
+            } else if !self.answers(index) || self.find_topic(self.terms[index as usize].topic).is_ok() {
                 return Some(index);
             }
             cx.refused.questions_without_handler += 1;
@@ -416,20 +421,21 @@ impl Lane {
         }
     }
 
-    /// Ends all exchanges, because this node is no member any more. Very many questions end in steps, as the program
-    /// takes the outcomes of the earlier ones.
-    fn end_all(&mut self, env: &mut Env<'_>) {
+    /// Takes a step of ending all exchanges, because this node is no member any more. Its own questions come first, since
+    /// the program waits for their outcomes. Returns whether another step is due.
+    fn end_all(&mut self, env: &mut Env<'_>) -> bool {
         self.unchecked = 0..0;
         let mut handled = 0;
-        for nth in 0..self.questions.len() as u32 {
-            if handled < EXCHANGES_PER_STEP && self.timers.has(self.deadline_key(nth)) {
+        while handled < env.members.sweeps.slots_in_step() {
+            handled += 1;
+            if let Some(nth) = self.unended.first_from(0) {
                 handled += self.end_question(env, nth);
-            }
-        }
-        for index in 0..self.terms.len() as u32 {
-            if self.at(index).step != Step::Free {
+            } else if let Some(index) = self.admitted.any() {
                 self.enter(index, Step::Free);
+            } else {
+                return false;
             }
         }
+        true
     }
 }

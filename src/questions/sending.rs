@@ -1,7 +1,7 @@
 //! Chooses the next section to send, within the budgets. Sections for this node itself never leave it.
 
 use super::exchange::Peer;
-use super::lane::{Env, Lane, lane_of};
+use super::lane::{Env, Lane, Queue, lane_of};
 use super::messages::question_piece::{NextPiece, PIECE, Piece};
 use super::transfer::Section;
 use super::{EXCHANGES_PER_STEP, LANES, Questions, STEP_PAUSE};
@@ -24,7 +24,7 @@ impl Questions {
         if self.may_send && !cx.is_member() {
             self.settle(cx, members);
         }
-        // Many queued exchanges may have ended since, or be with this node itself.
+        // Many queued exchanges may have lost their peers since, or be with this node itself.
         for _ in 0..EXCHANGES_PER_STEP {
             if !self.may_send || cx.is_congested() {
                 return None;
@@ -89,9 +89,9 @@ impl Lane {
     /// Gives the next exchange its turn to send. If the link to its peer's zone is busy, it waits without holding up
     /// the others.
     fn take_turn(&mut self, env: &Env<'_>) -> Option<(Peer, Section)> {
-        let index = self.to_send.pop()?;
+        let index = self.dequeue(Queue::Send)?;
         let (record, now) = (*self.at(index), env.cx.now());
-        if !record.sends_anything() || !record.peer.is_up(env.members) {
+        if !record.sends_anything() || self.is_cancelled(index) || !record.peer.is_up(env.members) {
             return None;
         }
         let spare_at = env.members.zones.spare_at(record.peer.slot);

@@ -1,9 +1,10 @@
 //! Moves a payload from one side of an exchange to the other. Questions and answers travel in the same way: the receiver
 //! reserves room, and then requests the pieces that it lacks. So it never gets more than it can hold.
 
+use super::PAYLOADS_PER_STEP;
 use super::buffer::Extent;
 use super::exchange::{Exchange, Peer, Step};
-use super::lane::{Env, Lane};
+use super::lane::{Env, Lane, Queue};
 use super::messages::question_offer::RawOffer;
 use super::messages::question_piece::{NextPiece, PIECE, Piece, RawPiece};
 use super::messages::question_status::{RawStatus, Status};
@@ -28,9 +29,8 @@ impl Lane {
         self.enter(index, Step::Queued);
         self.at(index).payload = Extent::of_len(len);
         // Long payloads wait their turn. A short one takes its room only for a moment, so it may overtake them.
-        let may_begin = self.at(index).is_short() || self.to_make_room.is_empty();
-        if !(may_begin && self.begin_fetching(index)) {
-            self.to_make_room.push(index);
+        if self.at(index).is_short() || self.first_in(Queue::Room) == Some(index) {
+            self.begin_fetching(index);
         }
     }
 
@@ -44,14 +44,9 @@ impl Lane {
         true
     }
 
-    /// Gives free room to the payloads that have waited longest.
-    pub(super) fn make_room(&mut self) {
-        while let Some(index) = self.to_make_room.nth(0) {
-            if self.at(index).step == Step::Queued && !self.begin_fetching(index) {
-                return;
-            }
-            self.to_make_room.pop();
-        }
+    /// Takes a step of giving free room to the payloads that have waited longest. Returns whether another step is due.
+    pub(super) fn make_room(&mut self) -> bool {
+        (0..PAYLOADS_PER_STEP).all(|_| self.first_in(Queue::Room).is_some_and(|index| self.begin_fetching(index)))
     }
 
     /// Returns the index of the record to which a peer has addressed a section. `from` is the peer's own number.
@@ -98,7 +93,7 @@ impl Lane {
             }
             self.enter(index, Step::Complete);
         } else if missing.trailing_zeros() > record.last_requested.into() {
-            self.to_send.push(index);
+            self.enqueue(Queue::Send, index);
         } else {
             // Pieces are sent in order. So after the last one, the missing ones are lost or just behind it.
             let wait = if nth == record.last_requested { record.first_wait() / 4 } else { record.first_wait() };
@@ -119,7 +114,7 @@ impl Lane {
             (Status::Wanted, Step::Sending, _) => {
                 let record = self.at(index);
                 (record.pieces, record.sends) = (raw.wanted.get() & record.all_pieces(), 0);
-                self.to_send.push(index);
+                self.enqueue(Queue::Send, index);
             }
             (Status::Closed, _, true) => self.abandon(index),
             (_, Step::Unsent | Step::Complete | Step::Missing(_), false) => return false,
@@ -138,13 +133,13 @@ impl Lane {
         if self.answers(index) && self.terms[index as usize].deadline <= env.cx.now() {
             env.cx.refused.questions_expired += 1;
             self.enter(index, Step::Free);
-        } else if record.step == Step::Fetching && record.sends >= STALLED_AFTER && !self.to_make_room.is_empty() {
+        } else if record.step == Step::Fetching && record.sends >= STALLED_AFTER && self.first_in(Queue::Room).is_some()
+        {
             self.enter(index, Step::Queued);
-            self.to_make_room.push(index);
         } else {
             self.leave_window(index);
             self.arm(index, None);
-            self.to_send.push(index);
+            self.enqueue(Queue::Send, index);
         }
     }
 
@@ -172,7 +167,7 @@ impl Lane {
         };
         if step == Step::Sending && self.at(index).pieces != 0 {
             self.arm(index, None);
-            self.to_send.push(index);
+            self.enqueue(Queue::Send, index);
         } else {
             let wait = self.at(index).note_send(&env.cx.params);
             self.arm(index, Some(env.cx.now() + wait));

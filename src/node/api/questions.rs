@@ -32,7 +32,8 @@ impl Node {
         self.questions.ask(&mut self.cx, &self.members, question, search)
     }
 
-    /// Ends a question of this node early. There are no further events about it.
+    /// Ends a question of this node early. There are no further events about it. If it awaits more than 256 members, the
+    /// next ticks free the rest of its room.
     pub fn cancel_question(&mut self, now: Instant, id: QuestionId) {
         self.set_now(now);
         self.questions.cancel(&mut self.cx, &self.members, id);
@@ -89,7 +90,7 @@ impl Node {
     /// Whether an answer is on its way to its asker. It is lost if this node leaves now.
     #[must_use]
     pub fn is_sending_answers(&self) -> bool {
-        self.questions.is_sending_answers()
+        self.questions.is_sending_answers(&self.cx)
     }
 }
 

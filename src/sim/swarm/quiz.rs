@@ -34,6 +34,8 @@ struct Open {
     asked_at: Instant,
     /// The deadline by the asker's clock.
     deadline: Instant,
+    /// The time at which the asker loses interest.
+    cancel_at: Option<Instant>,
     /// The processes at the start, as long as the cluster has been calm since.
     calm_with: Option<Vec<BootId>>,
     /// The reason why members may be silent nevertheless.
@@ -63,6 +65,8 @@ pub(super) struct Quiz {
     pub next_at: Instant,
     inquiries: Vec<Inquiry>,
     open: BTreeMap<(BootId, QuestionId), Open>,
+    /// The numbers of the questions that were cancelled.
+    cancelled: BTreeMap<(BootId, QuestionId), usize>,
     replies: Vec<Reply>,
     /// The time from which each process has answered the topics.
     answering_since: BTreeMap<BootId, Instant>,
@@ -97,9 +101,9 @@ fn take_events(node: &mut Node, now: Instant) -> Vec<Taken> {
 
 impl Quiz {
     pub(super) fn new(world: &CheckedWorld) -> Self {
-        let (open, answering_since) = Default::default();
+        let (open, cancelled, answering_since) = Default::default();
         let rng = Rng::from_seed(world.seed().rotate_left(32));
-        Self { rng, next_at: world.now(), inquiries: Vec::new(), open, replies: Vec::new(), answering_since }
+        Self { rng, next_at: world.now(), inquiries: Vec::new(), open, cancelled, replies: Vec::new(), answering_since }
     }
 
     /// Whether an asker waits.
@@ -146,10 +150,12 @@ impl Quiz {
         let awaited = selected.filter_map(target).collect();
         let has_time = timeout == PATIENCE && node.params().datagrams_per_second >= AMPLE_DATAGRAMS_PER_SECOND;
         let Some((Ok(id), local)) = world.call(host, |node, local| (node.ask(local, &question), local)) else { return };
+        let is_cancelled = self.rng.below(8) == 0;
+        let cancel_at = is_cancelled.then(|| now + Span::millis(self.rng.below(60).into()));
         let calm_with = calm_processes(world).filter(|_| has_time && disquiet(world).is_empty());
         self.open.insert(
             (boot, id),
-            Open { number, host, asked_at: now, deadline: local + timeout, calm_with, excuse: None },
+            Open { number, host, asked_at: now, deadline: local + timeout, cancel_at, calm_with, excuse: None },
         );
         self.inquiries.push(Inquiry::new(payload.clone(), awaited));
         self.next_at = now + PAUSES.0;
@@ -163,6 +169,7 @@ impl Quiz {
         if self.is_busy() && lacks_key(world) {
             self.open.values_mut().for_each(|open| open.excuse = Some(Excuse::QUESTION_WITHOUT_KEY));
         }
+        self.cancel_due(world);
         for host in world.hosts() {
             let Some((boot, is_answering, events, local)) = world.call(host, |node, local| {
                 let has_handler = host.index() % 5 != WITHOUT_HANDLER;
@@ -186,6 +193,19 @@ impl Quiz {
         }
         self.replies.retain(|reply| reply.at > now || !reply.give(world));
         self.next_at = now + if self.is_busy() { PAUSES.0 } else { PAUSES.1 };
+    }
+
+    /// Cancels the questions in which their askers have lost interest.
+    fn cancel_due(&mut self, world: &mut CheckedWorld) {
+        self.open.retain(|&(boot, id), open| {
+            let is_due = open.cancel_at.is_some_and(|at| at <= world.now());
+            if !is_due || world.call(open.host, |node, local| node.cancel_question(local, id)).is_none() {
+                return true;
+            }
+            world.observer.1.count("question", "cancelled");
+            self.cancelled.insert((boot, id), open.number);
+            false
+        });
     }
 
     /// Lets a program ask whether another host may hold a fence. The host changes with each question.
@@ -212,6 +232,9 @@ impl Quiz {
                 report(world, host, number, inquiry.and_then(|inquiry| inquiry.handle(boot, &payload, answer)));
             }
             Taken::Answered { id, from, answer, remaining } => {
+                if let Some(&number) = self.cancelled.get(&(boot, id)) {
+                    return report(world, host, number, Err("has an outcome after it was cancelled".to_owned()));
+                }
                 let Some(open) = self.open.get(&(boot, id)) else { return };
                 let (number, inquiry) = (open.number, &self.inquiries[open.number]);
                 // The node names a member by its id if it has forgotten it.
