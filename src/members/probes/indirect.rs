@@ -16,6 +16,8 @@ use crate::wire::{NackReason, RawPingRequest};
 const NACK_AT_PERMILLE: u64 = 700;
 /// The time at which the target is pinged again, in thousandths of the time for which the requester waits.
 const SECOND_PING_AT_PERMILLE: u64 = 350;
+/// The greatest number of relays that one error of the socket ends.
+const NACKS_IN_CALL: u32 = 64;
 
 const _: () = assert!(SECOND_PING_AT_PERMILLE < NACK_AT_PERMILLE && NACK_AT_PERMILLE < 1_000);
 
@@ -73,13 +75,11 @@ impl Relays {
         cx.arm(Timer::Relay(index), until);
     }
 
-    /// Sends an early nack to all members that asked to ping the target at `slot`, after an ICMP port unreachable for
-    /// it.
+    /// Sends an early nack to the members that asked to ping the target at `slot`, after an ICMP port unreachable for
+    /// it. Each of their pings causes such an error, so one call need not answer all of them.
     pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: MemberSlot) {
-        for index in 0..cx.params.limits.relays {
-            if self.get(index).is_none_or(|r| r.request.target.0 != slot) {
-                continue;
-            }
+        for _ in 0..NACKS_IN_CALL {
+            let Some(index) = self.first_to(slot) else { return };
             if self.get(index).is_some_and(|r| r.stage != RelayStage::Nacked) {
                 self.answer_requester(cx, index, |nonce| Message::Nack { nonce, reason: NackReason::Refused });
             }

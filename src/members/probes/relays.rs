@@ -3,7 +3,7 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::nonce;
-use crate::bounded::{MemberSlot, boxed_slice};
+use crate::bounded::{MemberSlot, SlotSet, Tree, boxed_slice};
 use crate::types::{BootId, Instant, Span};
 
 /// A ping that another member has requested.
@@ -52,8 +52,9 @@ pub struct Relays {
     relays: Box<[Relay]>,
     used_count: u32,
     sequence: u32,
-    /// The index at which the search for a free record begins.
-    search_from: u32,
+    free: SlotSet,
+    /// The relays in use, ordered by the slot of their target and then by their index.
+    by_target: Tree,
 }
 
 const FREE: Relay = Relay {
@@ -75,13 +76,15 @@ impl Relays {
     #[must_use]
     pub fn new(relays: usize) -> Self {
         assert!(relays <= 4_096, "a nonce has 12 bits for the index");
-        Self { relays: boxed_slice(relays, FREE), used_count: 0, sequence: 0, search_from: 0 }
+        let mut free = SlotSet::new(relays);
+        free.insert_below(relays);
+        Self { relays: boxed_slice(relays, FREE), used_count: 0, sequence: 0, free, by_target: Tree::new(relays) }
     }
 
     /// Returns the number of bytes that [`Relays::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(relays: usize) -> usize {
-        relays * size_of::<Relay>()
+        relays * size_of::<Relay>() + SlotSet::memory_bytes(relays) + Tree::memory_bytes(relays)
     }
 
     /// Returns the number of pings that this node has sent for other members, and that are not acked yet.
@@ -92,20 +95,21 @@ impl Relays {
 
     /// Records a ping for another member. Returns its index and the nonce of its ping, or `None` if the list is full.
     pub fn begin(&mut self, request: RelayRequest) -> Option<(u32, u32)> {
-        let n = self.relays.len() as u32;
-        if self.used_count == n {
-            return None;
-        }
-        while self.relays[self.search_from as usize].in_use {
-            self.search_from = (self.search_from + 1) % n;
-        }
-        let index = self.search_from;
+        let index = self.free.pop()?;
         self.sequence = self.sequence.wrapping_add(1) & 0x7_ffff;
         self.relays[index as usize] =
             Relay { request, sequence: self.sequence, in_use: true, stage: RelayStage::FirstPing };
         self.used_count += 1;
-        self.search_from = (self.search_from + 1) % n;
+        let place = |index: u32| (self.relays[index as usize].request.target.0, index);
+        self.by_target.insert(index, |other| place(other) < place(index));
         Some((index, nonce::relay(self.sequence, index)))
+    }
+
+    /// Returns the index of a relay whose target is at a slot.
+    #[must_use]
+    pub fn first_to(&self, target: MemberSlot) -> Option<u32> {
+        let target_of = |index: u32| self.relays[index as usize].request.target.0;
+        self.by_target.partition_point(|index| target_of(index) < target).filter(|index| target_of(*index) == target)
     }
 
     /// Returns the relay at an index, if one waits there for an ack.
@@ -136,6 +140,8 @@ impl Relays {
         if let Some(relay) = self.get_mut(index) {
             relay.in_use = false;
             self.used_count -= 1;
+            self.free.insert(index);
+            self.by_target.remove(index);
         }
     }
 }
@@ -155,5 +161,17 @@ mod tests {
         let (index, nonce) = relays.begin(FREE.request).expect("the freed record");
         assert_eq!(index, 1);
         assert!(relays.has_nonce(1, nonce) && !relays.has_nonce(1, nonce ^ (1 << 20)) && !relays.has_nonce(2, nonce));
+    }
+
+    #[test]
+    fn relays_are_found_by_their_target() {
+        let mut relays = Relays::new(4);
+        for slot in [7, 3, 7, 5].map(MemberSlot::new) {
+            relays.begin(RelayRequest { target: (slot, BootId::from_u64(1)), ..FREE.request }).expect("room");
+        }
+        let first = |relays: &Relays| [3, 4, 5, 7].map(|slot| relays.first_to(MemberSlot::new(slot)));
+        assert_eq!(first(&relays), [Some(1), None, Some(3), Some(0)]);
+        [0, 3].into_iter().for_each(|index| relays.end(index));
+        assert_eq!(first(&relays), [Some(1), None, None, Some(2)]);
     }
 }
