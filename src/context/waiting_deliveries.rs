@@ -15,6 +15,8 @@ type Slot = [u32; 3];
 
 /// Marks the first slot of a report. No store has such an index.
 const REPORT: u32 = u32::MAX;
+/// The greatest number of evicted rumors that one [`Event::Resync`] counts. Each has to be looked up.
+const EVICTED_MAX: u32 = 4_096;
 
 /// A queue of [`Event::Rumor`] and [`Event::RumorsLost`]. If it is full, it drops the oldest, as the store does.
 #[derive(Debug)]
@@ -80,7 +82,8 @@ impl WaitingDeliveries {
     /// Returns the next delivery, or an [`Event::Resync`] for the rumors that were dropped or evicted in front of it.
     /// `retained` returns the rumor at an index of the store.
     pub(super) fn pop(&mut self, retained: impl Fn(u32) -> Option<RumorRef>) -> Option<Event> {
-        while let Some(slot @ [index, boot, _]) = self.slots.nth(0) {
+        for _ in 0..EVICTED_MAX {
+            let Some(slot @ [index, boot, _]) = self.slots.nth(0) else { break };
             let rumor = if index == REPORT { None } else { retained(index).filter(|rumor| slot_of(rumor) == slot) };
             let is_evicted = index != REPORT && rumor.is_none();
             if !is_evicted && self.lost > 0 {

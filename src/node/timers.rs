@@ -6,8 +6,19 @@ use crate::fences::Fences;
 use crate::members::sweeps::continue_sweeps;
 use crate::types::{Instant, Span};
 
-/// The part of the budget of a step that the timer of a suspicion takes. Hundreds of them can be due at once.
-const SUSPICION_COST: u32 = 32;
+/// Returns the part of the budget of a step that a timer takes. Hundreds of suspicions or relays can be due at once, and
+/// the timer of rumors is due again at once while it has steps left.
+const fn cost_of(timer: Timer) -> u32 {
+    if matches!(timer, Timer::Rumors) {
+        256
+    } else if matches!(timer, Timer::Suspicion(_)) {
+        32
+    } else if matches!(timer, Timer::Relay(_)) {
+        8
+    } else {
+        0
+    }
+}
 
 impl Node {
     /// Runs the timers that are due, and then a step of the [jobs](crate::state::jobs).
@@ -33,7 +44,7 @@ impl Node {
             has_held_rumors |= timer == Timer::HeldRumors;
             has_sweeps |= timer == Timer::Sweeps;
             self.on_timer(due, timer);
-            budget.spend(if matches!(timer, Timer::Suspicion(_)) { SUSPICION_COST } else { 0 });
+            budget.spend(cost_of(timer));
             if self.emptying.is_some() || !budget.take(0) {
                 self.yielded_at = now;
                 break;
@@ -119,7 +130,7 @@ impl Node {
             Timer::Fence => self.with_fences(Fences::on_fence_timer),
             Timer::Questions => self.questions.on_timer(&mut self.cx, &self.members),
             Timer::Release => self.with_fences(Fences::on_release_timer),
-            // These timers only wake the driver when a rate limit has refilled. Its next `poll_transmit` does the work.
+            // These timers only wake the driver, mostly because a rate limit has refilled. Its next `poll_transmit` does the work.
             Timer::RumorPush | Timer::StatePush => {}
             Timer::ProbeInFlight(index) => {
                 self.members.on_flight_timer(&mut self.cx, index);

@@ -147,7 +147,7 @@ impl Rumors {
             origins: Origins::new(origins, limits.rumor_window as usize),
             forgotten: ForgottenOrigins::new(origins),
             end_rounds: EndRounds::default(),
-            releases: Releases::default(),
+            releases: Releases::new(rumors, origins),
             skipped_at: Instant::EARLIEST,
             evicts_from: Instant::EARLIEST,
             before_join: BeforeJoin::new(origins),
@@ -194,6 +194,7 @@ impl Rumors {
             + FreshOrigins::memory_bytes(origins)
             + PushQueue::memory_bytes(if rumors < PUSH_QUEUE_MAX { rumors } else { PUSH_QUEUE_MAX })
             + Holes::MEMORY_BYTES
+            + Releases::memory_bytes(rumors, origins)
             + OwnHistory::memory_bytes()
             + Deadlines::memory_bytes(origins)
             + Ring::<(Instant, u32)>::memory_bytes(if origins < SETTLING_MAX { origins } else { SETTLING_MAX })

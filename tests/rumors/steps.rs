@@ -1,6 +1,7 @@
 //! Tests that long work on a full store of rumors is done in steps, and is finished.
 
-use bruit::sim::{Death, HostId};
+use bruit::sim::{Death, Fate, HostId};
+use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Order, Span};
 
 use super::support::{Cluster, publish, subscribers_with};
@@ -37,7 +38,7 @@ fn only_the_expired_part_of_a_long_history_is_lost() {
     let (mut world, hosts) = pair();
     publish(&mut world, hosts[0], Class::Urgent);
     world.run_for(Span::secs(2));
-    world.meddle(Some(Box::new(|_| bruit::sim::Fate::Drop)));
+    world.meddle(Some(Box::new(|_| Fate::Drop)));
     (0..RUMORS).for_each(|_| _ = publish(&mut world, hosts[0], Class::Normal));
     world.run_for(Span::secs(50));
     let recent: Vec<_> = (0..100).map(|_| publish(&mut world, hosts[0], Class::Normal)).collect();
@@ -48,4 +49,30 @@ fn only_the_expired_part_of_a_long_history_is_lost() {
     delivered.sort_unstable_by_key(|id| id.sequence);
     assert_eq!(delivered, recent);
     assert_eq!(world.observer.lost, [(hosts[1], 2, u64::from(RUMORS) + 1)]);
+}
+
+#[test]
+fn many_gaps_are_given_up_in_steps() {
+    let (mut world, hosts) = pair();
+    publish(&mut world, hosts[0], Class::Urgent);
+    world.run_for(Span::secs(10));
+    // Each rumor has a datagram of its own. Of every second one, all copies are lost.
+    let lacks = |section: &Section<'_>| matches!(section, Section::Rumors(rumors) if { *rumors }.any(|rumor| rumor.id.sequence % 2 == 0));
+    world.meddle(Some(Box::new(move |passing| {
+        if passing.sections().into_iter().flatten().any(|it| lacks(&it)) { Fate::Drop } else { Fate::Pass }
+    })));
+    for _ in 0..RUMORS {
+        publish(&mut world, hosts[0], Class::Urgent);
+        world.run_for(Span::millis(1));
+    }
+    world.crash(hosts[0], Death::Refusing);
+    let (mut most, end) = (0, world.now() + Span::secs(130));
+    while world.now() < end {
+        let before = world.observer.lost.len();
+        assert!(world.step());
+        most = most.max(world.observer.lost.len() - before);
+    }
+    let lost: u64 = world.observer.lost.iter().map(|(_, from, to)| to - from + 1).sum();
+    assert_eq!(lost + world.observer.order[&hosts[1]].len() as u64, u64::from(RUMORS) + 1, "each is accounted for");
+    assert!(world.observer.lost.len() > 2_000 && most <= 2 * 256, "{most} of {} at once", world.observer.lost.len());
 }

@@ -143,7 +143,7 @@ fn origins_and_rumors_cost_little_memory() {
     let base = Limits { origins: 100, rumors: 1_000, ..Limits::default() };
     // The maximum number of bytes for each publisher of rumors. This includes 56 bytes for two former publishers: the
     // node remembers the sequence number and time of their last rumors, so that it delivers none again.
-    for (window, most) in [(64, 378.0), (4_096, 882.0)] {
+    for (window, most) in [(64, 378.5), (4_096, 882.5)] {
         let limits = |origins| Limits { origins, rumor_window: window, ..base.clone() };
         let origin = (bytes(&limits(1_000)) - bytes(&limits(500))) as f64 / 500.0;
         println!("{origin:.1} bytes for an origin with a window of {window}");
@@ -152,7 +152,8 @@ fn origins_and_rumors_cost_little_memory() {
     let limits = |rumors| Limits { rumors, ..base.clone() };
     let rumor = (bytes(&limits(100_000)) - bytes(&limits(50_000))) as f64 / 50_000.0;
     println!("{rumor:.1} bytes for a rumor, without its payload");
-    assert!(rumor <= 96.0, "{rumor:.1} bytes for each rumor");
+    // Twelve of them keep the rumors that are held back in order.
+    assert!(rumor <= 108.0, "{rumor:.1} bytes for each rumor");
     let limits = |rumor_bytes| Limits { rumor_bytes, ..base.clone() };
     assert_eq!(bytes(&limits(1 << 21)) - bytes(&limits(1 << 20)), 1 << 20, "each payload takes its length once");
 }

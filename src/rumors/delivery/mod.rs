@@ -39,10 +39,7 @@ impl Rumors {
         let is_releasing = self.releases.has(origin);
         match order {
             Some(Order::Origin) if sequence > complete || is_releasing => {
-                self.store.get_mut(index).held = true;
-                let record = self.origins.get_mut(origin);
-                record.held += 1;
-                debug_assert!(record.held <= record.retained, "the payloads of held rumors are retained");
+                self.releases.hold(&mut self.origins, &mut self.store, index)
             }
             Some(Order::Arrival | Order::Origin) => emit_rumor(cx, self.new_rumor_ref(index, entry, age)),
             None => {}
@@ -54,7 +51,7 @@ impl Rumors {
         }
         if (sequence < complete || is_releasing && sequence == complete) && self.origins.get(origin).held > 0 {
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
-            self.deliver_held(cx, origin, sequence, complete);
+            self.deliver_held(cx, origin, complete);
         }
         let record = self.origins.get(origin);
         debug_assert!(

@@ -7,99 +7,119 @@ use arrayvec::ArrayVec;
 
 use super::rumor_ref;
 use super::subscriptions::Subscriptions;
-use crate::bounded::OriginSlot;
+use crate::bounded::{OriginSlot, SlotSet, Tree};
 use crate::context::{Context, Timer};
 use crate::rumors::Rumors;
 use crate::rumors::origins::Origins;
 use crate::rumors::store::RumorStore;
 use crate::types::Phase;
 
-/// The number of origins whose rumors can be released in steps at the same time. Those of a further one go at once.
-const ORIGINS_MAX: usize = 32;
-/// The most sequence numbers in one step.
+/// The most rumors in one step.
 const STEP_MAX: u32 = 256;
 /// The number of rumors that are released for each one that arrives meanwhile.
-const PER_ARRIVAL: u64 = 2;
+const PER_ARRIVAL: u32 = 2;
 
-/// The origins whose release is not complete, each with the last sequence number that was looked at.
-#[derive(Debug, Default)]
-pub(in crate::rumors) struct Releases(ArrayVec<(OriginSlot, u64), ORIGINS_MAX>);
+/// The rumors that are held back.
+#[derive(Debug)]
+pub(in crate::rumors) struct Releases {
+    /// Their indexes in the store, ordered by [`place`].
+    held: Tree,
+    /// The origins whose release is not complete.
+    pending: SlotSet<OriginSlot>,
+}
+
+fn place(store: &RumorStore, index: u32) -> (OriginSlot, u64) {
+    (store.get(index).origin, store.get(index).sequence)
+}
 
 impl Releases {
+    pub fn new(rumors: usize, origins: usize) -> Self {
+        Self { held: Tree::new(rumors), pending: SlotSet::new(origins) }
+    }
+
+    pub const fn memory_bytes(rumors: usize, origins: usize) -> usize {
+        Tree::memory_bytes(rumors) + SlotSet::memory_bytes(origins)
+    }
+
     pub fn is_pending(&self) -> bool {
-        !self.0.is_empty()
+        !self.pending.is_empty()
     }
 
     pub fn has(&self, origin: OriginSlot) -> bool {
-        self.0.iter().any(|(other, _)| *other == origin)
+        self.pending.contains(origin)
     }
 
-    /// Removes an origin, and returns its position.
-    pub fn take(&mut self, origin: OriginSlot) -> Option<u64> {
-        self.0.iter().position(|(other, _)| *other == origin).map(|index| self.0.remove(index).1)
+    /// Holds back the rumor at an index of the store.
+    pub fn hold(&mut self, origins: &mut Origins, store: &mut RumorStore, index: u32) {
+        store.get_mut(index).held = true;
+        self.held.insert(index, |other| place(store, other) < place(store, index));
+        let record = origins.get_mut(store.get(index).origin);
+        record.held += 1;
+        debug_assert!(record.held <= record.retained, "the payloads of held rumors are retained");
     }
 
-    /// Delivers the held rumors among the next `count` numbers in `after + 1..=to`, and notes if others are left.
+    /// Ends the holding of a rumor, because it is delivered or lost.
+    pub fn end_hold(&mut self, origins: &mut Origins, store: &mut RumorStore, index: u32) {
+        let entry = store.get_mut(index);
+        entry.held = false;
+        self.held.remove(index);
+        let record = origins.get_mut(entry.origin);
+        record.held -= 1;
+        if record.held == 0 {
+            self.pending.remove(entry.origin);
+        }
+    }
+
+    /// Delivers at most `count` held rumors of an origin up to a sequence number, and notes if others are left.
     fn release(
         &mut self,
         cx: &mut Context,
         (origins, store, subscriptions): (&mut Origins, &mut RumorStore, &Subscriptions),
-        origin: OriginSlot,
-        (after, to): (u64, u64),
-        count: u64,
+        (origin, to): (OriginSlot, u64),
+        count: u32,
     ) {
-        let (now, last) = (cx.now(), to.min(after.saturating_add(count)));
-        for sequence in after + 1..=last {
-            if origins.get(origin).held == 0 {
-                return;
-            }
-            let held = store.find(origin, sequence);
-            if let Some(index) = held.filter(|index| store.get(*index).held) {
-                let entry = store.get_mut(index);
-                entry.held = false;
-                let topic = entry.topic;
-                origins.get_mut(origin).held -= 1;
-                // The program may have unsubscribed meanwhile.
-                if subscriptions.order(topic).is_some() {
-                    cx.counters.rumors_delivered += 1;
-                    cx.events.release(rumor_ref(origins, store, now, index), &mut cx.counters);
-                }
+        let from_first = self.held.iter_from(|index| store.get(index).origin < origin);
+        let mut due = from_first.take_while(|index| place(store, *index) <= (origin, to));
+        let released: ArrayVec<u32, { STEP_MAX as usize }> = due.by_ref().take(count as usize).collect();
+        let is_complete = { due }.next().is_none();
+        if is_complete {
+            self.pending.remove(origin);
+        } else {
+            self.pending.insert(origin);
+            if cx.phase() != Phase::Left {
+                cx.arm_earlier(Timer::HeldRumors, cx.now());
             }
         }
-        if last < to && origins.get(origin).held > 0 {
-            self.0.push((origin, last));
-            cx.arm_earlier(Timer::HeldRumors, now);
+        for index in released {
+            self.end_hold(origins, store, index);
+            // The program may have unsubscribed meanwhile.
+            if subscriptions.order(store.get(index).topic).is_some() {
+                cx.counters.rumors_delivered += 1;
+                let rumor = rumor_ref(origins, store, cx.now(), index);
+                cx.events.release(rumor, &mut cx.counters);
+            }
         }
     }
 }
 
 /// Returns the length of a step. It follows a small window, so that simulations with such limits meet releases halfway.
-fn step(cx: &Context) -> u64 {
-    (cx.params.limits.rumor_window / 16).min(STEP_MAX).into()
+fn step(cx: &Context) -> u32 {
+    (cx.params.limits.rumor_window / 16).min(STEP_MAX)
 }
 
 impl Rumors {
-    /// Begins to deliver the rumors of an origin in `after + 1..=to` that were held back for in-order delivery.
-    pub(in crate::rumors) fn deliver_held(&mut self, cx: &mut Context, origin: OriginSlot, after: u64, to: u64) {
-        // Held rumors all lie within the receive window. If it has jumped, a later step would search the whole distance.
-        let (last, earlier) = (to.min(after + u64::from(cx.params.limits.rumor_window)), self.releases.take(origin));
-        let count = match earlier {
-            _ if last < to || self.releases.0.is_full() => u64::MAX,
-            Some(_) => PER_ARRIVAL,
-            None => step(cx),
-        };
-        let tables = (&mut self.origins, &mut self.store, &self.subscriptions);
-        self.releases.release(cx, tables, origin, (earlier.unwrap_or(after), last), count);
+    /// Begins to deliver the rumors of an origin up to a sequence number that were held back for in-order delivery.
+    pub(in crate::rumors) fn deliver_held(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
+        let count = if self.releases.has(origin) { PER_ARRIVAL } else { step(cx) };
+        self.releases.release(cx, (&mut self.origins, &mut self.store, &self.subscriptions), (origin, to), count);
     }
 
     /// Takes a step of one release. A node that has left runs no more timers, so it completes them all.
     pub(crate) fn continue_releases(&mut self, cx: &mut Context) {
-        let has_left = cx.phase() == Phase::Left;
-        while let Some((origin, after)) = self.releases.0.pop_at(0) {
-            let (to, count) = (self.origins.get(origin).window.complete(), if has_left { u64::MAX } else { step(cx) });
-            let tables = (&mut self.origins, &mut self.store, &self.subscriptions);
-            self.releases.release(cx, tables, origin, (after, to), count);
-            if !has_left && self.releases.is_pending() {
+        while let Some(origin) = self.releases.pending.pop() {
+            let (to, count) = (self.origins.get(origin).window.complete(), step(cx));
+            self.releases.release(cx, (&mut self.origins, &mut self.store, &self.subscriptions), (origin, to), count);
+            if cx.phase() != Phase::Left && self.releases.is_pending() {
                 return cx.arm_earlier(Timer::HeldRumors, cx.now());
             }
         }

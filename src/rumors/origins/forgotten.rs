@@ -5,7 +5,7 @@
 
 use core::ops::Range;
 
-use crate::bounded::boxed_slice;
+use crate::bounded::{SlotSet, boxed_slice};
 use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawSequence;
 
@@ -13,6 +13,8 @@ use crate::wire::RawSequence;
 const ENTRIES_PER_ORIGIN: usize = 2;
 /// The number of entries in each set of the set-associative cache.
 const WAYS: usize = 8;
+/// The number of sets that one search for recent entries reads.
+const SETS_READ: usize = 128;
 
 /// The cache entry for an origin that was removed from the table. In an unused entry, `complete` is 0.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +54,8 @@ impl ForgottenOrigin {
 #[derive(Debug)]
 pub struct ForgottenOrigins {
     entries: Box<[ForgottenOrigin]>,
+    /// The sets that may have recent entries.
+    recent: SlotSet,
     /// The latest publication time of the entries that were replaced by others.
     dropped_until: Option<Instant>,
 }
@@ -71,13 +75,14 @@ impl ForgottenOrigins {
             is_hearsay: false,
             published_at: Instant::ZERO,
         };
-        Self { entries: boxed_slice(entries_for(origins), unused), dropped_until: None }
+        let entries = entries_for(origins);
+        Self { entries: boxed_slice(entries, unused), recent: SlotSet::new(entries / WAYS), dropped_until: None }
     }
 
     /// Returns the number of bytes that [`ForgottenOrigins::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(origins: usize) -> usize {
-        entries_for(origins) * size_of::<ForgottenOrigin>()
+        entries_for(origins) * size_of::<ForgottenOrigin>() + SlotSet::memory_bytes(entries_for(origins) / WAYS)
     }
 
     /// Returns the sequence number up to which the rumors of a removed origin had arrived or were given up, or 0 if
@@ -102,6 +107,7 @@ impl ForgottenOrigins {
     pub fn remember(&mut self, id: NodeId, boot: u32, complete: u64, published_at: Instant) {
         debug_assert!(self.watermark(id, boot) <= complete, "the watermark of an instance never falls");
         let range = self.set(id, boot);
+        self.recent.insert((range.start / WAYS) as u32);
         let set = &mut self.entries[range];
         let last = set.len() - 1;
         let at = set.iter().position(|entry| entry.is_of(id, boot)).unwrap_or(last);
@@ -123,6 +129,7 @@ impl ForgottenOrigins {
     /// first to be displaced. Returns whether anything has changed.
     pub fn adopt(&mut self, RumorId { origin: id, boot, sequence }: RumorId, published_at: Instant) -> bool {
         let range = self.set(id, boot);
+        self.recent.insert((range.start / WAYS) as u32);
         let place = self.entries[range].iter_mut().find(|entry| entry.is_of(id, boot) || entry.complete.get() == 0);
         let Some(entry) = place.filter(|entry| entry.complete.get() < sequence) else { return false };
         let is_hearsay = entry.is_hearsay || entry.complete.get() == 0;
@@ -142,14 +149,42 @@ impl ForgottenOrigins {
         self.dropped_until
     }
 
-    /// Returns the last rumors of the origins that have published after a time. Begins at the index `first`, and wraps
-    /// around.
+    /// Takes a step of noting that only the origins that have published after a time are recent. Returns whether there
+    /// may be any.
+    pub fn has_recent(&mut self, time: Instant) -> bool {
+        for _ in 0..SETS_READ {
+            let Some(set) = self.recent.pop() else { break };
+            let entries = &self.entries[set as usize * WAYS..][..WAYS];
+            if entries.iter().any(|entry| entry.complete.get() > 0 && time < { entry.published_at }) {
+                self.recent.insert(set);
+            }
+        }
+        !self.recent.is_empty()
+    }
+
+    /// Returns the last rumors of recent origins that have published after a time. Begins at the index `first`, and wraps
+    /// around. Of a large cache, it reads only a part.
     pub fn published_after(&self, time: Instant, first: usize) -> impl Iterator<Item = End> + Clone {
-        (first..self.entries.len()).chain(0..first).filter_map(move |index| {
+        self.recent_from(first).take(SETS_READ * WAYS).filter_map(move |index| {
             let ForgottenOrigin { id, boot, complete, published_at, .. } = self.entries[index];
             let last = RumorId { origin: id, boot, sequence: complete.get() };
             (last.sequence > 0 && time < published_at).then_some(End { index, last, published_at })
         })
+    }
+
+    /// Returns the first index that [`Self::published_after`] does not read, if there is one.
+    pub fn first_unread(&self, first: usize) -> Option<usize> {
+        self.recent_from(first).nth(SETS_READ * WAYS)
+    }
+
+    /// Returns the indices of all entries in the recent sets, from `first` on and around.
+    fn recent_from(&self, first: usize) -> impl Iterator<Item = usize> + Clone {
+        let from = move |index: usize| {
+            let first_set = self.recent.first_from((index / WAYS) as u32);
+            let sets = core::iter::successors(first_set, |set| self.recent.first_from(set + 1));
+            sets.flat_map(|set| set as usize * WAYS..(set as usize + 1) * WAYS).filter(move |other| *other >= index)
+        };
+        from(first).chain(from(0).take_while(move |index| *index < first))
     }
 
     /// Returns the indices of the cache entries that may hold this instance of an origin.
@@ -163,6 +198,19 @@ impl ForgottenOrigins {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_search_finds_the_recent_ends_among_many_old_ones() {
+        let (mut forgotten, recent) = (ForgottenOrigins::new(20_000), Instant::from_nanos(9));
+        let id = |nth: u64| NodeId::from_u64(nth);
+        (0..10_000).for_each(|nth| forgotten.remember(id(nth), 0, 1, Instant::ZERO));
+        [7, 4_000, 4_999].into_iter().for_each(|nth| forgotten.remember(id(nth), 0, 2, recent));
+        assert_eq!(forgotten.first_unread(WAYS), Some((1 + SETS_READ) * WAYS));
+        assert!((0..40).all(|_| forgotten.has_recent(Instant::ZERO)), "each call drops some old sets");
+        let ends: Vec<_> = forgotten.published_after(Instant::ZERO, 100).map(|end| end.last.origin).collect();
+        assert_eq!(ends, [4_000, 4_999, 7].map(id));
+        assert!(!forgotten.has_recent(recent));
+    }
     use crate::types::Span;
 
     #[test]

@@ -7,6 +7,9 @@
 use super::{Origin, Origins};
 use crate::bounded::{OriginSlot, boxed_slice};
 
+/// The number of origins that leave the list in one call.
+const STEP: usize = 256;
+
 /// The slots of the origins with new rumors whose digest is not queued yet, in the order of their first such rumor.
 #[derive(Debug)]
 pub struct FreshOrigins {
@@ -34,12 +37,6 @@ impl FreshOrigins {
         self.len == 0
     }
 
-    /// Returns the slots of the origins with new rumors whose digest is not queued yet.
-    #[must_use]
-    pub fn slots(&self) -> &[OriginSlot] {
-        &self.slots[..self.len]
-    }
-
     /// Notes that an origin has new rumors, and resets its [`Origin::in_fingerprint`] to 0. Returns the previous value,
     /// which the caller must subtract from the fingerprint.
     #[must_use]
@@ -54,11 +51,11 @@ impl FreshOrigins {
         core::mem::take(&mut origin.in_fingerprint)
     }
 
-    /// Empties the list, and passes the slot of each origin to `schedule`.
-    pub fn clear(&mut self, origins: &mut Origins, mut schedule: impl FnMut(OriginSlot)) {
-        for &slot in &self.slots[..core::mem::take(&mut self.len)] {
-            origins.get_mut(slot).is_fresh = false;
-            schedule(slot);
-        }
+    /// Removes the last [`STEP`] origins from the list, and returns their slots.
+    pub fn take_step(&mut self, origins: &mut Origins) -> &[OriginSlot] {
+        let taken = &self.slots[self.len.saturating_sub(STEP)..self.len];
+        self.len -= taken.len();
+        taken.iter().for_each(|slot| origins.get_mut(*slot).is_fresh = false);
+        taken
     }
 }

@@ -7,6 +7,7 @@ mod liveness;
 mod loss_reports;
 mod requests;
 mod settling;
+mod step;
 mod stream_links;
 mod window;
 
@@ -16,6 +17,7 @@ pub(crate) use liveness::is_instance_up;
 pub(crate) use loss_reports::LossReports;
 pub(crate) use requests::{Cause, RumorRequests, Waits};
 pub(crate) use settling::settled_sum;
+pub(crate) use step::Step;
 pub(crate) use stream_links::LINKS_MAX;
 pub(crate) use window::{Marked, SequenceWindow};
 
@@ -23,7 +25,7 @@ use core::num::NonZeroU64;
 
 use zerocopy::FromZeros;
 
-use crate::bounded::{Index, MemberSlot, OriginSlot, boxed_slice};
+use crate::bounded::{Index, MemberSlot, OriginSlot, SlotSet, boxed_slice};
 use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawDigest;
 use stream_links::StreamLinks;
@@ -172,6 +174,8 @@ pub struct Origins {
     words: usize,
     /// Finds the slot of an origin by its node id and boot id.
     index: Index<OriginSlot>,
+    /// The slots of `list` that hold no origin.
+    freed: SlotSet<OriginSlot>,
     len: u32,
 }
 
@@ -187,6 +191,7 @@ impl Origins {
             words,
             bits: boxed_slice(origins * words, 0),
             index: Index::sparse(origins).for_ranges(),
+            freed: SlotSet::new(origins),
             len: 0,
         }
     }
@@ -196,6 +201,7 @@ impl Origins {
     pub const fn memory_bytes(origins: usize, window: usize) -> usize {
         origins * (size_of::<Origin>() + window / 64 * size_of::<u64>())
             + Index::memory_bytes_for_ranges(Index::sparse_memory_bytes(origins))
+            + SlotSet::memory_bytes(origins)
     }
 
     /// Returns the number of origins in the table. Several instances of a node count separately.
@@ -278,11 +284,7 @@ impl Origins {
     #[must_use]
     pub fn add(&mut self, id: NodeId, boot: u32, window: SequenceWindow, last_arrival: Instant) -> Option<OriginSlot> {
         debug_assert!(self.find(id, boot).is_none(), "each instance has one entry");
-        let free = if (self.len as usize) < self.list.len() {
-            self.list.iter().position(|origin| !origin.is_used)?
-        } else {
-            self.list.len()
-        };
+        let free = self.freed.first_from(OriginSlot::FIRST).map_or(self.list.len(), OriginSlot::index);
         let origin = Origin {
             id,
             boot,
@@ -311,6 +313,7 @@ impl Origins {
             None => return None,
         }
         SequenceWindow::clear(&mut self.bits[free * self.words..][..self.words]);
+        self.freed.remove(OriginSlot::new(free as u32));
         self.index.insert(key(id, boot), OriginSlot::new(free as u32));
         self.len += 1;
         debug_assert!(self.len as usize <= self.list.len() && self.list.len() <= self.capacity);
@@ -328,6 +331,7 @@ impl Origins {
         let key_of = |slot: OriginSlot| key(list[slot.index()].id, list[slot.index()].boot);
         self.index.remove_slot(removed, slot, key_of);
         self.list[slot.index()].is_used = false;
+        self.freed.insert(slot);
         self.len -= 1;
     }
 

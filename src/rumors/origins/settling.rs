@@ -9,23 +9,24 @@ use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase};
 
 impl Rumors {
-    /// Queues the digests of the origins that have new rumors. Also schedules the checks that add these origins to the
+    /// Takes a step of queuing the digests of the origins that have new rumors. Also schedules the checks that add these origins to the
     /// fingerprint again, once their rumors have had time to spread.
     pub(in crate::rumors) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
         // A node that has left may still write an ack that was queued before, but must not arm a timer.
         if self.fresh_origins.is_empty() || cx.phase() == Phase::Left {
             return;
         }
+        let slots = self.fresh_origins.take_step(&mut self.origins);
         if cx.params.rumor_digests {
-            self.digest_queue.put_all_unsent(self.fresh_origins.slots().iter().copied(), 0);
+            self.digest_queue.put_all_unsent(slots.iter().copied(), 0);
         }
         let (now, due) = (cx.now(), cx.now() + members.settle_time());
-        self.fresh_origins.clear(&mut self.origins, |slot| {
+        for &slot in slots {
             if !self.settling.push((now, slot)) {
                 self.next_checks.set_earlier(slot, due);
             }
-        });
-        cx.arm_earlier(Timer::Rumors, due);
+        }
+        cx.arm_earlier(Timer::Rumors, if self.fresh_origins.is_empty() { due } else { now });
     }
 
     /// Returns the time at which [`Self::check_settling`] has work.
@@ -64,7 +65,7 @@ impl Rumors {
         let now = cx.now();
         let settle = members.settle_time();
         let record = self.origins.get(origin);
-        if self.releases.has(origin) {
+        if self.releases.has(origin) || record.is_fresh {
             return Some(now + cx.params.gossip_interval);
         }
         debug_assert_eq!(record.held, 0, "no rumor waits for an earlier one if none is missing");

@@ -129,6 +129,21 @@ impl SequenceWindow {
         self.advance(bits);
     }
 
+    /// Returns the sequence number at which the first `runs` runs of arrived rumors have ended, but at most `to`. A run
+    /// also ends with a word of the bitmap.
+    #[must_use]
+    pub fn end_of_runs(&self, bits: &[u64], mut runs: u32, to: u64) -> u64 {
+        let (mut end, covered_to) = (self.complete, to.min(self.complete + span(bits)));
+        while end < covered_to {
+            let (has_arrived, len) = run_at(bits, end + 1, covered_to);
+            (end, runs) = (end + len, runs - u32::from(has_arrived));
+            if runs == 0 {
+                return end;
+            }
+        }
+        to
+    }
+
     /// Raises the watermark for as long as the rumor with the next number has arrived.
     fn advance(&mut self, bits: &mut [u64]) {
         while self.complete < self.highest && get(bits, self.complete + 1) {
@@ -180,14 +195,17 @@ fn get(bits: &[u64], n: u64) -> bool {
     bits[word_of(bits, n)] >> (n % 64) & 1 == 1
 }
 
-/// Clears the equal bits from that of `first` on, up to that of `last` or the end of the word. Returns their value and
-/// their count.
+/// Returns the value and the count of the equal bits from that of `first` on, up to that of `last` or the end of the word.
+fn run_at(bits: &[u64], first: u64, last: u64) -> (bool, u64) {
+    let rest = bits[word_of(bits, first)] >> (first % 64);
+    let len = u64::from(if rest & 1 == 1 { rest.trailing_ones() } else { rest.trailing_zeros() });
+    (rest & 1 == 1, len.min(64 - first % 64).min(last - first + 1))
+}
+
+/// Like [`run_at`], and clears these bits.
 fn take_run(bits: &mut [u64], first: u64, last: u64) -> (bool, u64) {
-    let (word, shift) = (&mut bits[word_of(bits, first)], first % 64);
-    let (rest, is_set) = (*word >> shift, *word >> shift & 1 == 1);
-    let len = u64::from(if is_set { rest.trailing_ones() } else { rest.trailing_zeros() });
-    let len = len.min(64 - shift).min(last - first + 1);
-    *word &= !(u64::MAX >> (64 - len) << shift);
+    let (is_set, len) = run_at(bits, first, last);
+    bits[word_of(bits, first)] &= !(u64::MAX >> (64 - len) << (first % 64));
     (is_set, len)
 }
 

@@ -6,6 +6,10 @@ use crate::rumors::Rumors;
 use crate::types::Instant;
 use crate::wire::Digest;
 
+/// The number of unconfirmed rumors that a search looks at for each unsent one that it wants. It presumes the older ones
+/// unsent, as long as any rumor is.
+const SEARCHED_MAX: usize = 4_096;
+
 /// The confirmations of this node's own rumors, from the digests of other members.
 #[derive(Debug)]
 pub(in crate::rumors) struct Confirmed {
@@ -48,16 +52,15 @@ impl Rumors {
         let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
         // The newest rumors are sent last, so the search begins with them.
         let has_any = self.gossip_queue.has_unsent();
-        let for_rounds = (after + 1..=last)
-            .rev()
-            .take_while(|_| has_any)
-            .filter_map(|sequence| self.store.find(own, sequence))
-            .filter(awaits_round);
+        let for_rounds = (after + 1..=last).rev().take_while(|_| has_any).enumerate().filter(|(nth, sequence)| {
+            *nth >= max.saturating_mul(SEARCHED_MAX)
+                || self.store.find(own, *sequence).as_ref().is_some_and(awaits_round)
+        });
         let for_push = self.push_queue.all().iter().filter(|index| {
             let rumor = self.store.get(**index);
             rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_round(index)
         });
-        for_push.copied().chain(for_rounds).take(max).count() as u32
+        for_push.map(drop).chain(for_rounds.map(drop)).take(max).count() as u32
     }
 
     /// Whether a member may yet confirm this node's rumors up to the sequence number `last`, or request some again.

@@ -5,7 +5,7 @@ mod runs;
 use arrayvec::ArrayVec;
 
 use super::Rumors;
-use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Start};
+use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Start, Step};
 use super::publish::payload_max;
 use super::repair::before_join::losses::report_lost;
 use super::repair::holes::Streams;
@@ -200,6 +200,16 @@ impl Rumors {
             self.note_origin_change(cx, members, origin);
             return None;
         }
+        if may_leave_gap {
+            let pushed_out = id.sequence.saturating_sub(cx.params.limits.rumor_window.into());
+            let step = Step::towards(cx, &self.origins, origin, pushed_out);
+            if !step.is_last() {
+                // The window takes several steps to get there, so the rumor is left for a later request.
+                self.origins.get_mut(origin).window.note_used(id.sequence);
+                self.give_up(cx, members, step);
+                return None;
+            }
+        }
         if len > payload_max(&cx.params.limits) {
             cx.counters.rumors_too_long += 1;
             self.before_join.note_if_published_before_join(cx, &mut self.origins, origin, id.sequence, cx.now() - age);
@@ -238,7 +248,7 @@ impl Rumors {
         let (held, complete) = (record.held, record.window.complete());
         if held > 0 && sequence < complete {
             // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
-            self.deliver_held(cx, origin, sequence, complete);
+            self.deliver_held(cx, origin, complete);
         }
         self.note_origin_change(cx, members, origin);
         cx.report_too_small(Setting::RumorPayload, members.table.named(id), len as u64);
@@ -297,7 +307,8 @@ impl Rumors {
         let before = self.origins.get(origin).window.complete();
         let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
         if pushed_out > before {
-            self.lose_missing(cx, members, origin, pushed_out);
+            self.before_join.lose_missing(cx, members, &mut self.origins, origin, pushed_out);
+            self.skipped_at = cx.now();
         }
         let (record, bits) = self.origins.with_bits(origin);
         let marked = record.window.mark(bits, sequence, |_, _| debug_assert!(false, "the window has moved already"));
@@ -306,7 +317,7 @@ impl Rumors {
         // `sequence` are delivered once it is stored.
         let after = record.window.complete().min(sequence - 1);
         if record.held > 0 && after > before {
-            self.deliver_held(cx, origin, before, after);
+            self.deliver_held(cx, origin, after);
         }
         marked
     }

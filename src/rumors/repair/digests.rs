@@ -9,6 +9,9 @@ use crate::rumors::{RUMORS_PER_STEP, Rumors};
 use crate::types::Instant;
 use crate::wire::{Digest, Kind, RawDigest, Writer};
 
+/// The number of obsolete digests that leave the queue for one datagram. They take no room in it.
+const OBSOLETE_MAX: u32 = 256;
+
 impl Rumors {
     /// Adds digests to a datagram until at most `reserved` bytes of it remain free. Those that were sent least often
     /// come first.
@@ -21,16 +24,20 @@ impl Rumors {
     ) {
         let (now, sends_max) = (cx.now(), self.rumor_sends(cx, members));
         let Self { digest_queue, origins, store, .. } = self;
+        let mut obsolete = 0;
         let sent = writer.push_records(Kind::RumorDigests, |records| {
             digest_queue.send_least_sent(0, sends_max, |origin| {
-                if records.remaining() <= reserved {
+                if records.remaining() <= reserved || obsolete == OBSOLETE_MAX {
                     return Offer::Full;
                 }
                 let fits = match origins.kept_digest(origin, now) {
                     Some(digest) => records.push(digest, &[]),
                     None => match renew_digest(cx, members, origins, store, origin) {
                         Some(digest) => records.push(&digest, &[]),
-                        None => return Offer::Obsolete,
+                        None => {
+                            obsolete += 1;
+                            return Offer::Obsolete;
+                        }
                     },
                 };
                 if fits { Offer::Sent } else { Offer::Full }

@@ -46,13 +46,12 @@ impl EndRounds {
     }
 
     /// Sends [`RawRumorEnd`]s to a random member, if a round is due.
-    pub fn send_due(&mut self, cx: &mut Context, members: &Members, forgotten: &ForgottenOrigins) {
+    pub fn send_due(&mut self, cx: &mut Context, members: &Members, forgotten: &mut ForgottenOrigins) {
         let now = cx.now();
         if self.due.is_none_or(|due| now < due) {
             return;
         }
-        let has_any = forgotten.published_after(now - SENT_FOR, 0).next().is_some();
-        if !has_any || !cx.params.rumor_digests {
+        if !forgotten.has_recent(now - SENT_FOR) || !cx.params.rumor_digests {
             self.due = None;
             return;
         }
@@ -75,7 +74,8 @@ impl EndRounds {
         let ends = forgotten.published_after(now - SENT_FOR, self.cursor);
         let records = ends.clone().map(|end| RawRumorEnd::new(end.last, now.since(end.published_at)));
         let written = RawRumorEnd::write(writer, records);
-        self.cursor = { ends }.nth(written).map_or(0, |end| end.index);
+        let unwritten = { ends }.nth(written).map(|end| end.index);
+        self.cursor = unwritten.or_else(|| forgotten.first_unread(self.cursor)).unwrap_or(0);
     }
 }
 

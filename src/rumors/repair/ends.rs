@@ -13,7 +13,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::RawRumorEnd;
-use crate::rumors::origins::{PLAUSIBLE_AHEAD, is_instance_up};
+use crate::rumors::origins::{PLAUSIBLE_AHEAD, Step, is_instance_up};
 use crate::types::{DropReason, Phase};
 
 impl Rumors {
@@ -107,7 +107,10 @@ impl Rumors {
         self.before_join.note_if_end_of_predecessor(cx, record, last.sequence);
         record.last_published = if known.is_some() { record.last_published.max(published_at) } else { published_at };
         record.window.note_used(last.sequence);
-        self.give_up(cx, members, origin, last.sequence);
-        self.remember_end(cx, members, origin);
+        let step = Step::towards(cx, &self.origins, origin, last.sequence);
+        self.give_up(cx, members, step);
+        if step.is_last() {
+            self.remember_end(cx, members, origin);
+        }
     }
 }

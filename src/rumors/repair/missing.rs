@@ -12,10 +12,10 @@ use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::events::Capacity;
 use crate::members::zones::repair_lottery::RepairKind;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::rumors::Rumors;
 use crate::rumors::origins::{
-    Cause, Gap, LossReports, RumorRequests, SequenceWindow, Start, is_instance_up, settled_sum,
+    Cause, Gap, LossReports, RumorRequests, SequenceWindow, Start, Step, is_instance_up, settled_sum,
 };
+use crate::rumors::{Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{Digest, RawDigest};
 
@@ -122,7 +122,7 @@ impl Rumors {
         let lacking_to = supplied_after(digest);
         let skipped_to = lacking_to.min(record.maybe_before_join);
         self.skip_earlier_rumors(cx, origin, skipped_to);
-        self.note_if_before_join(cx, members, origin, lacking_to);
+        self.note_if_before_join(cx, members, Step::towards(cx, &self.origins, origin, lacking_to));
         let has_first_missing = (lacking_to..digest.complete).contains(&self.origins.get(origin).window.complete());
         if has_first_missing {
             self.origins.get_mut(origin).loss_reports = LossReports::default();
@@ -272,51 +272,57 @@ impl Rumors {
         };
         if !awaits_start(cx, members, record) {
             record.end_wait_for_start();
-            self.give_up(cx, members, origin, up_to);
+            self.give_up(cx, members, Step::towards(cx, &self.origins, origin, up_to));
         }
     }
 
-    /// Gives up the missing rumors of an origin up to a sequence number, and reports them as lost.
-    pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
-        let before = self.origins.get(origin).window.complete();
-        self.lose_missing(cx, members, origin, to);
+    /// Takes a step of giving up the missing rumors of an origin, and reports them as lost. The rest of the gap counts as
+    /// expired, so the next check of the origin goes on.
+    pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, step: Step) {
+        let Step { origin, end, to } = step;
+        self.before_join.lose_missing(cx, members, &mut self.origins, origin, end);
+        self.skipped_at = cx.now();
         let record = self.origins.get_mut(origin);
+        record.window.note_used(to);
         record.loss_reports = LossReports::default();
         let (after, held) = (record.window.complete(), record.held);
         if held > 0 {
-            self.deliver_held(cx, origin, before, after);
+            self.deliver_held(cx, origin, after);
         }
         self.note_origin_change(cx, members, origin);
+        if let (Some(highest), true) = (NonZeroU64::new(to), after < to) {
+            let since = cx.now() - cx.params.rumor_retention;
+            self.origins.get_mut(origin).gap = Some(Gap { since, after, highest });
+            self.check_origin_by(cx, origin, cx.now() + STEP_PAUSE);
+        }
     }
 
     /// Skips the missing rumors of an origin up to a sequence number. They were published before this node became a
     /// member, so they are not reported as lost.
     pub(in crate::rumors) fn skip_earlier_rumors(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
         let (record, bits) = self.origins.with_bits(origin);
-        let before = record.window.complete();
-        if to <= before {
+        if to <= record.window.complete() {
             return;
         }
         record.window.give_up(bits, to, |_, _| ());
-        self.note_skipped(cx, origin, before, to);
+        self.note_skipped(cx, origin, to);
     }
 
-    /// Keeps the rumors up to `to` from being reported as lost, if all rumors of their origin may predate the join.
-    fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
-        let before = self.origins.get(origin).window.complete();
-        if self.before_join.presume_old(cx, members, &mut self.origins, origin, to) {
-            self.note_skipped(cx, origin, before, to);
+    /// Keeps the rumors of a step from being reported as lost, if all rumors of their origin may predate the join.
+    fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, step: Step) {
+        if self.before_join.presume_old(cx, members, &mut self.origins, step) {
+            self.note_skipped(cx, step.origin, step.end);
         }
     }
 
-    /// Notes that the missing rumors after `before` were given up, up to `to`, and delivers those that waited for them.
-    fn note_skipped(&mut self, cx: &mut Context, origin: OriginSlot, before: u64, to: u64) {
+    /// Notes that the missing rumors up to `to` were given up, and delivers those that waited for them.
+    fn note_skipped(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
         let record = self.origins.get_mut(origin);
         record.supplied_after = record.supplied_after.max(to);
         let (after, held) = (record.window.complete(), record.held);
         self.skipped_at = cx.now();
         if held > 0 {
-            self.deliver_held(cx, origin, before, after);
+            self.deliver_held(cx, origin, after);
         }
     }
 
@@ -360,7 +366,6 @@ impl Rumors {
     /// Looks for missing rumors of the origins whose next check is due.
     pub(crate) fn on_rumors_timer(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        // Empty the list of origins with new rumors first, because a check may remove an origin from the table.
         self.schedule_fresh_origins(cx, members);
         self.check_settling(cx, members, CHECKS_AT_ONCE);
         let mut drawn = None;
@@ -368,9 +373,10 @@ impl Rumors {
             let Some((_, origin)) = self.next_checks.pop_due(now) else { break };
             self.check_origin(cx, members, origin, &mut drawn);
         }
-        self.end_rounds.send_due(cx, members, &self.forgotten);
+        self.end_rounds.send_due(cx, members, &mut self.forgotten);
         self.before_join.send_due_inquiries(cx, members, &self.origins);
         let next_check = self.next_checks.first().map(|(due, _)| due);
+        let next_check = if self.fresh_origins.is_empty() { next_check } else { Some(now) };
         let dues = [next_check, self.next_settling(members), self.end_rounds.due(), self.before_join.next_inquiries()];
         if let Some(due) = dues.into_iter().flatten().min() {
             // Origins that are due shortly after each other are checked together, so that their requests share
@@ -397,9 +403,9 @@ impl Rumors {
             Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {
                 // Only rumors that were known to exist when the gap was noticed are given up. Later ones may still
                 // arrive.
-                self.note_if_before_join(cx, members, origin, gap.highest.get());
-                self.give_up(cx, members, origin, gap.highest.get());
-                return;
+                let step = Step::towards(cx, &self.origins, origin, gap.highest.get());
+                self.note_if_before_join(cx, members, step);
+                return self.give_up(cx, members, step);
             }
             Some(_) => Some(self.request_missing(cx, members, origin, drawn)),
             None => self.check_complete_origin(cx, members, origin),

@@ -25,18 +25,11 @@ pub(super) mod walk;
 use self::holes::Streams;
 use super::Rumors;
 use super::messages::rumor_start::{RawRumorStart, StartRequest};
-use crate::bounded::OriginSlot;
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::wire::Writer;
 
 impl Rumors {
-    /// Gives up the missing rumors of an origin up to a sequence number. Reports them as lost, now or later.
-    pub(super) fn lose_missing(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, to: u64) {
-        self.before_join.lose_missing(cx, members, &mut self.origins, origin, to);
-        self.skipped_at = cx.now();
-    }
-
     pub(crate) fn write_start_request(
         &self,
         cx: &mut Context,

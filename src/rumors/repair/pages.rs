@@ -9,6 +9,9 @@ use crate::rumors::{DIGESTS_IN_A_BURST, Rumors};
 use crate::types::{DropReason, NodeId, Phase};
 use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
 
+/// The number of origins that are compared with one page. A peer that lacks most origins covers all of them in a page.
+const COMPARED_MAX: usize = 256;
+
 impl Rumors {
     /// Compares the fingerprint of the rumors in a peer's header with this node's. If they differ for more than a
     /// moment, begins to request the peer's digests.
@@ -178,6 +181,12 @@ impl Rumors {
     /// This node may be the only one that has them. While fingerprints keep changing, few members would choose it for
     /// anti-entropy.
     fn repeat_digests_that_page_lacks(&mut self, cx: &mut Context, page: &RumorPage<'_>) {
+        let (mut first, last) = (page.first(), page.last());
+        if self.origins.range(first, last).nth(COMPARED_MAX).is_some() {
+            // Later pages reach the other origins.
+            let width = last.as_u64() - first.as_u64();
+            first = NodeId::from_u64(first.as_u64() + cx.rng.next_u64() % width.max(1));
+        }
         let is_lacking = |origin: &OriginSlot| {
             let record = self.origins.get(*origin);
             let has_all = |digest: Digest| {
@@ -188,7 +197,10 @@ impl Rumors {
             record.in_fingerprint != 0 && is_retained && !page.digests.iter().map(RawDigest::get).any(has_all)
         };
         let mut lacking = ArrayVec::<OriginSlot, DIGESTS_IN_A_BURST>::new();
-        lacking.extend(self.origins.range(page.first(), page.last()).filter(is_lacking).take(DIGESTS_IN_A_BURST));
+        let from_first = self.origins.range(first, last);
+        let before = (first > page.first()).then(|| self.origins.range(page.first(), first));
+        let compared = from_first.chain(before.into_iter().flatten()).take(COMPARED_MAX);
+        lacking.extend(compared.filter(is_lacking).take(DIGESTS_IN_A_BURST));
         lacking.into_iter().for_each(|origin| self.repeat_digest(cx, origin));
     }
 }

@@ -5,6 +5,7 @@ use crate::context::Context;
 use crate::events::Event;
 use crate::members::Members;
 use crate::rumors::Rumors;
+use crate::rumors::origins::Step;
 
 impl Rumors {
     /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
@@ -16,7 +17,7 @@ impl Rumors {
     }
 
     /// The general case of [`Self::evict_for`]: several rumors must be evicted, or the oldest still waits to be sent or
-    /// delivered.
+    /// delivered. Each rumor takes at least a byte, so the evictions follow `len` and not the size of the store.
     fn evict_slowly(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
         loop {
             match self.store.room_for(len) {
@@ -65,21 +66,17 @@ impl Rumors {
 
     /// Reports a rumor that was held back for in-order delivery as lost, together with all missing rumors before it.
     fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
-        let entry = self.store.get_mut(index);
-        entry.held = false;
+        self.releases.end_hold(&mut self.origins, &mut self.store, index);
+        let entry = self.store.get(index);
         let (origin, sequence) = (entry.origin, entry.sequence);
         let (record, bits) = self.origins.with_bits(origin);
-        record.held -= 1;
         if sequence <= record.window.complete() {
             // Nothing before it is missing, but its release has not reached it.
             cx.counters.rumors_lost += 1;
             cx.emit(Event::RumorsLost { origin: record.id, boot: record.boot, from: sequence, to: sequence });
-            if record.held == 0 {
-                self.releases.take(origin);
-            }
             return;
         }
         record.window.unmark(bits, sequence);
-        self.give_up(cx, members, origin, sequence);
+        self.give_up(cx, members, Step::towards(cx, &self.origins, origin, sequence));
     }
 }

@@ -11,7 +11,7 @@ use crate::events::Event;
 use crate::measure::Counters;
 use crate::members::Members;
 use crate::rumors::messages::rumor_start::StartRequest;
-use crate::rumors::origins::{Origin, Origins, Start};
+use crate::rumors::origins::{Origin, Origins, Start, Step};
 use crate::types::Instant;
 
 /// The maximum number of origins that one call of [`BeforeJoin::send_due_inquiries`] handles.
@@ -75,7 +75,7 @@ impl BeforeJoin {
     }
 
     /// Keeps the rumors up to `to` from being reported as lost, if all rumors of their origin may predate the join.
-    /// Returns `true` if it has given them up for that. They are then reported only if the origin
+    /// Returns `true` if it has given up those up to `end` for that. They are then reported only if the origin
     /// [comes up](Self::revoke_presumption).
     #[must_use]
     pub fn presume_old(
@@ -83,8 +83,7 @@ impl BeforeJoin {
         cx: &mut Context,
         members: &Members,
         origins: &mut Origins,
-        origin: OriginSlot,
-        to: u64,
+        Step { origin, end, to }: Step,
     ) -> bool {
         if !self.may_predate_join(cx, members, origins.get(origin)) {
             return false;
@@ -97,8 +96,8 @@ impl BeforeJoin {
             return false;
         }
         let (record, bits) = origins.with_bits(origin);
-        let (instance, has_missing) = ((record.id, record.boot), to > record.window.complete());
-        give_up(cx, record, bits, to, |from, to| self.presumed_old.add(instance, from, to));
+        let (instance, has_missing) = ((record.id, record.boot), end > record.window.complete());
+        give_up(cx, record, bits, end, |from, to| self.presumed_old.add(instance, from, to));
         has_missing
     }
 
