@@ -83,6 +83,11 @@ impl<S: Slot + Ord + core::fmt::Debug> Deadlines<S> {
         }
     }
 
+    /// Removes all deadlines.
+    pub(crate) fn clear(&mut self) {
+        self.heap.drain(..).for_each(|(_, key)| self.positions[key.to_number() as usize] = 0);
+    }
+
     /// Removes and returns the earliest deadline and its key, if it is due at `now`.
     pub fn pop_due(&mut self, now: Instant) -> Option<(Instant, S)> {
         let (due, key) = self.first().filter(|(due, _)| *due <= now)?;

@@ -85,6 +85,25 @@ impl<T: Copy> Ring<T> {
         (nth < self.len).then(|| self.items[self.position(nth)])
     }
 
+    /// Removes and returns the item at index `nth`. Moves the items in front of it or those behind it, whichever are
+    /// fewer.
+    pub(crate) fn remove(&mut self, nth: usize) -> Option<T> {
+        let item = self.nth(nth)?;
+        if nth <= self.len / 2 {
+            (0..nth).rev().for_each(|from| self.copy(from, from + 1));
+            self.pop();
+        } else {
+            (nth + 1..self.len).for_each(|from| self.copy(from, from - 1));
+            self.len -= 1;
+        }
+        Some(item)
+    }
+
+    fn copy(&mut self, from: usize, to: usize) {
+        let (from, to) = (self.position(from), self.position(to));
+        self.items[to] = self.items[from];
+    }
+
     /// Removes and returns the oldest item.
     pub fn pop(&mut self) -> Option<T> {
         self.len = self.len.checked_sub(1)?;
@@ -105,8 +124,11 @@ mod tests {
         let mut rng = crate::types::Rng::from_seed(1);
         let (mut ring, mut model) = (Ring::new(5), std::collections::VecDeque::new());
         for item in 0..5_000 {
-            if rng.below(2) == 0 {
+            let nth = rng.below(6) as usize;
+            if rng.below(4) == 0 {
                 assert_eq!(ring.pop(), model.pop_front());
+            } else if rng.below(3) == 0 {
+                assert_eq!(ring.remove(nth), model.remove(nth));
             } else if ring.push(item) {
                 model.push_back(item);
             } else {

@@ -26,7 +26,7 @@ pub(crate) use eager_peers::EagerPeers;
 pub(crate) use event_queue::Events;
 pub(crate) use extension::{Extension, QueuedExtension, SendMode};
 pub(crate) use messages::{Message, PaddedPing};
-pub(crate) use outbox::{Outgoing, Receiver};
+pub(crate) use outbox::{Outbox, Outgoing, Receiver};
 pub(crate) use read_only::{NodeAccess, PhaseAccess};
 pub(crate) use sender::Sender;
 pub(crate) use setting_reports::{Named, Setting};
@@ -67,7 +67,7 @@ pub(crate) struct Context {
     timers: Deadlines,
     timer_keys: TimerKeys,
     /// The messages that wait to be sent.
-    pub outbox: Ring<Outgoing>,
+    pub outbox: Outbox,
     pub events: Events,
     pub notices: Ring<Notice>,
     /// The number of notices for which there was no room.
@@ -123,7 +123,7 @@ impl Context {
             counters: Counters::default(),
             refused: Refused::default(),
             histograms: NodeHistograms::default(),
-            outbox: Ring::new(limits.outbox as usize),
+            outbox: Outbox::new(limits.outbox as usize),
             timers: Deadlines::new(timer_keys.count()),
             timer_keys,
             differences: Differences::new(),
@@ -177,7 +177,7 @@ impl Context {
         Differences::memory_bytes()
             + 3 * StrangerBudget::memory_bytes()
             + Deadlines::memory_bytes(TimerKeys::new(limits).count())
-            + Ring::<Outgoing>::memory_bytes(limits.outbox as usize)
+            + Outbox::memory_bytes(limits.outbox as usize)
             + Events::memory_bytes(limits)
             + Ring::<Notice>::memory_bytes(Notice::QUEUED)
             + NodeHistograms::COUNT * Histogram::memory_bytes()

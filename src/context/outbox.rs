@@ -11,7 +11,7 @@ use core::net::SocketAddr;
 use super::Context;
 use super::messages::Message;
 use super::sender::Sender;
-use crate::bounded::MemberSlot;
+use crate::bounded::{MemberSlot, Ring};
 use crate::types::{BootId, DropReason};
 
 /// The receiver of a datagram.
@@ -31,25 +31,57 @@ pub(crate) struct Outgoing {
     pub message: Message,
 }
 
+/// The queue of these messages.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    messages: Ring<Outgoing>,
+    /// The number of messages at the front of which none is immediate. So each is looked at only once.
+    passed: usize,
+}
+
+impl Outbox {
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { messages: Ring::new(capacity), passed: 0 }
+    }
+
+    pub(super) const fn memory_bytes(capacity: usize) -> usize {
+        Ring::<Outgoing>::memory_bytes(capacity)
+    }
+
+    pub const fn len(&self) -> usize {
+        self.messages.len()
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
+    /// Returns the message that has `nth` messages in front of it.
+    pub fn nth(&self, nth: usize) -> Option<Outgoing> {
+        self.messages.nth(nth)
+    }
+
+    pub fn pop(&mut self) -> Option<Outgoing> {
+        self.passed = self.passed.saturating_sub(1);
+        self.messages.pop()
+    }
+
+    fn push(&mut self, outgoing: Outgoing) -> bool {
+        self.messages.push(outgoing)
+    }
+
+    fn take_immediate(&mut self) -> Option<Outgoing> {
+        while !self.messages.nth(self.passed)?.message.is_immediate() {
+            self.passed += 1;
+        }
+        self.messages.remove(self.passed)
+    }
+}
+
 impl Context {
     /// Takes from the outbox the next message that may be sent now. The other messages keep their order.
     pub(crate) fn next_outgoing(&mut self) -> Option<Outgoing> {
-        if !self.congested {
-            return self.outbox.pop();
-        }
-        let mut found = None;
-        let waiting = self.outbox.len();
-        for _ in 0..waiting {
-            let Some(outgoing) = self.outbox.pop() else { break };
-            if found.is_none() && outgoing.message.is_immediate() {
-                found = Some(outgoing);
-            } else {
-                let kept = self.outbox.push(outgoing);
-                debug_assert!(kept, "the message has just left the outbox");
-            }
-        }
-        debug_assert_eq!(self.outbox.len() + usize::from(found.is_some()), waiting);
-        found
+        if self.congested { self.outbox.take_immediate() } else { self.outbox.pop() }
     }
 
     /// Queues a message that is not an answer. If there is no room, the message is dropped and counted.
@@ -96,5 +128,29 @@ impl Sender {
     /// Returns the sender as the receiver of an answer.
     pub(crate) fn receiver(&self) -> Receiver {
         self.slot.map_or(Receiver::Stranger(Some(self.boot)), |slot| Receiver::Member(slot, self.boot))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn immediate_messages_overtake_and_all_keep_their_order() {
+        let (mut rng, mut outbox, mut model) = (crate::types::Rng::from_seed(1), Outbox::new(8), Vec::new());
+        for nonce in 0..5_000 {
+            let (taken, position) = match rng.below(5) {
+                0 => (outbox.pop(), (!model.is_empty()).then_some(0)),
+                1 => (outbox.take_immediate(), model.iter().position(|message: &Message| message.is_immediate())),
+                kind => {
+                    let from = crate::types::NodeId::from_u64(0);
+                    let message = if kind == 2 { Message::Ack { nonce } } else { Message::RumorPage { nonce, from } };
+                    let (to, receiver) = (SocketAddr::from(([127, 0, 0, 1], 1)), Receiver::Stranger(None));
+                    model.extend(outbox.push(Outgoing { to, receiver, message }).then_some(message));
+                    continue;
+                }
+            };
+            assert_eq!(taken.map(|outgoing| outgoing.message), position.map(|nth| model.remove(nth)));
+        }
     }
 }

@@ -214,9 +214,7 @@ impl Context {
 
     /// Cancels all timers.
     pub(crate) fn disarm_all(&mut self) {
-        while let Some((_, key)) = self.timers.first() {
-            self.timers.cancel(key);
-        }
+        self.timers.clear();
     }
 
     /// Returns the time at which the next timer is due.

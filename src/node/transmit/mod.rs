@@ -9,14 +9,18 @@ pub(crate) mod recent;
 
 use super::{Node, Transmit};
 use crate::bounded::MemberSlot;
-use crate::context::{Message, Outgoing};
+use crate::context::{Message, Outgoing, Timer};
 use crate::members::probes::nonce;
 use crate::members::probes::nonce::Nonce;
 use crate::members::zones::table::Zones;
 use crate::questions::messages::question_piece;
 use crate::seal::Key;
-use crate::types::BootId;
+use crate::types::{BootId, Phase};
 use crate::wire::{Binding, Header, MIN_MAX_DATAGRAM, SHOWS_STATE_VERSION, Writer};
+
+/// The number of useless or forbidden messages after which a call returns without a datagram. An empty
+/// message of a gossip round may have passed over hundreds of rumors.
+const DISCARDED_MAX: u32 = 16;
 
 impl Node {
     /// Writes a message as a datagram. Returns `None` if the message has become useless or empty, or if a rate limit
@@ -181,10 +185,17 @@ impl Node {
                 return Some(transmit);
             }
         }
+        let mut discarded = 0;
         while let Some(outgoing) = &self.cx.next_outgoing() {
             let transmit = self.write_datagram(outgoing, buf);
             if transmit.is_some() {
                 return transmit;
+            }
+            discarded += 1;
+            // A node that has left takes no tick that would bring the driver back.
+            if discarded == DISCARDED_MAX && self.cx.phase() != Phase::Left {
+                self.cx.arm_earlier(Timer::RumorPush, self.cx.now());
+                return None;
             }
         }
         while let Some(outgoing) = &self.questions.next_outgoing(&mut self.cx, &self.members) {

@@ -314,8 +314,11 @@ fn has_budget_for_pages(cx: &Context) -> bool {
 
 /// Selects some buckets, and queues the `message` that lists them.
 fn send_listing(cx: &mut Context, sync: &mut SyncStatus, to: Sender, buckets: StateBuckets, message: Message) {
+    /// A longer outbox is presumed to hold a listing.
+    const SEARCHED_MAX: usize = 256;
     let mut queued = (0..cx.outbox.len()).filter_map(|nth| cx.outbox.nth(nth));
-    sync.select_buckets(buckets, queued.any(|outgoing| matches!(outgoing.message, Message::StateListing { .. })));
+    let is_listing = |outgoing: Outgoing| matches!(outgoing.message, Message::StateListing { .. });
+    sync.select_buckets(buckets, cx.outbox.len() > SEARCHED_MAX || queued.any(is_listing));
     push_listing(cx, Outgoing { to: to.addr, receiver: to.receiver(), message });
 }
 
