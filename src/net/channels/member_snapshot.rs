@@ -14,6 +14,7 @@
 //! waits.
 
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::ops::Range;
 use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::{Acquire, Relaxed};
 use core::time::Duration;
@@ -39,6 +40,9 @@ const TEXT_MAX: usize = (PROFILE_BYTES_MAX as usize).next_multiple_of(8);
 /// The number of attempts to copy the whole table without a change in between. If all fail, the reader gets the last
 /// copy, whose records may be from different moments.
 const TRIES: usize = 4;
+/// The number of unchanged slots in a step of [`Snapshot::visit_changed`], and how many of them a changed one stands for.
+const STEP: usize = 2_048;
+const COPY_COST: usize = 15;
 
 /// The number of bits for the round-trip time to a member, which is at most 16.8 s. The other bits of the same word
 /// hold the high half of the member's packet counter.
@@ -134,25 +138,34 @@ impl Snapshot {
         false
     }
 
-    /// Calls `visit` with each slot that has changed since the last call for the same copy: its number, and the member
-    /// that it holds now, with the high half of the member's packet counter. A slot that is being written is left for
-    /// the next call, so this never waits.
+    /// Takes a step of a pass over the slots, and returns whether the pass has ended. Calls `visit` with each slot that
+    /// has changed since the last pass for the same copy: its number, and the member that it holds now, with the high
+    /// half of the member's packet counter. A slot that is being written is left for the next pass, so this never waits.
     pub(crate) fn visit_changed(
         &self,
         copy: &mut Copied,
         mut visit: impl FnMut(usize, Option<(&MemberView<'_>, u32)>),
-    ) {
-        let version = self.version.load(Acquire);
-        if version == copy.version {
-            return;
+    ) -> bool {
+        if !copy.is_amid_pass() {
+            // While the table is being written, its version is odd. An odd version never matches a finished write, so
+            // another pass follows.
+            let version = self.version.load(Acquire);
+            if core::mem::replace(&mut copy.version, version) == version {
+                return true;
+            }
+            copy.rest = 0..self.used.load(Relaxed) as usize;
         }
         let (mut record, mut texts) = ([0; RECORD_MAX], [0; TEXT_MAX]);
-        let slots = self.slots.chunks_exact(self.stride).take(self.used.load(Relaxed) as usize);
-        for (at, (slot, copied)) in slots.zip(&mut copy.slots).enumerate() {
+        let mut cost = 0;
+        while cost < STEP {
+            let Some(at) = copy.rest.next() else { break };
+            let (slot, copied) = (&self.slots[at * self.stride..][..self.stride], &mut copy.slots[at]);
             let Some((version, words)) = slot.split_first() else { continue };
+            cost += 1;
             if version.load(Relaxed) == *copied {
                 continue;
             }
+            cost += COPY_COST;
             let read = seqlock::try_read(version, || {
                 self.load(at, words, &mut record);
                 version.load(Relaxed)
@@ -163,9 +176,7 @@ impl Snapshot {
             let member = decode(&record, &mut texts);
             visit(at, member.as_ref().map(|member| (member, counter_high)));
         }
-        // While the table is being written, its version is odd. An odd version never matches a finished write, so the
-        // next call looks at the slots again.
-        copy.version = version;
+        !copy.is_amid_pass()
     }
 
     /// Returns the number of members, without copying any.
@@ -200,14 +211,21 @@ impl Snapshot {
 /// The versions of the slots that a reader has copied with [`Snapshot::visit_changed`].
 #[derive(Debug)]
 pub(crate) struct Copied {
+    /// The version of the table when the last pass began.
     version: u64,
     slots: Box<[u64]>,
+    /// The slots that this pass has yet to look at.
+    rest: Range<usize>,
 }
 
 impl Copied {
     /// Makes the state of a reader that has copied nothing yet.
     pub(crate) fn new(limits: &Limits) -> Self {
-        Self { version: 0, slots: vec![0; limits.members as usize].into_boxed_slice() }
+        Self { version: 0, slots: vec![0; limits.members as usize].into_boxed_slice(), rest: 0..0 }
+    }
+
+    pub(crate) fn is_amid_pass(&self) -> bool {
+        !self.rest.is_empty()
     }
 }
 
@@ -443,6 +461,31 @@ mod tests {
         snapshot.visit(|member| states.push(member.state));
         snapshot.visit_changed(&mut Copied::new(&limits()), |_, member| states.extend(member.map(|it| it.0.state)));
         assert_eq!(states, [State::Dead, State::Alive]);
+    }
+
+    #[test]
+    fn another_loop_copies_many_members_in_steps() {
+        let (limits, count) = (Limits { members: 1_000, ..limits() }, if cfg!(miri) { 200 } else { 1_000 });
+        let (snapshot, mut writer, mut copy) = (Snapshot::new(&limits), Writer::new(), Copied::new(&limits));
+        let mut put = |slot, stamp| {
+            writer.put(&snapshot, slot, Some(&Parts::new(slot, stamp).entry()));
+            writer.finish(&snapshot);
+        };
+        (0..count).for_each(|slot| put(slot, 1));
+        let (mut stamps, mut most) = (vec![0; count as usize], 0);
+        let mut step = || {
+            let mut visited = 0;
+            let has_ended = snapshot.visit_changed(&mut copy, |at, member| {
+                (stamps[at], visited) = (member.map_or(0, |(member, _)| member.id.as_u64()), visited + 1);
+            });
+            most = most.max(visited);
+            has_ended
+        };
+        assert!(!step());
+        // This pass has gone by the first slot, so the next one has to find the change.
+        put(0, 2);
+        assert!((0..10).any(|_| step()) && step());
+        assert!(most == 128 && stamps[0] == 2 && stamps[1..].iter().all(|stamp| *stamp == 1));
     }
 
     #[test]

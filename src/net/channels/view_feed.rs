@@ -127,6 +127,8 @@ pub(crate) struct FeedWriter {
     /// The marks for the store, until the first request hands them to the node.
     unused_marks: Option<Box<SlotSet<EntrySlot>>>,
     changed_members: SlotSet<MemberSlot>,
+    /// The slots of the member table that were in use when the copy began, and are not marked yet.
+    unmarked_members: Range<u32>,
     /// For each slot of the member table, a hash of all that a view shows. Each ack changes a member's round-trip time,
     /// which must not wake the thread.
     member_hashes: Box<[u64]>,
@@ -143,6 +145,7 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
         filled,
         unfilled: None,
         unmarked: 0..0,
+        unmarked_members: 0..0,
         was_last: true,
         copies_all: false,
         copied: SlotSet::new(Store::entry_slots(limits)),
@@ -218,7 +221,7 @@ impl FeedWriter {
     fn mark_first_slots(&mut self, node: &mut Node) -> bool {
         if let Some(marks) = self.unused_marks.take() {
             node.mark_changes_in(marks);
-            node.member_slots().for_each(|slot| self.changed_members.insert(slot));
+            self.unmarked_members = 0..node.member_slots_used();
             self.unmarked = 0..node.entry_slots_used();
         }
         if !self.copies_all && self.requests.wants_all.load(SeqCst) {
@@ -227,7 +230,9 @@ impl FeedWriter {
         if let Some(marks) = node.changed_slots() {
             self.unmarked.by_ref().take(MARKED_PER_ROUND).for_each(|slot| marks.insert(EntrySlot::new(slot)));
         }
-        self.unmarked.is_empty()
+        let members = self.unmarked_members.by_ref().take(MARKED_PER_ROUND).map(MemberSlot::new);
+        members.for_each(|slot| self.changed_members.insert(slot));
+        self.unmarked.is_empty() && self.unmarked_members.is_empty()
     }
 
     fn has_marks(&self, node: &mut Node) -> bool {

@@ -111,10 +111,9 @@ impl Endpoint {
             if self.node.phase() != Phase::Joined {
                 // The publisher may have heard from the first event loop that the node has joined, after this round
                 // began. So look at the phase again, after the publication has arrived.
-                if self.publications.is_empty() {
+                if self.publications.is_empty() || !self.follow_first_loop(now) {
                     break;
                 }
-                self.follow_first_loop(now);
             }
             let Some((publication, reply)) = self.publications.next() else { break };
             self.may_write += WRITTEN_PER_INPUT;

@@ -38,6 +38,8 @@ struct Members {
     versions: Copied,
     /// The member in each slot of the first event loop.
     ids: Box<[Option<NodeId>]>,
+    /// The phase of the first event loop when the last pass over its members began.
+    phase: Phase,
 }
 
 impl GroupedLoop {
@@ -45,6 +47,7 @@ impl GroupedLoop {
         let copied = (index > 0).then(|| Members {
             versions: Copied::new(limits),
             ids: vec![None; limits.members as usize].into_boxed_slice(),
+            phase: Phase::Idle,
         });
         let datagram = vec![0; MAX_MAX_DATAGRAM].into_boxed_slice();
         Box::new(Self { group, index, datagram, told: (Phase::Idle, 0), copied, lead: Lead::new(index) })
@@ -114,21 +117,28 @@ impl Endpoint {
     }
 
     /// On an event loop that handles only rumors, copies the members and the phase of the node from the first event
-    /// loop.
-    pub(crate) fn follow_first_loop(&mut self, now: Instant) {
-        let Some(grouped) = self.grouped.as_deref_mut() else { return };
-        let (Some(first), Some(copied)) = (grouped.group.loops().first(), &mut grouped.copied) else { return };
+    /// loop. Returns `false` if the phase lags behind, because members are left for later rounds.
+    pub(crate) fn follow_first_loop(&mut self, now: Instant) -> bool {
+        let Some(grouped) = self.grouped.as_deref_mut() else { return true };
+        let (Some(first), Some(copied)) = (grouped.group.loops().first(), &mut grouped.copied) else { return true };
         let node = &mut self.node;
         // Read the phase before the members. The first event loop stores the members before the phase, so when the
         // phase is `Joined`, they are known.
-        let phase = first.vitals.phase();
-        first.snapshot.visit_changed(&mut copied.versions, |at, member| {
+        let (latest, was_amid_pass) = (first.vitals.phase(), copied.versions.is_amid_pass());
+        if !was_amid_pass {
+            copied.phase = latest;
+        }
+        let has_ended = first.snapshot.visit_changed(&mut copied.versions, |at, member| {
             let id = &mut copied.ids[at];
             let before = core::mem::replace(id, member.map(|(member, _)| member.id));
             node.copy_member(now, before, member);
         });
+        // The members may have changed again during a pass of several steps, so one more round follows it.
+        self.pending.work |= !has_ended || was_amid_pass;
+        let phase = if has_ended { copied.phase } else { node.phase() };
         node.follow(now, phase, (first.vitals.fingerprint(), first.vitals.state_fingerprint()));
         node.follow_key(first.vitals.adopted_key());
+        phase == latest
     }
 
     /// Handles datagrams that other event loops have passed on, up to [`PASSED_PER_ROUND`].
