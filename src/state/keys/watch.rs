@@ -6,7 +6,7 @@ use crate::bounded::boxed_slice;
 use crate::wire::KEY_MAX;
 
 /// A watched key, or a prefix whose keys are all watched.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::state) struct Watch {
     text: ArrayVec<u8, KEY_MAX>,
     /// Whether only the key `text` is watched, and not all keys that begin with it.
@@ -27,6 +27,7 @@ impl Watch {
 /// The watched keys and prefixes.
 #[derive(Debug)]
 pub struct Watches {
+    /// The first `len` are in use, in ascending order.
     list: Box<[Watch]>,
     len: usize,
 }
@@ -80,27 +81,36 @@ impl Watches {
     }
 
     fn put(&mut self, watch: Watch) -> bool {
-        if self.list[..self.len].contains(&watch) {
-            return true;
-        }
+        let Err(at) = self.list[..self.len].binary_search(&watch) else { return true };
         let Some(free) = self.list.get_mut(self.len) else { return false };
         *free = watch;
         self.len += 1;
+        self.list[at..self.len].rotate_right(1);
         true
     }
 
     fn take_out(&mut self, watch: Option<Watch>) {
-        let found = self.list[..self.len].iter().position(|other| watch.as_ref() == Some(other));
-        if let Some(at) = found {
+        if let Some(Ok(at)) = watch.map(|watch| self.list[..self.len].binary_search(&watch)) {
+            self.list[at..self.len].rotate_left(1);
             self.len -= 1;
-            self.list.swap(at, self.len);
         }
     }
 
     /// Whether a key is watched, by itself or by its prefix.
     #[must_use]
     pub fn matches(&self, key: &[u8]) -> bool {
-        self.list[..self.len].iter().any(|watch| watch.matches(key))
+        let (mut list, mut bound) = (&self.list[..self.len], (key, true));
+        // A match sorts at or before the key. If the last such watch is none, an earlier match is a prefix of it too.
+        while list.len() > 1 {
+            let end = list.partition_point(|watch| (watch.text.as_slice(), watch.is_key) <= bound);
+            let Some((last, earlier)) = list[..end].split_last() else { return false };
+            if last.matches(key) {
+                return true;
+            }
+            let common = last.text.iter().zip(key).take_while(|(a, b)| a == b).count();
+            (list, bound) = (earlier, (&key[..common], false));
+        }
+        list.first().is_some_and(|watch| watch.matches(key))
     }
 }
 
@@ -135,5 +145,20 @@ mod tests {
         watches.remove_key(b"load");
         assert!(!watches.matches(b"load"));
         assert!(!watches.add_key(&[0; KEY_MAX + 1]), "no key is that long");
+    }
+
+    #[test]
+    fn the_search_matches_a_scan() {
+        let (mut rng, mut watches) = (crate::types::Rng::from_seed(1), Watches::new(6));
+        let mut text = |len_min| (0..len_min + rng.below(4)).map(|_| rng.below(3) as u8).collect::<Vec<u8>>();
+        for step in 0..20_000 {
+            let (watched, key) = (text(u32::from(step % 500 > 0)), text(1));
+            match step % 4 {
+                0 => drop(watches.add(&watched)),
+                1 => drop(watches.add_key(&watched)),
+                _ => watches.take_out(watches.list[..watches.len].get(step % 7).cloned()),
+            }
+            assert_eq!(watches.matches(&key), watches.list[..watches.len].iter().any(|watch| watch.matches(&key)));
+        }
     }
 }
