@@ -27,7 +27,8 @@ impl Waiting {
 }
 
 impl Store {
-    /// Whether a new entry has to wait before it replaces the one in the slot `present`.
+    /// Whether a new entry has to wait before it replaces the one in the slot `present`. If there is no room for both, the
+    /// new one is refused.
     pub fn must_wait(&self, log: LogSlot, draft: &Draft<'_>, present: EntrySlot) -> bool {
         let record = self.log(log);
         let lasts = |draft: &Draft<'_>| draft.nature.durable && !draft.nature.removed && draft.ttl_ms == 0;
@@ -36,7 +37,6 @@ impl Store {
             && lasts(draft)
             && lasts(&self.draft(present))
             && !draft.key.starts_with(&[0])
-            && self.has_room_for(1, draft.text_len())
     }
 
     /// Returns the waiting entry of an attribute.
