@@ -17,6 +17,7 @@
 //! differences: a digest covers only the owners in buckets that differ, not all of them, and a node announces a version
 //! only if it misses no earlier one.
 
+mod chains;
 mod checkpoints;
 mod chores;
 mod cleanup;
@@ -66,6 +67,7 @@ use crate::members::zones::repair_lottery::RepairLottery;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId};
 use crate::wire::StateWant;
+use chains::Descent;
 use checkpoints::Folds;
 use chores::Chores;
 use cleanup::capacity::Forgetting;
@@ -106,12 +108,16 @@ pub(crate) struct States {
     pub jobs: Jobs,
     pub chores: Chores,
     garbage: Garbage,
+    /// The chain of overwritten values that the jobs are dropping.
+    descent: Descent,
     forgetting: Forgetting,
     reconciling: spread::reconciling::Reconciling,
     pub resets: Resets,
     scrub: Scrub,
     /// The slot at which the search for an empty log continues.
     next_released: LogSlot,
+    /// The last time at which that search has found none.
+    searched_logs_at: Instant,
     pub generations: Generations,
     pub gossip: Gossip,
     pub sync: SyncStatus,
@@ -191,11 +197,13 @@ impl States {
             jobs: Jobs::new(),
             chores: Chores::new(Store::log_slots(limits)),
             garbage: Garbage::new(Store::log_slots(limits)),
+            descent: Descent::default(),
             forgetting: Forgetting::default(),
             reconciling: spread::reconciling::Reconciling::new(),
             resets: Resets::default(),
             scrub: Scrub::new(),
             next_released: LogSlot::FIRST,
+            searched_logs_at: Instant::EARLIEST,
             generations: Generations::default(),
             scratch: boxed_slice(Store::entry_len_max(limits), 0),
             requests: MemberRequests::default(),

@@ -19,8 +19,8 @@ struct Counts {
 /// The present counts. Lower them when they fall. If one would rise, give the new code a struct of its own.
 const COMPONENTS: [(&str, Counts); 3] = [
     ("Members", Counts { methods: 269, calls_between_folders: 195, files_in_circle: 14 }),
-    ("States", Counts { methods: 197, calls_between_folders: 186, files_in_circle: 16 }),
-    ("Rumors", Counts { methods: 160, calls_between_folders: 56, files_in_circle: 13 }),
+    ("States", Counts { methods: 196, calls_between_folders: 177, files_in_circle: 15 }),
+    ("Rumors", Counts { methods: 159, calls_between_folders: 56, files_in_circle: 13 }),
 ];
 
 /// Returns the code in the `impl` blocks of a type, without comments and unit tests.

@@ -11,6 +11,7 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::chains::Descent;
 use crate::state::installed::{Ancestry, replaces};
 use crate::state::manifest::Checkpoint;
 use crate::state::shared::overwriting::is_total;
@@ -195,6 +196,13 @@ impl States {
                         continue;
                     }
                     budget.spend_on(&self.store, slot);
+                    let (is_named, held) = (stamp.log().kind() == LogKind::Named, self.reader().held_at(slot));
+                    let is_folded =
+                        stamp.version <= plan.folded_upto && held.is_some_and(|held| !is_named || is_total(&held));
+                    if is_folded && !Descent::drop_targets_within(self, cx, &[slot], None, budget) {
+                        tour.enter(&self.store, self.store.get(slot).log(), stamp.version - 1);
+                        return None;
+                    }
                     if is_dropped {
                         // The search in the manifest, for an entry that may have overwritten this one.
                         budget.spend(2 * Budget::CHANGE);
@@ -203,10 +211,7 @@ impl States {
                         let is_lost = |other: Stamp| kept_upto(other.log()).is_some_and(|upto| other.version > upto);
                         folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, is_lost);
                     }
-                    let is_named = stamp.log().kind() == LogKind::Named;
-                    let held = self.reader().held_at(slot);
-                    if stamp.version <= plan.folded_upto && held.is_some_and(|held| !is_named || is_total(&held)) {
-                        self.drop_targets(cx, &[slot], None);
+                    if is_folded {
                         self.store.set_doomed(slot, is_named);
                     }
                     // The switch may hide this entry. Its targets then count again.

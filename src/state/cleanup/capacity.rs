@@ -13,6 +13,7 @@
 
 use arrayvec::ArrayVec;
 
+use super::garbage::Garbage;
 use crate::bounded::EntrySlot;
 use crate::context::{Context, Setting};
 use crate::members::Members;
@@ -220,7 +221,8 @@ impl States {
         let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
         let may_evict = !replaced.iter().any(is_of_writer);
         while room_to_hold(&self.store, draft, replaced).is_err() {
-            let has_freed = self.free_room(cx, members, replaced) || may_evict && self.evict_for_checkpoint(cx, log);
+            let has_freed = self.free_room(cx, members, replaced)
+                || may_evict && !Garbage::has_untried(&self.store) && self.evict_for_checkpoint(cx, log);
             if !has_freed {
                 self.note_refusal(cx, members);
                 return false;
@@ -233,7 +235,7 @@ impl States {
     /// in `kept`. Returns whether there were any. A contribution that only unsets a shared key counts as a tombstone,
     /// once nothing depends on it any more.
     pub(in crate::state) fn free_room(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
-        if self.sweep_logs(cx, &mut Budget::new(Budget::CHANGE)) {
+        if Garbage::free_one(self, cx) {
             return true;
         }
         let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };

@@ -148,7 +148,7 @@ impl States {
                 }
                 EntryStage::Settling | EntryStage::Settled => {
                     self.store.get_mut(slot).note_deadline();
-                    if !self.clean_up_contribution(cx, members, slot) {
+                    if !self.clean_up_contribution(cx, members, slot, budget) {
                         self.settle_or_schedule(cx, members, slot);
                     }
                 }
@@ -211,7 +211,7 @@ impl States {
                 self.jobs.wake(cx);
             }
         } else {
-            self.clean_up_contribution(cx, members, slot);
+            self.clean_up_contribution(cx, members, slot, &mut self.jobs.step());
         }
     }
 

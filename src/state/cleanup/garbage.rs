@@ -5,7 +5,10 @@ use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::context::Context;
 use crate::state::States;
 use crate::state::reader::Reader;
-use crate::state::store::{Budget, LogId};
+use crate::state::store::{Budget, LogId, Store};
+
+/// A search for room gives up after this many hidden logs that have only ghosts.
+const LOGS_TRIED: u32 = 64;
 
 /// The progress of removing hidden logs, and what the program must learn of them.
 #[derive(Debug)]
@@ -18,6 +21,8 @@ pub(in crate::state) struct Garbage {
     /// that entry, so the next checkpoint can change a value even if it is expected.
     pub has_dropped_early: bool,
     next_ghost: EntrySlot,
+    /// The log at which the next search for room begins.
+    next_log: LogSlot,
 }
 
 impl Garbage {
@@ -27,6 +32,7 @@ impl Garbage {
             changed_checkpoint: None,
             has_dropped_early: false,
             next_ghost: EntrySlot::FIRST,
+            next_log: LogSlot::FIRST,
         }
     }
 
@@ -49,37 +55,67 @@ impl Garbage {
 }
 
 impl States {
-    /// Removes entries of hidden logs, and releases the logs that are empty. Returns whether there were any.
-    pub(in crate::state) fn sweep_logs(&mut self, cx: &mut Context, budget: &mut Budget) -> bool {
-        let has_any = self.store.first_garbage().is_some();
+    /// Removes entries of hidden logs, and releases the logs that are empty.
+    pub(in crate::state) fn sweep_logs(&mut self, cx: &mut Context, budget: &mut Budget) {
         while let Some(log) = self.store.first_garbage().filter(|_| budget.take(1)) {
-            // The header goes last, since it names the writer of the other entries.
-            if let Some(slot) = self.store.last_up_to(log, u64::MAX) {
-                budget.spend_on(&self.store, slot);
-                if self.garbage.unreported.contains(log) {
-                    let (folds, keys) = self.folds_and_keys();
-                    folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, |_| false);
-                }
-                let is_watched = self.listeners.any(|watches| watches.matches(self.store.key(slot)));
-                if is_watched && self.garbage.changes_value(self.reader(), slot) {
-                    self.listeners.report(cx, self.store.state_ref(slot, true));
-                }
-                self.drop_entry(cx.now(), slot);
-            } else if let Some(ghost) =
-                self.store.next_ghost(self.garbage.next_ghost).filter(|_| self.store.log(log).ghosts > 0)
-            {
-                self.garbage.next_ghost = ghost.next();
-                if self.store.is_garbage(ghost) {
-                    budget.spend(Budget::SEARCH);
-                    self.deadlines.cancel(ghost);
-                    self.store.release_ghost(ghost);
-                }
-            } else {
-                budget.spend(Budget::CHANGE);
-                self.garbage.unreported.remove(log);
-                self.release_log(log);
+            Garbage::sweep_log(self, cx, log, budget);
+        }
+    }
+}
+
+impl Garbage {
+    /// Removes one entry of a hidden log, or releases one that is empty. Returns whether it has found either.
+    pub(in crate::state) fn free_one(states: &mut States, cx: &mut Context) -> bool {
+        for _ in 0..LOGS_TRIED {
+            let Some(log) = states.store.garbage_from(states.garbage.next_log).or_else(|| states.store.first_garbage())
+            else {
+                return false;
+            };
+            let has_freed = Self::sweep_log(states, cx, log, &mut Budget::new(Budget::CHANGE));
+            states.garbage.next_log = if has_freed { log } else { log.next() };
+            if has_freed {
+                return true;
             }
         }
-        has_any
+        false
+    }
+
+    /// Whether [`Self::free_one`] may have left out a log.
+    pub(in crate::state) fn has_untried(store: &Store) -> bool {
+        let mut logs = core::iter::successors(store.garbage_from(LogSlot::FIRST), |log| store.garbage_from(log.next()));
+        logs.nth(LOGS_TRIED as usize).is_some()
+    }
+
+    /// Removes an entry of a hidden log, or else looks for one of its ghosts, or else releases it. Returns whether that
+    /// has freed room, which a ghost does not take.
+    fn sweep_log(states: &mut States, cx: &mut Context, log: LogSlot, budget: &mut Budget) -> bool {
+        // The header goes last, since it names the writer of the other entries.
+        if let Some(slot) = states.store.last_up_to(log, u64::MAX) {
+            budget.spend_on(&states.store, slot);
+            if states.garbage.unreported.contains(log) {
+                let (folds, keys) = states.folds_and_keys();
+                folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, |_| false);
+            }
+            let is_watched = states.listeners.any(|watches| watches.matches(states.store.key(slot)));
+            if is_watched && states.garbage.changes_value(states.reader(), slot) {
+                states.listeners.report(cx, states.store.state_ref(slot, true));
+            }
+            states.drop_entry(cx.now(), slot);
+        } else if let Some(ghost) =
+            states.store.next_ghost(states.garbage.next_ghost).filter(|_| states.store.log(log).ghosts > 0)
+        {
+            states.garbage.next_ghost = ghost.next();
+            if states.store.is_garbage(ghost) {
+                budget.spend(Budget::SEARCH);
+                states.deadlines.cancel(ghost);
+                states.store.release_ghost(ghost);
+            }
+            return false;
+        } else {
+            budget.spend(Budget::CHANGE);
+            states.garbage.unreported.remove(log);
+            states.release_log(log);
+        }
+        true
     }
 }

@@ -67,11 +67,13 @@ impl States {
         let ample = Store::own_logs_max(&cx.params.limits) / 2;
         for _ in 0..RELEASED_AT_ONCE {
             let is_short = self.store.log_count() as usize >= ample;
-            if self.store.log_count() < owners_max
-                || !self.release_oldest_log(|log| {
-                    !log.owner_is_up && log.owner_down_since <= recent && (log.floor == 0 || is_short)
-                })
-            {
+            // A datagram can bring dozens of new logs. While there is room, one search in vain serves them all.
+            if self.store.log_count() < owners_max || !is_short && self.searched_logs_at == cx.now() {
+                break;
+            }
+            let may_go = |log: &Log| !log.owner_is_up && log.owner_down_since <= recent && (log.floor == 0 || is_short);
+            if !self.release_oldest_log(may_go) {
+                self.searched_logs_at = cx.now();
                 break;
             }
         }

@@ -4,6 +4,7 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::chains::Descent;
 use crate::state::checkpoints::REMOVED_PREFIX;
 use crate::state::chores::{Chore, Step, Todo};
 use crate::state::cleanup::reset::{RESET_KEY, forget_versions};
@@ -89,7 +90,13 @@ impl States {
                 Some(index) => self.gaps.get_mut(index).note_omission(is_attribute),
                 None if self.store.has_waiting_successor(slot) => {}
                 None if is_attribute && !is_up && self.reconciling.goes_on(now, id.owner) => {}
-                None => self.drop_omitted(cx, slot),
+                None => {
+                    if Descent::drop_targets_within(self, cx, &[slot], None, budget) {
+                        self.drop_omitted(cx, slot);
+                    } else {
+                        self.chores.add(log, Chore::DropOmitted, entry.version() - 1);
+                    }
+                }
             }
         } else if entry.is_shared() {
             if todo.has(Chore::CheckContributions) {

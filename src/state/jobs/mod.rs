@@ -24,6 +24,7 @@ use super::States;
 use super::store::Budget;
 use crate::context::{Context, Timer};
 use crate::members::Members;
+use crate::state::chains::Descent;
 use crate::types::{Instant, Phase, Span};
 
 /// The budget of a step: 512 looks, or 64 changes of short entries. `docs/latency.md` has the resulting times.
@@ -120,6 +121,7 @@ impl States {
         let root = self.root();
         self.continue_unsets(cx, members, budget);
         self.resets.step(&mut self.store, (&mut self.chores, &mut self.gossip), cx, budget);
+        Descent::continue_job(self, cx, budget);
         self.continue_chores(cx, members, budget);
         self.sweep_logs(cx, budget);
         self.continue_install(cx, members, budget);

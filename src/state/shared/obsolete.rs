@@ -12,6 +12,7 @@ use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
+use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
 use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp};
@@ -39,7 +40,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the slot of a droppable contribution that is superseded only by those in the slots `namers`, and not by
     /// `successor`. The slots in `going` are skipped.
-    fn named_only_by(
+    pub(in crate::state) fn named_only_by(
         self,
         namers: &[EntrySlot],
         successor: Option<&Contribution<'_>>,
@@ -63,7 +64,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the other entries that `by` supersedes.
-    fn targets_of(self, by: Held<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
+    pub(super) fn targets_of(self, by: Held<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
         by.named_stamps().flat_map(move |named| {
             let of_owner = self.store.contributions_by(named.owner, by.key).filter_map(move |slot| self.held_at(slot));
             of_owner.filter(move |held| held.slot != by.slot && named.covers(&held.stamp))
@@ -174,6 +175,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         slot: EntrySlot,
+        budget: &mut Budget,
     ) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let held = self
@@ -194,20 +196,24 @@ impl States {
             self.check_again_at(cx, slot, now + members.settle_time());
             return true;
         }
-        if self.writers.still_writes(cx, members, self.store.stamp_of(slot).log()) {
-            return cx.is_member() && self.remove_own_contribution(cx, members, slot);
-        }
-        if self.store.log(entry.log()).owner_is_up {
+        let is_own = self.writers.still_writes(cx, members, self.store.stamp_of(slot).log());
+        let may_remove = if is_own { cx.is_member() } else { !self.store.log(entry.log()).owner_is_up };
+        if !may_remove {
             return false;
         }
-        if let Some(at) =
-            overdue_at.filter(|at| *at > now && self.reader().writer_slot(&members.table, entry.log()).is_some())
+        if let Some(at) = overdue_at
+            .filter(|at| !is_own && *at > now && self.reader().writer_slot(&members.table, entry.log()).is_some())
         {
             self.check_again_at(cx, slot, at);
             return true;
         }
-        self.drop_targets(cx, &[slot], None);
-        self.drop_obsolete(cx, slot);
+        if !Descent::drop_targets_within(self, cx, &[slot], None, budget) {
+            self.check_again_at(cx, slot, now);
+        } else if is_own {
+            return self.remove_own_contribution(cx, members, slot);
+        } else {
+            self.drop_obsolete(cx, slot);
+        }
         true
     }
 
@@ -215,26 +221,6 @@ impl States {
         let end = self.reader().ends_at(cx, slot, self.store.get(slot));
         self.deadlines.set(cx.now(), slot, end.map_or(at, |end| end.min(at)));
         self.jobs.arm(cx, self.deadlines.first());
-    }
-
-    /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once
-    /// `successor` replaces these entries. Writes in the log under the name of a member that is up stay, since that
-    /// member removes them.
-    pub(in crate::state) fn drop_targets(
-        &mut self,
-        cx: &mut Context,
-        going: &[EntrySlot],
-        successor: Option<&Contribution<'_>>,
-    ) {
-        while let Some(mut slot) = self.reader().named_only_by(going, successor, going) {
-            // Drop the oldest write of the chain first, because this entry may be the only one that overwrites it. The
-            // loop ends, because each visited entry is overwritten by the entry visited before, and so is not found
-            // again.
-            while let Some(named) = self.reader().named_only_by(&[slot], successor, going) {
-                slot = named;
-            }
-            self.drop_obsolete(cx, slot);
-        }
     }
 
     /// Drops a contribution without a tombstone, and raises the floor of its log to its version.
@@ -271,8 +257,11 @@ impl States {
                 return false;
             }
             [slot, expired].into_iter().for_each(|slot| budget.spend_on(&self.store, slot));
-            if !self.writers.still_writes(cx, members, self.store.stamp_of(slot).log()) {
-                self.drop_targets(cx, &[slot, expired], None);
+            let is_own = self.writers.still_writes(cx, members, self.store.stamp_of(slot).log());
+            let going: &[EntrySlot] = if is_own { &[slot] } else { &[slot, expired] };
+            if !Descent::drop_targets_within(self, cx, going, None, budget) {
+                return false;
+            } else if !is_own {
                 if self.store.get(slot).is_held() {
                     self.drop_obsolete(cx, slot);
                 }

@@ -115,6 +115,9 @@ impl Reader<'_> {
             let mut urgent = self.to_name(log, key, *head);
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
+        if log.kind() == LogKind::Values {
+            self.name_chains(log, key, writer);
+        }
         let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
         let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
         result.has_all = counting.all(|held| name(&held, writer));
@@ -144,6 +147,17 @@ impl Reader<'_> {
             }
         }
         result
+    }
+
+    /// Lists again the first write of each [chain](crate::state::chains) below a log's previous entry for a key. If other
+    /// stamps took their room, the new write would have to drop these chains at once.
+    fn name_chains(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
+        let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return };
+        for first in self.targets_of(former).filter(|held| held.has_stamps()) {
+            if self.superseders_of(&first).all(|by| by.slot == former.slot) && writer.add_stamp(first.stamp).is_none() {
+                return;
+            }
+        }
     }
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.

@@ -218,10 +218,12 @@ impl<'a> Reader<'a> {
 
     /// Whether an element would count at some member without the removals in a superseded contribution.
     pub(super) fn keeps_elements_out(self, cx: &Context, held: &Held<'_>) -> bool {
+        /// Each unset leads to another check when it settles, so this one need not look at all of them.
+        const TRIED: usize = 256;
         let is_other = |other: &Held<'_>| other.slot != held.slot;
         let unset_upto = |log: LogId| {
             let is_wanted = |other: &Held<'_>| is_other(other) && self.is_at_all_members(cx, other.slot);
-            self.last_named(held.key, log.at(u64::MAX), is_wanted).map_or(log.at(0), |named| named.stamp)
+            self.last_named(held.key, (log.at(u64::MAX), TRIED), is_wanted).map_or(log.at(0), |named| named.stamp)
         };
         let mut unset: Option<Stamp> = None;
         let would_count = |dot: Dot| {

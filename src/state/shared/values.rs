@@ -178,15 +178,16 @@ impl<'a> Reader<'a> {
         self.superseders(held.key, held.stamp).filter(move |other| other.slot != slot)
     }
 
-    /// Returns the last write to a key that a wanted entry names, among `last` and the earlier writes of its log.
+    /// Returns the last write to a key that a wanted entry names, among `last` and the earlier writes of its log. Looks
+    /// at `tried` entries of each shelf.
     pub(super) fn last_named(
         self,
         key: &'a [u8],
-        last: Stamp,
+        (last, tried): (Stamp, usize),
         is_wanted: impl Fn(&Held<'a>) -> bool,
     ) -> Option<Target> {
-        let named = self.store.namers(key, last).filter_map(|mut namers| {
-            namers.find_map(|(version, slot)| {
+        let named = self.store.namers(key, last).filter_map(|namers| {
+            namers.take(tried).find_map(|(version, slot)| {
                 let mut targets = self.held_at(slot).filter(&is_wanted)?.targets();
                 targets.find(|target| target.stamp == last.log().at(version))
             })
@@ -238,7 +239,7 @@ impl<'a> Reader<'a> {
     fn unset_upto(self, held: &Held<'a>) -> Option<UnsetUpto> {
         (held.stamp.log().kind().is_of_writer() && (is_set(held) || held.since().is_some())).then_some(())?;
         let is_unset = |other: &Held<'_>| other.slot != held.slot && other.stamp.log().kind() == LogKind::Totals;
-        let last = self.last_named(held.key, held.stamp, is_unset)?;
+        let last = self.last_named(held.key, (held.stamp, usize::MAX), is_unset)?;
         has_part_upto(held, &last.stamp).then_some(UnsetUpto { version: last.stamp.version, total: last.total })
     }
 

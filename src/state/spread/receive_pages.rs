@@ -18,6 +18,7 @@ use super::store_entries::{ended_by, replaced_by};
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
 use crate::state::store::{Born, Log, LogId, LogKind, Stamp, Store};
@@ -70,7 +71,8 @@ pub(in crate::state) enum EntryResult {
     /// The entry was not stored, because there is no room.
     NoRoom,
     /// The entry was not stored, because it unsets a value in a checkpoint that has not arrived yet. If the checkpoint
-    /// never arrived, the unset would count as received without having had any effect.
+    /// never arrived, the unset would count as received without having had any effect. Or it replaces an entry whose
+    /// [chain](crate::state::chains) is still being dropped. A later comparison brings it again.
     Early,
 }
 
@@ -289,7 +291,13 @@ impl States {
             if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
-            if advances {
+            // A full store has no room for an entry to wait beside its predecessor, so it must not wait in vain.
+            let cannot_wait = !advances
+                && !fills_holes
+                && head.base <= complete
+                && !self.store.has_room_for(1, entry.draft.text_len());
+            if advances || cannot_wait {
+                self.store.log_mut(log).partial |= cannot_wait && head.partial;
                 self.advance_watermark(cx, members, log, entry.draft.version - 1);
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
@@ -364,6 +372,9 @@ impl States {
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
         if replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft.version, source) {
             return EntryResult::Old;
+        }
+        if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
+            return EntryResult::Early;
         }
         if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
             // Waiting entries must not keep the room of the versions that they wait for.

@@ -9,9 +9,10 @@ use arrayvec::ArrayVec;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
+use crate::state::chains::{Descent, GOING_MAX};
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
-use crate::state::store::{AHEAD, Aside, Born, EntryStage, Full, LogKind, SENDS_DONE, Stamp, Store};
+use crate::state::store::{AHEAD, Aside, Born, EntryStage, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
@@ -21,7 +22,7 @@ use crate::wire::Draft;
 const SENDS_OF_OLD_ENTRIES: u32 = 2;
 /// The slots of the entries that a new entry replaces. An attribute has at most a visible and a waiting one. A contribution
 /// to a shared key can replace several contributions from earlier generations of its writer.
-pub(in crate::state) type Replaced = ArrayVec<EntrySlot, 16>;
+pub(in crate::state) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
 
 impl States {
     /// Handles an entry that was just stored: queues it for gossip and the eager push, settles it or schedules that,
@@ -113,7 +114,7 @@ impl States {
             };
             self.store.end_waiting(slot);
             if let Some(former) = former {
-                self.drop_targets(cx, &[former], None);
+                Descent::drop_targets(self, cx, &[former], None);
                 let old = self.store.get(former).write_id();
                 self.store.supersede(former);
                 self.on_superseded(cx, members, former, old, (log, entry.born));
@@ -157,7 +158,7 @@ impl States {
             "a later write replaces earlier ones"
         );
         if draft.nature.shared && !replaced.is_empty() {
-            self.drop_targets(cx, &replaced, Contribution::read(draft.value).as_ref());
+            Descent::drop_targets(self, cx, &replaced, Contribution::read(draft.value).as_ref());
         }
         let Some(last) = replaced.pop() else {
             return self.store.insert(log, draft, born).inspect(|slot| self.estimates.forget(*slot));
@@ -212,14 +213,19 @@ impl States {
         }
     }
 
-    /// Removes an entry that a page of its log shows to be gone, and reports that.
+    /// Removes an entry that a page of its log shows to be gone, and reports that. Leaves it to a chore if a long
+    /// [chain](crate::state::chains) has to go first.
     pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
+        if !Descent::drop_targets_for_page(self, cx, &[slot], None) {
+            let entry = self.store.get_mut(slot);
+            entry.sends = MAYBE_REMOVED;
+            return self.chores.add(entry.log(), Chore::DropOmitted, entry.version() - 1);
+        }
         if self.store.get(slot).is_shared() || !self.store.get(slot).is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
         self.garbage.has_dropped_early |=
             self.store.get(slot).is_shared() && self.store.stamp_of(slot).log().kind() == LogKind::Named;
-        self.drop_targets(cx, &[slot], None);
         self.drop_entry(cx.now(), slot);
     }
 

@@ -109,6 +109,13 @@ impl Store {
         discarded.first_from(LogSlot::FIRST).or_else(doomed)
     }
 
+    /// Returns the first log that is hidden for good, from a slot on.
+    pub fn garbage_from(&self, from: LogSlot) -> Option<LogSlot> {
+        let Hidden { discarded, hides_doomed, doomed_logs, .. } = &self.hidden;
+        let doomed = hides_doomed.then(|| doomed_logs.first_from(from)).flatten();
+        discarded.first_from(from).into_iter().chain(doomed).min()
+    }
+
     pub fn doom_log(&mut self, log: LogSlot) {
         debug_assert!(!self.hidden.hides_doomed, "all are hidden together");
         self.wake_log(log);
