@@ -7,7 +7,9 @@ from .programs import Setup, say
 
 MEMBERS = [100, 1_000]
 ZONES = [1_000, 10_000]
+CHAIN = [30, 300]
 CROWD = [10, 100]
+TABLES = [4_096, 40_960, 102_400]
 KEYS = [4_096, 40_960, 100_000]
 # These calls ask for everything. The page says so, and the event loop takes steps instead.
 AT_ONCE = ["ask", "remove_zone", "remove_missing"]
@@ -21,8 +23,10 @@ ROWS: list[tuple[str, str]] = [
     ("many keys expire or are removed, new ones take their room, a member returns", "removals"),
     ("a set gets an element for every second key, shrinks, and is unset", "sets"),
     ("one key gets 256 concurrent values (2,560; 6,250), which are overwritten or expire", "values"),
+    ("processes set one key in turn, and the last value expires (30; 300 processes)", "chain"),
     ("all members set one key at once, again and again, or unset a counter (10; 100 members)", "crowd"),
     ("all members remove the same elements of a set at once, and insert them (10; 100 members)", "elements"),
+    ("rumors, origins, topics, watches, relays, questions and the outbox are at their limits", "tables"),
 ]
 
 
@@ -34,9 +38,11 @@ def phases(setup: Setup, history: str, sizes: list[int]) -> list[dict[str, str]]
 
 def longest(setup: Setup) -> str:
     """Measures the longest call of each history."""
-    sizes = {"members": MEMBERS, "zones": ZONES, "crowd": CROWD, "elements": CROWD, "keys": KEYS}
+    sizes = {"members": MEMBERS, "zones": ZONES, "chain": CHAIN, "crowd": CROWD, "elements": CROWD}
+    sizes |= {"tables": TABLES, "keys": KEYS}
     if setup.smoke:
-        sizes = {history: [8, 16] for history in sizes} | {"zones": [100, 200], "keys": [512, 768, 1_024]}
+        sizes = {history: [8, 16] for history in sizes}
+        sizes |= {"zones": [100, 200], "tables": [1_024, 2_048], "keys": [512, 768, 1_024]}
     measured = [phase for history, its_sizes in sizes.items() for phase in phases(setup, history, its_sizes)]
     rows = []
     for title, history in ROWS:

@@ -1,6 +1,8 @@
 //! Histories in which one key has many concurrent writes.
 
-use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, Span};
+use std::time::Duration;
+
+use bruit::{Class, Config, Limits, MergeRule, Node, Phase, SharedOp, SharedValue, SharedWrite, Span};
 
 use super::{Meter, Network, cluster, steadily};
 
@@ -77,6 +79,57 @@ pub fn crowd(meter: &mut dyn Meter, count: u32) -> Network<'_> {
     network.agree();
     assert!(matches!(value(&network, "hits"), Some(SharedValue::Number(sum)) if sum == i64::from(count)));
     assert_eq!(network.refused, 0);
+    network
+}
+
+/// Processes set one key in turn, faster than the overwritten values are dropped. The size is their number.
+pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
+    // With slow gossip, writes take long to settle.
+    let slow = Duration::from_secs(10);
+    let config = Config { gossip_interval: slow, probe_interval: slow, pause_to_forgive: slow, ..Config::default() };
+    let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, ..Limits::default() };
+    let mut network = Network::new(meter, 3, &config, &limits);
+    let set = |network: &mut Network<'_>, number, bytes: &[u8], ttl: Option<Span>| {
+        network.share_by(number, "leader", SharedOp::Set(bytes), None, |node, now, write| {
+            let write = SharedWrite { class: Class::Urgent, ..write };
+            match ttl {
+                Some(ttl) => node.write_shared_with_ttl(now, &write, ttl).map(drop),
+                None => node.write_shared(now, write).map(drop),
+            }
+        });
+        network.run(2);
+    };
+    let in_turn = |network: &mut Network<'_>| {
+        for nth in 0..count {
+            network.start(2);
+            let has_joined = (0..1_000).any(|_| (network.run(1), network.node(2).phase() == Phase::Joined).1);
+            assert!(has_joined);
+            set(network, 2, &nth.to_le_bytes(), None);
+        }
+    };
+    let held = |network: &Network<'_>, number| network.node(number).shared_contributions(b"leader").count() as u32;
+    network.phase = "processes set a key in turn";
+    in_turn(&mut network);
+    assert!(held(&network, 0) > count / 2, "{} values are held", held(&network, 0));
+    network.phase = "the last value expires";
+    set(&mut network, 1, b"last", Some(Span::millis(100)));
+    network.run(200);
+    assert!((0..3).all(|number| held(&network, number) == 0 && network.node(number).shared(b"leader").is_none()));
+    network.phase = "they set it again";
+    in_turn(&mut network);
+    (network.phase, network.cut) = ("a member returns that has missed the expiry", 1);
+    set(&mut network, 1, b"last", Some(Span::millis(100)));
+    network.run(200);
+    network.cut = 0;
+    let newest = (count - 1).to_le_bytes();
+    let has_ended = (0..600_000).any(|_| {
+        network.run(1);
+        let Some((_, value)) = network.node(0).shared(b"leader") else { return true };
+        assert!(matches!(value, SharedValue::Bytes(bytes) if bytes == newest), "{value:?} counts again");
+        false
+    });
+    network.agree();
+    assert_eq!((has_ended, [0, 1, 2].map(|number| held(&network, number)), network.refused), (true, [0; 3], 0));
     network
 }
 

@@ -8,13 +8,17 @@ mod concurrent;
 mod large_cluster;
 mod network;
 mod puppets;
+mod tables;
 
 use std::time::Duration;
 
 use bruit::{Class, Config, Limits, Node, SharedOp, SharedValue, Span, Write};
-pub use concurrent::{crowd, elements};
+pub use concurrent::{chain, crowd, elements};
 pub use large_cluster::zones;
+#[cfg(debug_assertions)]
+pub use network::Reads;
 pub use network::{Call, Meter, Network};
+pub use tables::tables;
 
 /// Plays a history of a size, and returns its network.
 pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;

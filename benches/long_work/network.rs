@@ -28,6 +28,19 @@ pub trait Meter {
     fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64;
 }
 
+/// Counts the members that a call reads, which only a debug build can.
+#[cfg(debug_assertions)]
+pub struct Reads;
+
+#[cfg(debug_assertions)]
+impl Meter for Reads {
+    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
+        let before = node.members_read();
+        call(node);
+        node.members_read() - before
+    }
+}
+
 /// One call of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {

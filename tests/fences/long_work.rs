@@ -15,7 +15,7 @@ use std::ops::Range;
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::State;
 use bruit::{Config, Incarnation, Instant, Limits, Node, NodeId, Params, Span, Stamp, Voters};
-use network::{Meter, Network};
+use network::{Network, Reads};
 
 const MEMBERS: usize = 10_000;
 /// The most reads for a full datagram or a step, in a cluster of any size.
@@ -23,16 +23,6 @@ const BOUND: u64 = 4_000;
 const TTL: Span = Span::secs(10);
 /// The number of the puppet that tells the node about the others. The node has the number 0.
 const MESSENGER: usize = 1;
-
-struct Reads;
-
-impl Meter for Reads {
-    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
-        let before = node.members_read();
-        call(node);
-        node.members_read() - before
-    }
-}
 
 fn id(number: usize) -> NodeId {
     NodeId::from_name(&format!("n{number}"))

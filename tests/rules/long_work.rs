@@ -9,22 +9,12 @@ use std::time::Duration;
 
 use bruit::wire::State;
 use bruit::{Config, Limits, Node, Params, Phase, Question, QuestionEvent, QuestionLimits, Span};
-use histories::{Meter, Network};
+use histories::{Meter, Network, Reads};
 
 /// The members besides the node. They have the numbers from 1 on, and the slots with these numbers.
 const PUPPETS: usize = 6_000;
 /// The most reads for a step.
 const STEP: u64 = 2_000;
-
-struct Reads;
-
-impl Meter for Reads {
-    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
-        let before = node.members_read();
-        call(node);
-        node.members_read() - before
-    }
-}
 
 /// Lets the first puppet send the profiles of all others.
 fn tell(network: &mut Network<'_>, state: State) {
@@ -114,4 +104,62 @@ fn many_awaited_answers_make_no_long_call() {
         [longest(&network, "ask") - PUPPETS as u64, after_change, longest(&network, "tick")]
     });
     assert!(few.iter().zip(many).all(|(few, many)| many <= 2 * few), "{many:?}, and {few:?} with a low limit");
+}
+
+#[test]
+fn a_question_to_many_is_cancelled_in_steps() {
+    let mut meter = Reads;
+    let mut network = cluster(&mut meter, 6_000);
+    let ask = |network: &mut Network<'_>, question| network.command(0, "ask", |node, now| node.ask(now, &question));
+    let to_all = Question::new("load", "").timeout(Duration::from_secs(1));
+    // The first is cancelled while its offers are open, and the second while its outcomes wait.
+    for waited_ms in [500, 2_000] {
+        let id = ask(&mut network, to_all).expect("the former one has freed its room");
+        network.run(waited_ms);
+        ask(&mut network, Question::new("load", "").to("n0")).expect("there is room");
+        network.run(1);
+        network.command(0, "cancel_question", |node, now| node.cancel_question(now, id));
+        let mut outcomes = Vec::new();
+        for _ in 0..10 {
+            outcomes.extend(std::iter::from_fn(|| poll(&mut network)));
+            network.run(1);
+        }
+        assert_eq!(outcomes, [0], "only the other question has an outcome");
+    }
+    let reads = ["cancel_question", "poll_question", "tick"].map(|method| longest(&network, method));
+    assert!(reads.iter().all(|reads| *reads <= STEP), "{reads:?}");
+}
+
+#[test]
+fn offers_to_members_that_have_left_end_in_steps() {
+    let mut meter = Reads;
+    let mut network = cluster(&mut meter, 6_000);
+    network.command(0, "ask", |node, now| node.ask(now, &Question::new("load", ""))).expect("there is room");
+    network.run(5);
+    network.puppets[1..].iter_mut().for_each(|puppet| puppet.state = State::Left);
+    for puppets in network.puppets[1..].to_vec().chunks(40) {
+        network.send_as_puppet(1, 0, |writer| assert!(puppets.iter().all(|puppet| puppet.write_claim(writer))));
+    }
+    network.run(100);
+    assert_eq!(std::iter::from_fn(|| poll(&mut network)).count(), PUPPETS, "all but the first puppet");
+    let reads = ["poll_transmit", "poll_question", "tick"].map(|method| longest(&network, method));
+    assert!(reads.iter().all(|reads| *reads <= 2 * STEP), "{reads:?}");
+}
+
+/// Counts the rumors that a call delivers.
+struct Rumors;
+
+impl Meter for Rumors {
+    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
+        let before = node.counters().rumors_delivered;
+        call(node);
+        node.counters().rumors_delivered - before
+    }
+}
+
+#[test]
+fn held_rumors_are_released_in_steps() {
+    let mut meter = Rumors;
+    let most = histories::tables(&mut meter, 16_384).calls.iter().map(|call| call.cost).max();
+    assert!(most.is_some_and(|most| (256..=3 * 256).contains(&most)), "{most:?}");
 }

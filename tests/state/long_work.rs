@@ -74,6 +74,15 @@ fn a_crowd_of_writers_makes_no_long_call() {
     assert!(longest.cost <= 4 * STEP, "{longest:?}");
 }
 
+#[test]
+fn a_chain_of_overwritten_values_is_dropped_in_steps() {
+    let [short, long] = [30, 300].map(|count| {
+        let calls = histories::chain(&mut Entries, count).calls;
+        calls.into_iter().max_by_key(|call| call.cost).expect("there are calls")
+    });
+    assert!(long.cost <= 2 * short.cost, "{long:?}, and {short:?} with a short chain");
+}
+
 /// The value of the writers of [`with_latest_values`]. It leaves no room to name others, so only its time replaces them.
 const LONG: SharedOp<'_> = SharedOp::Set(&[7; 52]);
 
@@ -404,18 +413,10 @@ fn a_refused_element_costs_the_same_in_a_large_set() {
 #[cfg(debug_assertions)]
 #[test]
 fn few_calls_pass_over_the_members() {
-    struct Reads;
-    impl Meter for Reads {
-        fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
-            let before = node.members_read();
-            call(node);
-            node.members_read() - before
-        }
-    }
     /// The most reads for a full datagram or a step, in a cluster of any size.
     const BOUND: u64 = 4_000;
     const MEMBERS: u64 = 10_000;
-    for call in histories::zones(&mut Reads, MEMBERS as u32).calls {
+    for call in histories::zones(&mut histories::Reads, MEMBERS as u32).calls {
         // `docs/latency.md` lists these.
         let passes = match (call.method, call.phase) {
             ("remove_zone" | "remove_missing", _) => 20 * MEMBERS,
