@@ -47,7 +47,7 @@ fn writes_reach_every_member() {
     assert!(values.iter().enumerate().all(|(n, v)| v.key == format!("many{n:03}").as_bytes() && v.owner == b.id()));
     a.write(&own(b"load", None)).expect("taken");
     assert_eq!(a.write(&own(b"load", None)), Err(net::CommandError::Refused(Refusal::NoSuchKey)));
-    until("gone with its owner", || c.value(a.id(), b"load").expect("asked").is_none());
+    until("it is removed", || [&b, &c].iter().all(|node| node.value(a.id(), b"load").expect("asked").is_none()));
     assert!(b.value_at(&changed).expect("asked").is_none(), "it is not so any more");
 }
 
