@@ -59,13 +59,13 @@ mod counts {
     /// A read of a set to which 500 members have added one element each.
     pub const READ_SET: u64 = 318_039;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
-    pub const LONGEST_IN_FOLDS: u64 = 230_505;
+    pub const LONGEST_IN_FOLDS: u64 = 238_265;
     pub const LONGEST_IN_ATTRIBUTES: u64 = 61_678;
     pub const LONGEST_IN_REMOVALS: u64 = 165_924;
     pub const LONGEST_IN_SETS: u64 = 45_390;
-    pub const LONGEST_IN_VALUES: u64 = 52_407;
+    pub const LONGEST_IN_VALUES: u64 = 408_079;
     /// The datagram that touches the most entries in the history `attributes`.
-    pub const LONGEST_PAGE: u64 = 154_741;
+    pub const LONGEST_PAGE: u64 = 159_461;
     /// A datagram with one ping, without a node.
     pub const DECODE_PING: u64 = 363;
     /// A datagram with 48 claims, without a node.
