@@ -326,7 +326,13 @@ impl Loop {
         let mut now = woken;
         for _ in 0..self.due.len() {
             let Some(slot) = self.due.pop() else { break };
-            now = self.round(slot as usize, now, |endpoint, buffers, now| endpoint.round(now, buffers));
+            // The nodes share the buffer for received datagrams, so a node has rounds until it has handled its batch.
+            loop {
+                now = self.round(slot as usize, now, |endpoint, buffers, now| endpoint.round(now, buffers));
+                if !self.buffers.inbound.has_rest() {
+                    break;
+                }
+            }
         }
         now
     }
@@ -348,6 +354,7 @@ impl Loop {
         }
         if endpoint.is_over() {
             self.deadlines.cancel(slot as u32);
+            self.buffers.inbound.clear();
             if let Some(endpoint) = self.endpoints[slot].take() {
                 endpoint.end(now);
             }
@@ -362,7 +369,7 @@ impl Loop {
             Some(at) => self.deadlines.set(slot as u32, at),
             None => self.deadlines.cancel(slot as u32),
         }
-        if endpoint.pending != PendingWork::default() {
+        if endpoint.pending != PendingWork::default() && !self.buffers.inbound.has_rest() {
             self.due.push(slot as u32);
         }
         now

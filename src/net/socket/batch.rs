@@ -74,8 +74,9 @@ impl Inbound {
 
     /// Receives the datagrams that wait. They replace the contents of the batch.
     pub(crate) fn receive(&mut self, socket: &Transport, calls: &mut Calls, io: &mut IoCounters) -> Received {
+        debug_assert!(!self.has_rest(), "no datagram is overwritten before it is handled");
         io.receive_calls += 1;
-        (self.len, self.next) = (0, (0, 0));
+        self.clear();
         let asked = self.ask;
         self.ask = self.arrived.len().min(FIRST_BATCH);
         match socket.receive(&mut self.messages, *calls, &mut self.arrived[..asked], &mut self.bytes, self.stride) {
@@ -97,6 +98,16 @@ impl Inbound {
                 Received::Error
             }
         }
+    }
+
+    /// Whether the batch has datagrams that [`Inbound::next`] has not returned yet.
+    pub(crate) const fn has_rest(&self) -> bool {
+        self.next.0 < self.len
+    }
+
+    /// Discards the rest of the batch, as closing the socket does with the datagrams that wait there.
+    pub(crate) const fn clear(&mut self) {
+        (self.len, self.next) = (0, (0, 0));
     }
 
     /// Returns the sender and the payload of the next datagram. Skips datagrams whose sender's address cannot be read.

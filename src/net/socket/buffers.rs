@@ -1,5 +1,5 @@
 //! The buffers with which an event loop receives and sends. The nodes of the loop use them in turn. The buffers are
-//! empty between two rounds of the loop.
+//! empty when the turn passes to another node.
 
 use super::batch::{Inbound, Outbound};
 use crate::net::system::ErrorQueue;

@@ -3,6 +3,7 @@
 
 mod notices;
 mod output;
+mod receiving;
 mod requests;
 mod round;
 pub(super) mod rumor_loops;
@@ -82,6 +83,10 @@ pub(crate) struct Endpoint {
     pub tap: TapWriter,
     pub rereading: Reread,
     pub pending: PendingWork,
+    /// The number of datagrams that the node has handled since its timers were last permitted to run.
+    read_before_timers: usize,
+    /// The time after which a round stops receiving. Tests shorten it.
+    receiving_time: Span,
     /// The datagrams that the kernel had no room for.
     pub backlog: Backlog,
     /// Whether the selector (epoll) also reports when the send buffer of the socket has room.
@@ -289,6 +294,8 @@ impl Endpoint {
             rereading: Reread::new(&limits),
             pending: PendingWork::default(),
             backlog: Backlog::new(options.batch, max_datagram),
+            read_before_timers: 0,
+            receiving_time: receiving::RECEIVING_TIME,
             watched_for_room: false,
             encode_measured: false,
             may_write: 0,

@@ -37,7 +37,9 @@ impl Endpoint {
     /// Carries out calls of handles that read or write replicated state, up to [`STATE_CALLS_PER_ROUND`].
     pub(super) fn take_state_calls(&mut self, now: Instant, buffers: &mut Buffers) {
         // After a suspension of the machine, keys expire in steps. None of them must be returned meanwhile.
-        let is_behind = self.node.next_key_deadline().is_some_and(|at| now.since(at) > OVERDUE);
+        // The same holds while the timers wait for datagrams.
+        let overdue = if self.do_timers_wait() { Span::ZERO } else { OVERDUE };
+        let is_behind = self.node.next_key_deadline().is_some_and(|at| now.since(at) > overdue);
         for _ in 0..if is_behind { 0 } else { STATE_CALLS_PER_ROUND } {
             if self.node.has_many_unsets() {
                 self.state.note_step();

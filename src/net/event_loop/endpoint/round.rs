@@ -10,28 +10,16 @@
 //! leave together.
 //!
 //! Each step has a limit that does not depend on the size of the store, and leaves the rest to the next round. That
-//! round follows at once, and reads the socket again. So no flood delays the timers, and no long job delays a probe.
+//! round follows at once, and begins with datagrams again. So no flood delays the timers for more than a few hundred
+//! datagrams, and no long job delays a probe.
 
 use super::Endpoint;
-use super::sending::WRITTEN_PER_INPUT;
 use super::sending::WRITTEN_PER_ROUND;
 use crate::net::event_loop::long_rounds::Job;
-use crate::net::socket::batch::Received;
 use crate::net::socket::buffers::Buffers;
-use crate::net::system::Failure;
 use crate::node::Input;
 use crate::types::{Instant, Span};
-use crate::wire::MAX_MAX_DATAGRAM;
 
-/// The highest number of batches of datagrams that a node reads in one round of the event loop.
-const BATCHES_PER_ROUND: usize = 8;
-/// A round reads no further batch after this many datagrams. The kernel may join dozens of them to one message.
-const DATAGRAMS_PER_ROUND: usize = 256;
-/// The rumors of up to this many datagrams of one batch are forwarded together. So they fill datagrams, and those to one
-/// peer follow each other, which segmentation offload needs.
-const FORWARDED_TOGETHER: usize = 16;
-/// The highest number of entries of the socket's error queue that a node reads in one round of the event loop.
-const ERRORS_PER_ROUND: usize = 64;
 /// If a timer is late by more than this, the event loop was held up. Datagrams that have arrived meanwhile are then
 /// read before timers run, even if the selector (epoll) has not reported them. The limit is above 1 ms, the granularity
 /// of a sleep.
@@ -122,78 +110,13 @@ impl Endpoint {
         self.node.poll_timeout().is_some_and(|at| now.since(at) > LATE)
     }
 
-    /// Lets the node run its timers if one is due.
+    /// Lets the node run its timers if one is due, unless they wait for datagrams.
     fn tick(&mut self, now: Instant, buffers: &mut Buffers) {
-        if self.node.poll_timeout().is_some_and(|at| at <= now) {
+        if !self.do_timers_wait() && self.node.poll_timeout().is_some_and(|at| at <= now) {
             let ticked = self.node.handle_input(now, Input::Tick);
             debug_assert!(ticked.is_ok(), "time is never refused");
             self.take_output(now, buffers);
             self.end_lap(Job::Timers);
-        }
-    }
-
-    /// Reads the datagrams that wait in the socket, up to a bound. Returns the time at which the last batch was read.
-    fn read_datagrams(&mut self, mut now: Instant, buffers: &mut Buffers) -> Instant {
-        let mut count = 0;
-        for _ in 0..BATCHES_PER_ROUND {
-            let received = buffers.inbound.receive(&self.port.socket, &mut self.calls, &mut self.io);
-            // Read the clock after the socket. A datagram may ask this node to vote for a fence, and the vote binds the
-            // node for a certain time from `now` on. If the process was paused, the datagram may have been sent after
-            // the old `now`. The vote would then end too early.
-            now = now.max(self.shared.now());
-            let mut is_deferred = false;
-            while let Some((from, bytes)) = buffers.inbound.next(MAX_MAX_DATAGRAM, &mut self.io) {
-                let taken = self.node.handle_input(now, Input::Datagram { from, bytes });
-                debug_assert!(taken.is_ok(), "a datagram is dropped and counted, never refused");
-                self.pass_on(from, bytes);
-                count += 1;
-                // The outbox has little room, so its messages do not wait.
-                is_deferred = count % FORWARDED_TOGETHER != 0 && !self.node.has_messages();
-                if is_deferred {
-                    self.may_write += WRITTEN_PER_INPUT;
-                    self.take_reports(now);
-                } else {
-                    self.take_output(now, buffers);
-                }
-            }
-            if is_deferred {
-                self.take_output(now, buffers);
-            }
-            self.deliveries.wake_readers();
-            match received {
-                Received::More => {}
-                Received::Drained => {
-                    self.pending.datagrams = false;
-                    break;
-                }
-                Received::Error => self.pending.errors = true,
-            }
-            if count >= DATAGRAMS_PER_ROUND {
-                break;
-            }
-        }
-        now
-    }
-
-    /// Reads up to [`ERRORS_PER_ROUND`] entries of the socket's error queue, and tells the node about them.
-    fn read_errors(&mut self, now: Instant, buffers: &mut Buffers) {
-        for _ in 0..ERRORS_PER_ROUND {
-            match self.port.socket.next_failure(&mut buffers.errors, &mut self.io) {
-                Some(Failure::NobodyListens(to)) => {
-                    let taken = self.node.handle_input(now, Input::Unreachable { to });
-                    debug_assert!(taken.is_ok(), "evidence is weighed, never refused");
-                    self.take_output(now, buffers);
-                }
-                Some(Failure::TooLong(to, bytes)) => {
-                    self.node.set_path_limit(now, to, bytes);
-                    self.take_output(now, buffers);
-                }
-                Some(Failure::Other) => {}
-                None => {
-                    self.pending.errors = false;
-                    return;
-                }
-            }
         }
     }
 
