@@ -1,7 +1,7 @@
 //! Drives nodes: one event loop owns their sockets, the [`Node`]s and all buffers. No other thread accesses them.
 //!
 //! ```text
-//!  sleep -> find the nodes that have something to do -> one round (endpoint/round.rs) for each -> sleep
+//!  sleep -> find the nodes that have something to do -> a turn of rounds (endpoint/round.rs) for each -> sleep
 //!           (datagrams, a deadline, a call of a handle)
 //! ```
 
@@ -310,7 +310,7 @@ impl Loop {
         now
     }
 
-    /// Sleeps until a node has something to do, and then runs one round of each such node. Returns the time.
+    /// Sleeps until a node has something to do, and then gives each such node its turn. Returns the time.
     ///
     /// # Errors
     /// When the operating system can no longer wait for the sockets.
@@ -320,13 +320,13 @@ impl Loop {
         Ok(self.turn(woken))
     }
 
-    /// Runs one round of each node that has something to do. A node that has more to do than fits into one round
-    /// continues after the other nodes. Returns the time.
+    /// Gives each node that has something to do its turn: one round, or as many as a received batch takes. Further
+    /// work waits for the other nodes. Returns the time.
     fn turn(&mut self, woken: Instant) -> Instant {
         let mut now = woken;
         for _ in 0..self.due.len() {
             let Some(slot) = self.due.pop() else { break };
-            // The nodes share the buffer for received datagrams, so a node has rounds until it has handled its batch.
+            // The nodes share the buffer for received datagrams, so it must be empty for the next one.
             loop {
                 now = self.round(slot as usize, now, |endpoint, buffers, now| endpoint.round(now, buffers));
                 if !self.buffers.inbound.has_rest() {

@@ -85,6 +85,8 @@ pub(crate) struct Endpoint {
     pub pending: PendingWork,
     /// The number of datagrams that the node has handled since its timers were last permitted to run.
     read_before_timers: usize,
+    /// The time of the last round. The next one keeps it if it continues a batch of received datagrams.
+    time_of_batch: Instant,
     /// The time after which a round stops receiving. Tests shorten it.
     receiving_time: Span,
     /// The datagrams that the kernel had no room for.
@@ -295,6 +297,7 @@ impl Endpoint {
             pending: PendingWork::default(),
             backlog: Backlog::new(options.batch, max_datagram),
             read_before_timers: 0,
+            time_of_batch: Instant::ZERO,
             receiving_time: receiving::RECEIVING_TIME,
             watched_for_room: false,
             encode_measured: false,

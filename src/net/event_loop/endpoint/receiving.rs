@@ -16,7 +16,7 @@ use crate::wire::MAX_MAX_DATAGRAM;
 const BATCHES_PER_ROUND: usize = 8;
 /// A round stops receiving after this time. It reads the clock once in [`FORWARDED_TOGETHER`] datagrams.
 pub(super) const RECEIVING_TIME: Span = Span::millis(1);
-/// The timers wait for this many datagrams, since an ack may be among them.
+/// The timers wait for this many datagrams and the rest of their batch, since an ack may be among them.
 const DATAGRAMS_BEFORE_TIMERS: usize = 256;
 /// The rumors of up to this many datagrams of one batch are forwarded together. So they fill datagrams, and those to one
 /// peer follow each other, which segmentation offload needs.
@@ -26,7 +26,7 @@ const ERRORS_PER_ROUND: usize = 64;
 
 impl Endpoint {
     /// Handles the rest of the last batch if there is one, or else reads the socket, up to a bound. Returns the time at
-    /// which the last batch was read.
+    /// which it has read the last batch, or else `now`.
     pub(super) fn read_datagrams(&mut self, mut now: Instant, buffers: &mut Buffers) -> Instant {
         let (has_rest, mut until) = (buffers.inbound.has_rest(), None);
         for _ in 0..BATCHES_PER_ROUND {
@@ -39,10 +39,15 @@ impl Endpoint {
             // node for a certain time from `now` on. If the process was paused, the datagram may have been sent after
             // the old `now`. The vote would then end too early.
             let clock = self.shared.now();
-            now = now.max(clock);
+            if !has_rest {
+                now = now.max(clock);
+            }
             let has_time = self.handle_batch(now, *until.get_or_insert(clock + self.receiving_time), buffers);
             self.pending.errors |= received == Received::Error;
-            if received == Received::Drained && !buffers.inbound.has_rest() {
+            if buffers.inbound.has_rest() {
+                return now;
+            }
+            if received == Received::Drained {
                 self.pending.datagrams = false;
                 break;
             }

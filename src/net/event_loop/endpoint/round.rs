@@ -10,8 +10,8 @@
 //! leave together.
 //!
 //! Each step has a limit that does not depend on the size of the store, and leaves the rest to the next round. That
-//! round follows at once, and begins with datagrams again. So no flood delays the timers for more than a few hundred
-//! datagrams, and no long job delays a probe.
+//! round follows at once, and begins with datagrams again. So no flood delays the timers for more than a few
+//! batches, and no long job delays a probe.
 
 use super::Endpoint;
 use super::sending::WRITTEN_PER_ROUND;
@@ -33,6 +33,8 @@ impl Endpoint {
             // No selector says what waits in such a socket.
             (self.pending.datagrams, self.pending.errors) = (true, true);
         }
+        // The rounds of one batch share their time. Otherwise a timer could become due while its ack waits in the socket.
+        let woken = if buffers.inbound.has_rest() { self.time_of_batch } else { woken };
         self.io.rounds += 1;
         (self.encode_measured, self.may_write) = (false, WRITTEN_PER_ROUND);
         self.go_on_sending(woken, buffers);
@@ -68,6 +70,7 @@ impl Endpoint {
         self.leave_if_told(now, buffers);
         self.take_state_calls(now, buffers);
         let now = self.take_publications(now, buffers);
+        self.time_of_batch = now;
         self.take_waiting_rumors(now);
         self.read_again(now);
         self.tick(now, buffers);
