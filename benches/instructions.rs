@@ -64,6 +64,10 @@ mod counts {
     pub const LONGEST_IN_REMOVALS: u64 = 165_924;
     pub const LONGEST_IN_SETS: u64 = 45_390;
     pub const LONGEST_IN_VALUES: u64 = 408_079;
+    /// The same if 30 processes set one key in turn.
+    pub const LONGEST_IN_CHAIN: u64 = 688_666;
+    /// The call that delivers the most rumors in the history `tables`.
+    pub const LONGEST_IN_TABLES: u64 = 132_291;
     /// The datagram that touches the most entries in the history `attributes`.
     pub const LONGEST_PAGE: u64 = 159_461;
     /// A datagram with one ping, without a node.
@@ -394,21 +398,36 @@ fn near_call(measured: u64) -> LibraryBenchmarkConfig {
     limited(measured, EntryPoint::Custom("instructions::counted".to_owned()))
 }
 
-/// Plays a history to find the call that touches the most entries.
-fn busiest(name: &str) -> (History, OneCall) {
-    busiest_of(name, |_| true)
+/// A history, its size, and the call of it that is counted.
+type Chosen = (History, u32, OneCall);
+
+fn named(name: &str) -> History {
+    HISTORIES.into_iter().find(|(other, _)| *other == name).expect("there is such a history").1
+}
+
+/// Plays a history about keys to find the call that touches the most entries.
+fn busiest(name: &str) -> Chosen {
+    busiest_of(named(name), KEYS, &mut Entries, |_| true)
 }
 
 /// Does the same among the calls that receive a datagram. They touch fewer entries than a job, but do more with each.
-fn busiest_datagram(name: &str) -> (History, OneCall) {
-    busiest_of(name, |call| call.method == "receive")
+fn busiest_datagram(name: &str) -> Chosen {
+    busiest_of(named(name), KEYS, &mut Entries, |call| call.method == "receive")
 }
 
-fn busiest_of(name: &str, is_wanted: fn(&Call) -> bool) -> (History, OneCall) {
-    let (_, history) = HISTORIES.into_iter().find(|(other, _)| *other == name).expect("there is such a history");
-    let calls = history(&mut Entries, KEYS).calls.into_iter().enumerate().filter(|(_, call)| is_wanted(call));
+fn busiest_in_chain() -> Chosen {
+    busiest_of(long_work::chain, 30, &mut Entries, |_| true)
+}
+
+/// Finds the call that delivers the most rumors while the other tables are full.
+fn busiest_delivery() -> Chosen {
+    busiest_of(long_work::tables, KEYS, &mut long_work::Rumors, |_| true)
+}
+
+fn busiest_of(history: History, size: u32, meter: &mut dyn Meter, is_wanted: fn(&Call) -> bool) -> Chosen {
+    let calls = history(meter, size).calls.into_iter().enumerate().filter(|(_, call)| is_wanted(call));
     let busiest = calls.max_by_key(|(_, call)| call.cost);
-    (history, OneCall { calls_before: busiest.expect("there are calls").0 })
+    (history, size, OneCall { calls_before: busiest.expect("there are calls").0 })
 }
 
 #[library_benchmark]
@@ -418,8 +437,10 @@ fn busiest_of(name: &str, is_wanted: fn(&Call) -> bool) -> (History, OneCall) {
 #[bench::sets(args = ("sets"), setup = busiest, config = near_call(counts::LONGEST_IN_SETS))]
 #[bench::values(args = ("values"), setup = busiest, config = near_call(counts::LONGEST_IN_VALUES))]
 #[bench::page(args = ("attributes"), setup = busiest_datagram, config = near_call(counts::LONGEST_PAGE))]
-fn longest_call((history, mut meter): (History, OneCall)) {
-    assert_eq!(history(&mut meter, KEYS).calls.iter().map(|call| call.cost).sum::<u64>(), 1, "one call is counted");
+#[bench::chain(setup = busiest_in_chain, config = near_call(counts::LONGEST_IN_CHAIN))]
+#[bench::tables(setup = busiest_delivery, config = near_call(counts::LONGEST_IN_TABLES))]
+fn longest_call((history, size, mut meter): Chosen) {
+    assert_eq!(history(&mut meter, size).calls.iter().map(|call| call.cost).sum::<u64>(), 1, "one call is counted");
 }
 
 /// Writes a datagram to decode, and returns it with the values that its checksum covers.

@@ -44,6 +44,17 @@ impl Meter for Entries {
     }
 }
 
+/// Counts the rumors that a call delivers.
+pub struct Rumors;
+
+impl Meter for Rumors {
+    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
+        let before = node.counters().rumors_delivered;
+        call(node);
+        node.counters().rumors_delivered - before
+    }
+}
+
 fn cluster(meter: &mut dyn Meter, nodes: usize, keys: u32) -> Network<'_> {
     let limits = Limits { state_keys: keys, state_bytes: (keys * 128).max(512 << 10), ..Limits::default() };
     let config = Config { tombstone_retention: Duration::from_secs(40), ..Config::default() };
@@ -91,6 +102,7 @@ fn folds(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     let (newcomer, last) = (network.node(2), format!("hits/{}", keys / 2 - 1));
     assert!(network.node(0).folding().checkpoints >= 2 && newcomer.folding().checkpoints >= 1);
     assert!(matches!(newcomer.shared(last.as_bytes()), Some((_, SharedValue::Number(WRITERS)))));
+    assert_eq!(network.refused, 0, "a fold refuses no write");
     network
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bruit::wire::State;
 use bruit::{Config, Limits, Node, Params, Phase, Question, QuestionEvent, QuestionLimits, Span};
-use histories::{Meter, Network, Reads};
+use histories::{Network, Reads};
 
 /// The members besides the node. They have the numbers from 1 on, and the slots with these numbers.
 const PUPPETS: usize = 6_000;
@@ -146,20 +146,9 @@ fn offers_to_members_that_have_left_end_in_steps() {
     assert!(reads.iter().all(|reads| *reads <= 2 * STEP), "{reads:?}");
 }
 
-/// Counts the rumors that a call delivers.
-struct Rumors;
-
-impl Meter for Rumors {
-    fn measure(&mut self, node: &mut Node, call: &mut dyn FnMut(&mut Node)) -> u64 {
-        let before = node.counters().rumors_delivered;
-        call(node);
-        node.counters().rumors_delivered - before
-    }
-}
-
 #[test]
 fn held_rumors_are_released_in_steps() {
-    let mut meter = Rumors;
+    let mut meter = histories::Rumors;
     let most = histories::tables(&mut meter, 16_384).calls.iter().map(|call| call.cost).max();
     assert!(most.is_some_and(|most| (256..=3 * 256).contains(&most)), "{most:?}");
 }
