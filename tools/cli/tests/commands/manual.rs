@@ -16,8 +16,22 @@ use serde_json::Value;
 use crate::support;
 
 /// Commands that change nothing. They are repeated until their output is right, since gossip takes a moment.
-const READS: [&str; 13] =
-    ["agg", "ask", "conflicts", "export", "get", "info", "keys", "members", "owner", "trace", "views", "wait", "zones"];
+const READS: [&str; 14] = [
+    "agg",
+    "ask",
+    "conflicts",
+    "doctor",
+    "export",
+    "get",
+    "info",
+    "keys",
+    "members",
+    "owner",
+    "trace",
+    "views",
+    "wait",
+    "zones",
+];
 
 /// The words after a number that differs from run to run, and the word that replaces both.
 const UNITS: [(&[&str], &str); 4] = [
@@ -237,7 +251,7 @@ impl Shell {
                 ));
             }
             std::thread::sleep(Duration::from_millis(200));
-            if READS.contains(&step.subcommand()) || step.command.starts_with("cat ") {
+            if READS.contains(&step.subcommand()) || ["cat ", "curl "].iter().any(|it| step.command.starts_with(it)) {
                 (succeeded, output) = run(self);
             }
         }
@@ -322,6 +336,69 @@ fn owners_show_real_output() {
 #[test]
 fn partitions_show_real_output() {
     assert_page("partitions");
+}
+
+/// Checks the block of a page that has the text `command`. `before` causes what it shows, and `edit` is a replacement
+/// in the block.
+fn assert_block(name: &str, command: &str, before: &[&str], edit: (&str, &str)) {
+    let page = page(name);
+    let block = console_blocks(&page).find(|block| block.contains(command)).expect("the page has this command");
+    let steps = format!("$ export BRUIT_CONTROL=a.sock\n{}\n{}", before.join("\n"), block.replace(edit.0, edit.1));
+    let dir = support::scratch(&format!("manual-{name}-{command}"));
+    assert_console_blocks(&dir, &format!("```console\n{steps}```"));
+}
+
+const AGENT_A: &str = "$ bruit agent --name a --bind 127.0.0.1:4101 --control a.sock &";
+const UNCHANGED: (&str, &str) = ("", "");
+
+#[test]
+fn the_doctor_names_another_label() {
+    let before = [
+        "$ bruit agent --name seed --bind 127.0.0.1:4102 --control seed.sock --cluster other &",
+        // The brackets hide an agent that never becomes ready.
+        "$ (bruit agent --name a --bind 127.0.0.1:4101 --control a.sock --join 127.0.0.1:4102 2>a.log &)",
+    ];
+    let excerpt = ("doctor", "doctor >report 2>&1; grep -A1 'critical joined' report");
+    assert_block("troubleshooting", "doctor", &before, excerpt);
+}
+
+#[test]
+fn an_agent_says_why_it_is_not_ready() {
+    let before = [
+        "$ (bruit agent --name a --bind 127.0.0.1:4101 --control a.sock --voters 3 --http 127.0.0.1:9464 2>a.log &)",
+        // Not every machine has curl.
+        r"$ curl() { local at=${1#http://}; exec 3<>/dev/tcp/${at%:*}/9464 && printf 'GET /%s HTTP/1.0\r\n\r\n' ${at#*/} >&3 && tail -n 1 <&3; }",
+    ];
+    assert_block("troubleshooting", "readyz", &before, UNCHANGED);
+}
+
+#[test]
+fn a_full_member_lacks_a_write_and_differs() {
+    let full = |name: &str| {
+        format!(
+            "$ export BRUIT_LIMITS_STATE_KEYS=16\n\
+             $ bruit agent --name {name} --bind 127.0.0.1:4103 --control full.sock --join 127.0.0.1:4101 &\n\
+             $ for nth in $(seq 60); do bruit set k$nth 1 --control $writer.sock >/dev/null; done\n\
+             $ bruit keys --control full.sock | grep -o '^k47'\nk47"
+        )
+    };
+    assert_block("troubleshooting", "views", &[AGENT_A, "$ writer=a", &full("b")], UNCHANGED);
+    let before = [
+        AGENT_A,
+        "$ writer=b",
+        "$ bruit agent --name b --bind 127.0.0.1:4102 --control b.sock --join 127.0.0.1:4101 &",
+        &full("c"),
+        "$ bruit wait --members 3 && bruit set x 1 >/dev/null && bruit set y 1 >/dev/null",
+    ];
+    // On a busy machine, b may need more than a second.
+    assert_block("troubleshooting", "set", &before, (" 1s", " 10s"));
+}
+
+#[test]
+fn the_info_names_the_cipher() {
+    let before = ["$ bruit keygen key >/dev/null 2>&1; export BRUIT_KEY_FILE=key", AGENT_A];
+    // Each key has an id of its own.
+    assert_block("encryption", "sealed", &before, ("grep sealed", "grep sealed | sed 's/keys ..$/keys 3f/'"));
 }
 
 #[test]
