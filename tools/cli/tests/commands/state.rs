@@ -419,6 +419,24 @@ fn watchers_learn_of_attributes_that_expire_during_the_listing() {
 }
 
 #[test]
+fn a_burst_to_one_shared_key_takes_one_place_in_the_queue_of_a_watcher() {
+    // Many times what the socket and the queue hold.
+    const ELEMENTS: usize = 2_000;
+    let [a] = crate::support::cluster(&scratch("state-watch-burst"));
+    let (mut writer, mut watcher) = (Client::new(&a), Client::new(&a));
+    watcher.ask(r#"{"cmd": "watch"}"#);
+    assert_eq!(watcher.line()["event"], "current");
+    for n in 0..ELEMENTS {
+        let answer = writer.ask(&json!({"cmd": "set", "key": "set", "insert": n.to_string()}).to_string());
+        assert!(answer["version"].is_u64(), "{answer}");
+    }
+    writer.ask(r#"{"cmd": "set", "key": "last", "value": "1"}"#);
+    let lines: Vec<_> = (0..=ELEMENTS).map(|_| watcher.line()).take_while(|line| line["key"] != "last").collect();
+    assert_eq!(lines.iter().find(|line| line["event"] != "changed"), None);
+    assert_eq!(lines.last().and_then(|line| line["elements"].as_array()).map(Vec::len), Some(ELEMENTS));
+}
+
+#[test]
 fn slow_watchers_resume_with_current_state() {
     const ROUNDS: u32 = 60;
     const KEYS: u32 = 40;

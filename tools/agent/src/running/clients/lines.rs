@@ -122,6 +122,12 @@ impl<T: Waiting> Writer<T> {
 }
 
 impl<T> Writer<T> {
+    /// Offers the waiting items to `merge`, newest first, until it returns `true`. Returns whether it has. `merge` must
+    /// not change the bytes that an item takes.
+    pub fn merge_into_waiting(&self, merge: impl FnMut(&mut T) -> bool) -> bool {
+        self.0.state().waiting.iter_mut().rev().any(merge)
+    }
+
     /// Whether this writer and `reader` are the two ends of the same queue.
     pub fn is_of(&self, reader: &Reader<T>) -> bool {
         Arc::ptr_eq(&self.0, &reader.0)

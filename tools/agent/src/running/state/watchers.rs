@@ -29,6 +29,22 @@ pub enum Update {
     Lost(u64),
 }
 
+impl Update {
+    /// Lets this update stand for a later one too, if both make a watcher read the same: a shared key, which can be a
+    /// large set, or all keys. Returns whether it does. A watcher reads only after it has taken an update from its queue,
+    /// so it sees the effects of both.
+    fn absorb(&mut self, later: &Self) -> bool {
+        match (self, later) {
+            (Self::Changed(first), Self::Changed(later)) => first.shared && later.shared && first.key == later.key,
+            (Self::Lost(first), Self::Lost(later)) => {
+                *first = first.saturating_add(*later);
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
 impl Waiting for Update {
     fn bytes(&self) -> usize {
         // The item takes no memory besides its slot in the queue.
@@ -125,8 +141,10 @@ impl Watchers {
             Update::Gone(_) | Update::Came(_) | Update::Lost(_) => true,
         };
         for watched in locked(&self.all).list.iter().filter(|watched| concerns(watched)) {
-            // Ignore the result: a watcher whose client has gone removes itself from the list.
-            let _ = watched.updates.put(&update);
+            if !watched.updates.merge_into_waiting(|waiting| waiting.absorb(&update)) {
+                // Ignore the result: a watcher whose client has gone removes itself from the list.
+                let _ = watched.updates.put(&update);
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bruit::{NodeId, StateRef, net};
 use bruit_terminal::failure::Failure;
@@ -90,6 +90,13 @@ impl Gone {
         self.0.retain(|gone| roster.member(*gone).is_some());
         self.0.insert(owner);
     }
+
+    /// Removes the members that are up, and returns them.
+    fn take_up(&mut self, roster: &Roster) -> BTreeSet<NodeId> {
+        let (up, down) = self.0.iter().partition(|id| roster.member(**id).is_some_and(|member| member.state.is_up()));
+        self.0 = down;
+        up
+    }
 }
 
 impl Drop for Watcher<'_> {
@@ -136,6 +143,7 @@ impl<'a> Watcher<'a> {
     /// # Errors
     /// If no line comes within `patience`.
     pub fn next(&mut self, patience: Duration) -> Result<Arc<str>, RecvTimeoutError> {
+        let end = Instant::now() + patience;
         loop {
             if let Some(line) = self.lines.next() {
                 return Ok(line.into());
@@ -155,7 +163,9 @@ impl<'a> Watcher<'a> {
                     None => continue,
                 }
             }
-            let lines = match self.updates.take(patience)? {
+            // Updates that yield no line must not keep the caller from noticing that the client has gone.
+            let left = end.checked_duration_since(Instant::now()).ok_or(RecvTimeoutError::Timeout)?;
+            let lines = match self.updates.take(left)? {
                 Taken::One(Update::Changed(changed)) => self.changed(&changed).map(|line| line.into_iter().collect()),
                 Taken::One(Update::Gone(owner)) => self.gone(owner),
                 Taken::One(Update::Came(owner)) => self.came(owner),
@@ -266,14 +276,18 @@ impl<'a> Watcher<'a> {
 
     /// Reports the ephemeral attributes of an owner that is up again. Such attributes do not outlive their owner, but
     /// they still exist if it had only been declared dead by mistake.
+    ///
+    /// This takes a pass over the store, so it includes all other owners that are back, as after a partition.
     fn came(&mut self, owner: NodeId) -> Result<Vec<String>, Failure> {
         if !self.gone.0.remove(&owner) {
             return Ok(Vec::new());
         }
         let handle = &self.replica.handle;
         let roster = Roster::now(handle);
+        let mut back = self.gone.take_up(&roster);
+        back.insert(owner);
         let mut values = handle.values(&self.prefix).map_err(convert::refused)?;
-        values.retain(|value| value.owner == owner && !value.durable && !value.shared);
+        values.retain(|value| back.contains(&value.owner) && !value.durable && !value.shared);
         values.retain(|value| !is_hidden(&self.prefix, &value.key));
         values.retain(|value| self.attributes.insert(value));
         Ok(values.into_iter().map(|value| key_line("changed", &reading::attribute(&roster, value))).collect())
@@ -333,5 +347,7 @@ mod tests {
         let owners = [handle.id(), NodeId::from_name("forgotten"), NodeId::from_name("last")];
         owners.iter().for_each(|owner| gone.add(*owner, &roster));
         assert_eq!(gone.0, BTreeSet::from([owners[0], owners[2]]));
+        assert_eq!(gone.take_up(&roster), BTreeSet::from([owners[0]]));
+        assert_eq!(gone.0, BTreeSet::from([owners[2]]));
     }
 }
