@@ -232,13 +232,14 @@ impl<'a> Watcher<'a> {
         let roster = Roster::now(handle);
         if changed.shared {
             let now = reading::shared_key(handle, &roster, key)?;
-            let before = match &now {
-                Some(now) => self.shared_keys.insert(hash_of_name(key), hash(now)),
-                None => self.shared_keys.remove(&hash_of_name(key)),
-            };
             return Ok(match now {
-                Some(now) => (before != Some(hash(&now))).then(|| key_line("changed", &now)),
+                Some(now) => {
+                    let value = hash(&now);
+                    let before = self.shared_keys.insert(hash_of_name(key), value);
+                    (before != Some(value)).then(|| key_line("changed", &now))
+                }
                 None => {
+                    let before = self.shared_keys.remove(&hash_of_name(key));
                     before.map(|_| key_line("removed", &Key { shared: true, ..reading::named(&roster, key, None) }))
                 }
             });
