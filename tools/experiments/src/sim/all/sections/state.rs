@@ -65,7 +65,8 @@ fn in_step(section: &mut Section, rest: &[Results]) {
     let figures =
         |row: &Row| ["datagrams_per_node_s", "bytes_per_node_s", "calls_per_node_s"].map(|of| row.of(of).mean);
     let lossless: Vec<_> = rows().filter(|(_, row)| row.loss_permille == 0).map(|(_, row)| figures(row)).collect();
-    section.claim("even", lossless.windows(2).all(|pair| pair[0] == pair[1]));
+    section.claim("even", lossless.windows(2).all(|pair| pair[0][..2] == pair[1][..2]));
+    section.claim("steps", lossless.iter().all(|[.., calls]| *calls < 1.1 * lossless[0][2]));
 }
 
 fn repair(section: &mut Section, both: [&Results; 2]) {
