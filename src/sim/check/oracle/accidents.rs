@@ -16,8 +16,8 @@ const FAST_SECOND_PERMILLE: u64 = 900;
 pub(super) struct Accidents {
     /// The number of members that each process holds as up; 0 unless it is a member.
     up_at: BTreeMap<HostId, u32>,
-    /// The sum of the ids of these members, as of the last change of their number.
-    ids_at: BTreeMap<HostId, u64>,
+    /// The sum of the boot ids of these members. It is kept up to date only while it decides whether all are together.
+    boots_at: BTreeMap<HostId, u64>,
     /// The time since which some process lacks another one among its members.
     apart_since: Option<Instant>,
     /// For each host, the last time at which its process was together with all others.
@@ -58,14 +58,15 @@ impl Accidents {
             Phase::Joined | Phase::Leaving => node.members_up(),
             Phase::Idle | Phase::Joining => 0,
         };
-        let Some(before) = self.up_at.get_mut(&host).filter(|before| **before != up) else { return };
+        let may_be_together = self.are_apart() && up as usize == self.up_at.len();
+        let Some(before) = self.up_at.get_mut(&host).filter(|before| **before != up || may_be_together) else { return };
         let is_founder = core::mem::replace(before, up) == 0 && up == 1;
         if is_founder && self.has_cluster && !self.restored.contains(&host) {
             self.founders.insert(host);
         }
         self.has_cluster |= up > 0;
-        let ids = node.members().filter(|member| member.state.is_up()).map(|member| member.id.as_u64());
-        self.ids_at.insert(host, ids.fold(0, u64::wrapping_add));
+        let boots = node.members().filter(|member| member.state.is_up()).map(|member| member.boot.as_u64());
+        self.boots_at.insert(host, boots.fold(0, u64::wrapping_add));
         self.compare_members(at);
     }
 
@@ -155,9 +156,9 @@ impl Accidents {
         // While a crashed member is still held as up, the counts cannot show that another one has returned.
         let most = if self.are_apart() { self.up_at.len() } else { usize::MAX };
         let are_together = self.up_at.values().all(|up| (self.up_at.len()..=most).contains(&(*up as usize)));
-        // Nor can equal counts show that all have the same members.
-        let mut ids = self.up_at.keys().map(|host| self.ids_at.get(host));
-        let still_differ = self.are_apart() && ids.next().is_some_and(|first| ids.any(|other| other != first));
+        // Nor can equal counts show that all have the same members, or hold the same one of two namesakes.
+        let mut boots = self.up_at.keys().map(|host| self.boots_at.get(host));
+        let still_differ = self.are_apart() && boots.next().is_some_and(|first| boots.any(|other| other != first));
         self.apart_since = (!are_together || still_differ).then_some(since);
     }
 }
