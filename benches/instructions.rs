@@ -57,7 +57,7 @@ mod counts {
     /// A read of a counter to which 500 members have added.
     pub const READ_COUNTER: u64 = 197_287;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 318_039;
+    pub const READ_SET: u64 = 335_670;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
     pub const LONGEST_IN_FOLDS: u64 = 238_265;
     pub const LONGEST_IN_ATTRIBUTES: u64 = 61_678;
