@@ -1,6 +1,6 @@
 //! Tells which logs and writes the installed [checkpoint](super::checkpoints) has replaced.
 
-use super::manifest::{Checkpoint, Fate};
+use super::manifest::{Checkpoint, Fate, Line};
 use super::store::{Budget, LogId, LogKind, Stamp, Store};
 use crate::types::NodeId;
 
@@ -29,7 +29,7 @@ impl Installed {
 
     /// Whether a log is about to become [void](Self::voids). Its pages are ignored already.
     pub fn will_void(&self, store: &Store, log: LogId) -> bool {
-        self.next.is_some_and(|next| replaces(&next, store, log))
+        self.next.is_some_and(|next| replaces(&next, log, next.line_of(store, log)))
     }
 
     /// Whether the installed checkpoint, or the one that is about to be, has merged this total in a log under a member's
@@ -67,7 +67,7 @@ impl Installed {
     pub fn voids(&self, store: &Store, log: LogId) -> bool {
         let (Some(installed), true) = (&self.present, self.closes(log)) else { return false };
         let is_held = log.kind().is_of_writer() && store.find_log(log.owner, log.generation).is_some();
-        !is_held && replaces(installed, store, log)
+        !is_held && replaces(installed, log, installed.line_of(store, log))
     }
 
     /// Whether the installed checkpoint has replaced this write to a counter, maximum or minimum.
@@ -93,20 +93,18 @@ impl Installed {
     /// Returns the highest generation of a member among the source logs of the installed checkpoint, or 0.
     pub fn last_generation(&self, store: &Store, owner: NodeId) -> u32 {
         let Some(installed) = self.present.filter(|installed| installed.seal.named_lines > 0) else { return 0 };
-        let end = installed.lines_up_to(store, LogId { owner, generation: u32::MAX });
-        let last = end.checked_sub(1).and_then(|index| installed.line(store, index));
+        let last = installed.last_line_up_to(store, LogId { owner, generation: u32::MAX });
         last.filter(|line| line.upto.owner == owner).map_or(0, |line| line.upto.life)
     }
 }
 
-/// Whether a checkpoint replaces a whole log.
-pub(super) fn replaces(checkpoint: &Checkpoint, store: &Store, log: LogId) -> bool {
+/// Whether a checkpoint replaces a whole log. `line` is what its manifest says about that log.
+pub(super) fn replaces(checkpoint: &Checkpoint, log: LogId, line: Option<Line>) -> bool {
     match log.kind() {
         LogKind::Named => false,
         LogKind::Checkpoint => checkpoint.id.outranks(log),
         LogKind::Values | LogKind::Totals => {
-            log.era() <= checkpoint.id.era()
-                && checkpoint.line_of(store, log).is_none_or(|line| line.fate == Fate::Folded)
+            log.era() <= checkpoint.id.era() && line.is_none_or(|line| line.fate == Fate::Folded)
         }
     }
 }

@@ -9,8 +9,6 @@
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
-use core::cmp::Ordering;
-
 use crate::bounded::LogSlot;
 use crate::state::store::{LogId, Stamp, Store};
 
@@ -43,6 +41,10 @@ impl Line {
         let mut bytes = [self.fate as u8; Self::LEN];
         bytes[..Stamp::LEN].copy_from_slice(&self.upto.to_bytes());
         bytes
+    }
+
+    fn nth_in(encoded: &[u8], nth: u32) -> Option<Self> {
+        encoded.chunks_exact(Self::LEN).nth(nth as usize)?.first_chunk().map(Self::from_bytes)
     }
 
     fn from_bytes([upto @ .., fate]: &[u8; Self::LEN]) -> Self {
@@ -118,31 +120,31 @@ impl Checkpoint {
         if index >= self.seal.lines {
             return None;
         }
-        let (entry, nth) = (index / self.seal.lines_in_entry, index % self.seal.lines_in_entry);
-        let slot = store.find(self.id.owner, &manifest_key(entry))?;
-        store.value(slot).chunks_exact(Line::LEN).nth(nth as usize)?.first_chunk().map(Line::from_bytes)
+        Line::nth_in(self.lines_in(store, index / self.seal.lines_in_entry)?, index % self.seal.lines_in_entry)
     }
 
-    /// Returns the number of lines about the logs up to an id, by binary search. A missing entry ends the search early.
+    /// Returns the encoded lines in one entry of the manifest.
+    fn lines_in<'a>(&self, store: &'a Store, entry: u32) -> Option<&'a [u8]> {
+        store.find(self.id.owner, &manifest_key(entry)).map(|slot| store.value(slot))
+    }
+
+    /// Returns the last line about a log up to an id. If an entry is missing, it may return an earlier line.
+    ///
+    /// It searches for the entry first, and then within it. So a million lines take 15 lookups in the store.
     #[must_use]
-    pub fn lines_up_to(&self, store: &Store, log: LogId) -> u32 {
-        let (mut low, mut high) = (0, self.seal.lines);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            match self.line(store, middle).map(|line| line.upto.log().cmp(&log)) {
-                Some(Ordering::Less) => low = middle + 1,
-                Some(Ordering::Equal) => return middle + 1,
-                Some(Ordering::Greater) => high = middle,
-                None => break,
-            }
-        }
-        low
+    pub fn last_line_up_to(&self, store: &Store, log: LogId) -> Option<Line> {
+        let Seal { lines, lines_in_entry, .. } = self.seal;
+        let up_to = |encoded: &[u8], nth| Line::nth_in(encoded, nth).filter(|line| line.upto.log() <= log);
+        let (entry, encoded) = last_found(lines.div_ceil(lines_in_entry), |entry| {
+            Some((entry, self.lines_in(store, entry).filter(|encoded| up_to(encoded, 0).is_some())?))
+        })?;
+        last_found(lines_in_entry.min(lines - entry * lines_in_entry), |nth| up_to(encoded, nth))
     }
 
     /// Looks a log up in the checkpoint's list of source logs.
     #[must_use]
     pub fn line_of(&self, store: &Store, log: LogId) -> Option<Line> {
-        self.line(store, self.lines_up_to(store, log).checked_sub(1)?).filter(|line| line.upto.log() == log)
+        self.last_line_up_to(store, log).filter(|line| line.upto.log() == log)
     }
 
     /// Returns the version up to which the checkpoint's leader had a log, or 0 if the checkpoint does not list the log.
@@ -150,4 +152,17 @@ impl Checkpoint {
     pub fn version_of(&self, store: &Store, log: LogId) -> u64 {
         self.line_of(store, log).map_or(0, |line| line.upto.version)
     }
+}
+
+/// Returns the last item that `get` finds at an index below `len`, by binary search. It must find none after a miss.
+fn last_found<T>(len: u32, get: impl Fn(u32) -> Option<T>) -> Option<T> {
+    let (mut low, mut high, mut last) = (0, len, None);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        match get(middle) {
+            Some(item) => (low, last) = (middle + 1, Some(item)),
+            None => high = middle,
+        }
+    }
+    last
 }

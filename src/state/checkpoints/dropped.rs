@@ -8,7 +8,7 @@ use crate::config::Limits;
 use crate::events::{Key, Notice};
 use crate::measure::Counters;
 use crate::state::installed::replaces;
-use crate::state::manifest::Checkpoint;
+use crate::state::manifest::{Checkpoint, Line};
 use crate::state::reader::Reader;
 use crate::state::shared::values::{Held, has_element_upto, is_set};
 use crate::state::store::{FEW, LogId, LogKind, Stamp, Store};
@@ -71,13 +71,14 @@ impl Installer {
         !self.is_child && !self.trusts
     }
 
-    /// Returns the version after which a checkpoint replaces the writes of a log without containing them.
-    pub fn lost_after(self, store: &Store, new: &Checkpoint, log: LogId) -> Option<u64> {
-        if !log.kind().is_of_writer() || !replaces(new, store, log) {
+    /// Returns the version after which a checkpoint replaces the writes of a log without containing them. `line` is
+    /// what its manifest says about that log.
+    pub fn lost_after(self, store: &Store, new: &Checkpoint, log: LogId, line: Option<Line>) -> Option<u64> {
+        if !log.kind().is_of_writer() || !replaces(new, log, line) {
             return None;
         }
         let is_own = || store.writer_of(log).is_some_and(|writer| writer.boot == self.boot);
-        new.line_of(store, log).map(|line| line.upto.version).or_else(|| (!self.trusts || is_own()).then_some(0))
+        line.map(|line| line.upto.version).or_else(|| (!self.trusts || is_own()).then_some(0))
     }
 }
 
@@ -235,7 +236,8 @@ mod tests {
             let (mut dropped, mut counters) = (Dropped { has_past, ..Dropped::new(&keys.limits) }, Counters::default());
             let me = dropped.installer(BootId::from_u64(1), !has_parent);
             for log in [listed, unlisted] {
-                let after = me.lost_after(&keys.store, &new, keys.store.log(log).id()).unwrap_or(u64::MAX);
+                let id = keys.store.log(log).id();
+                let after = me.lost_after(&keys.store, &new, id, new.line_of(&keys.store, id)).unwrap_or(u64::MAX);
                 let slots = keys.store.entries_after(log, after);
                 slots.for_each(|slot| dropped.report_unless_overwritten(&mut counters, keys.reader(), slot, |_| false));
             }

@@ -164,17 +164,22 @@ impl States {
         loop {
             match tour.next(&self.store, budget)? {
                 Stop::Log(log) => {
-                    // The search in the manifest takes several searches for its entries.
+                    // This pays for one search in the longest manifest.
                     budget.spend(2 * Budget::CHANGE);
                     let (store, id) = (&self.store, self.store.log(log).id());
-                    let is_replaced = replaces(&install.new, store, id);
+                    let line = install.new.line_of(store, id);
+                    let is_replaced = replaces(&install.new, id, line);
                     let is_rival = install.is_rival && (self.installed.is(id) || id == install.new.id);
                     let has_folded = id.kind() == LogKind::Named || is_replaced && id.kind() == LogKind::Values;
-                    let folded_upto = if has_folded { install.new.version_of(store, id) } else { 0 };
+                    let folded_upto = line.filter(|_| has_folded).map_or(0, |line| line.upto.version);
                     *plan = LogPlan {
                         folded_upto,
                         // Two rivals may differ in any key, and their source logs are gone. So report the keys of both.
-                        lost_after: if is_rival { Some(0) } else { install.me.lost_after(store, &install.new, id) },
+                        lost_after: if is_rival {
+                            Some(0)
+                        } else {
+                            install.me.lost_after(store, &install.new, id, line)
+                        },
                         reads_all: folded_upto > 0 || is_replaced && id.kind() == LogKind::Values,
                     };
                     let visits_all = plan.reads_all || is_replaced && id.kind() == LogKind::Totals;
@@ -207,7 +212,8 @@ impl States {
                         // The search in the manifest, for an entry that may have overwritten this one.
                         budget.spend(2 * Budget::CHANGE);
                         let (folds, keys) = self.folds_and_keys();
-                        let kept_upto = |log| install.me.lost_after(keys.store, &install.new, log);
+                        let (store, new) = (keys.store, &install.new);
+                        let kept_upto = |log| install.me.lost_after(store, new, log, new.line_of(store, log));
                         let is_lost = |other: Stamp| kept_upto(other.log()).is_some_and(|upto| other.version > upto);
                         folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, is_lost);
                     }
