@@ -7,6 +7,7 @@
 mod concurrent;
 mod large_cluster;
 mod network;
+mod played_writers;
 mod puppets;
 mod tables;
 
@@ -18,6 +19,7 @@ pub use large_cluster::zones;
 #[cfg(debug_assertions)]
 pub use network::Reads;
 pub use network::{Call, Meter, Network};
+pub use played_writers::played_writers;
 pub use tables::tables;
 
 /// Plays a history of a size, and returns its network.

@@ -46,6 +46,12 @@ impl Puppet {
         ZONES[self.number % ZONES.len()]
     }
 
+    /// Returns the first entry of a log in which this puppet writes shared keys.
+    pub fn log_header(&self) -> Vec<u8> {
+        let [id, boot] = [NodeId::from_name(&self.name).as_u64(), self.boot.as_u64()].map(u64::to_le_bytes);
+        [&id[..], &boot, &self.incarnation.generation().to_le_bytes()].concat()
+    }
+
     fn claim(&self) -> Claim {
         let accuser =
             if matches!(self.state, State::Suspect | State::Dead) { NodeId::from_name("n4").tag() } else { 0 };

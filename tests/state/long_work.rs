@@ -75,6 +75,20 @@ fn a_crowd_of_writers_makes_no_long_call() {
 }
 
 #[test]
+fn no_call_grows_with_the_writers_of_a_key() {
+    let [few, many] = [100, 10_000].map(|count| histories::played_writers(&mut Entries, count).calls);
+    let longest = |calls: &[histories::Call], method: &str| {
+        calls.iter().filter(|call| call.method == method).map(|call| call.cost).max().expect("it is called")
+    };
+    // The worst datagram is full of tombstones, each of which replaces an entry that is full of stamps.
+    assert!(longest(&few, "receive") > 4 * STEP);
+    assert_eq!(longest(&many, "receive"), longest(&few, "receive"));
+    // A step of the fold searches a manifest with a line for each log.
+    assert!(longest(&many, "tick") <= 3 * STEP / 2, "a tick touches {} entries", longest(&many, "tick"));
+    assert!(longest(&many, "write_shared") <= STEP);
+}
+
+#[test]
 fn a_chain_of_overwritten_values_is_dropped_in_steps() {
     let [short, long] = [30, 300].map(|count| {
         let calls = histories::chain(&mut Entries, count).calls;
