@@ -85,7 +85,7 @@ fn a_returning_member_outruns_the_evictions() {
         }
         world.run_for(Span::secs(5));
         let missed = 24_000 - world.observer.order[&hosts[1]].len() as u64;
-        // What is evicted in the first second may be lost.
+        // Rumors that are evicted in the first second may be lost.
         let needless = missed - evicted_at_return.expect("it has returned");
         assert!(
             needless * every_us < 1_000_000,

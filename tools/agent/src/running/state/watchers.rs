@@ -163,3 +163,16 @@ impl Watchers {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn merged_losses_keep_their_sum() {
+        let mut waiting = Update::Lost(2);
+        assert!(waiting.absorb(&Update::Lost(3)));
+        assert!(!waiting.absorb(&Update::Gone(NodeId::from_u64(1))));
+        assert!(matches!(waiting, Update::Lost(5)));
+    }
+}
