@@ -154,7 +154,8 @@ impl Checkpoint {
     }
 }
 
-/// Returns the last item that `get` finds at an index below `len`, by binary search. It must find none after a miss.
+/// Returns the last item that `get` finds at an index below `len`, by binary search. The items after one
+/// that is not found may be overlooked.
 fn last_found<T>(len: u32, get: impl Fn(u32) -> Option<T>) -> Option<T> {
     let (mut low, mut high, mut last) = (0, len, None);
     while low < high {

@@ -223,7 +223,8 @@ impl<'a> Reader<'a> {
         let is_other = |other: &Held<'_>| other.slot != held.slot;
         let unset_upto = |log: LogId| {
             let is_wanted = |other: &Held<'_>| is_other(other) && self.is_at_all_members(cx, other.slot);
-            self.last_named(held.key, (log.at(u64::MAX), TRIED), is_wanted).map_or(log.at(0), |named| named.stamp)
+            self.last_named(held.key, (log.at(u64::MAX), TRIED), |_| true, is_wanted)
+                .map_or(log.at(0), |named| named.stamp)
         };
         let mut unset: Option<Stamp> = None;
         let would_count = |dot: Dot| {

@@ -179,15 +179,16 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the last write to a key that a wanted entry names, among `last` and the earlier writes of its log. Looks
-    /// at `tried` entries of each shelf.
+    /// at `tried` entries of each shelf, and stops at the first version that `matters` rejects.
     pub(super) fn last_named(
         self,
         key: &'a [u8],
         (last, tried): (Stamp, usize),
+        matters: impl Fn(u64) -> bool,
         is_wanted: impl Fn(&Held<'a>) -> bool,
     ) -> Option<Target> {
         let named = self.store.namers(key, last).filter_map(|namers| {
-            namers.take(tried).find_map(|(version, slot)| {
+            namers.take(tried).take_while(|(version, _)| matters(*version)).find_map(|(version, slot)| {
                 let mut targets = self.held_at(slot).filter(&is_wanted)?.targets();
                 targets.find(|target| target.stamp == last.log().at(version))
             })
@@ -239,8 +240,10 @@ impl<'a> Reader<'a> {
     fn unset_upto(self, held: &Held<'a>) -> Option<UnsetUpto> {
         (held.stamp.log().kind().is_of_writer() && (is_set(held) || held.since().is_some())).then_some(())?;
         let is_unset = |other: &Held<'_>| other.slot != held.slot && other.stamp.log().kind() == LogKind::Totals;
-        let last = self.last_named(held.key, (held.stamp, usize::MAX), is_unset)?;
-        has_part_upto(held, &last.stamp).then_some(UnsetUpto { version: last.stamp.version, total: last.total })
+        // Thousands of values may name a write from the time when the key had another rule.
+        let removes_part = |version| has_part_upto(held, &held.stamp.log().at(version));
+        let last = self.last_named(held.key, (held.stamp, usize::MAX), removes_part, is_unset)?;
+        Some(UnsetUpto { version: last.stamp.version, total: last.total })
     }
 
     /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
