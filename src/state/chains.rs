@@ -70,8 +70,12 @@ impl Descent {
         true
     }
 
-    /// Like [`Self::drop_targets_within`], with the budget for an entry of a page. A node that is no member takes no steps,
-    /// since it may not get the page again.
+    /// Returns the budget for an entry of a page. A snapshot is restored without steps, since its pages do not come again.
+    pub(in crate::state) const fn budget_for_page(states: &States) -> Budget {
+        if states.first_copy.is_restoring() { Budget::new(u32::MAX) } else { states.jobs.step() }
+    }
+
+    /// Like [`Self::drop_targets_within`], with the budget for an entry of a page.
     #[must_use]
     pub(in crate::state) fn drop_targets_for_page(
         states: &mut States,
@@ -79,7 +83,7 @@ impl Descent {
         going: &[EntrySlot],
         successor: Option<&Contribution<'_>>,
     ) -> bool {
-        let mut budget = if cx.is_member() { states.jobs.step() } else { Budget::new(u32::MAX) };
+        let mut budget = Self::budget_for_page(states);
         Self::drop_targets_within(states, cx, going, successor, &mut budget)
     }
 
@@ -99,6 +103,23 @@ impl Descent {
             .flatten();
         let going = if former.is_some() { former.as_slice() } else { replaced };
         going.is_empty() || Self::drop_targets_for_page(states, cx, going, Contribution::read(draft.value).as_ref())
+    }
+
+    /// Like [`Self::prepare_replacement`], for the held-back entry in `slot`. A chain may have arrived while it waited.
+    #[must_use]
+    pub(in crate::state) fn prepare_release(
+        states: &mut States,
+        cx: &mut Context,
+        (slot, former): (EntrySlot, EntrySlot),
+        budget: &mut Budget,
+    ) -> bool {
+        let (mut scratch, value) = (states.take_scratch(), states.store.value(slot));
+        let len = value.len().min(scratch.len());
+        let copy = &mut scratch[..len];
+        copy.copy_from_slice(&value[..len]);
+        let is_done = Self::drop_targets_within(states, cx, &[former], Contribution::read(copy).as_ref(), budget);
+        states.scratch = scratch;
+        is_done
     }
 
     /// Continues the chain that a call has left to the jobs.

@@ -1,5 +1,6 @@
 //! Writes this node's [contributions](super) to shared keys.
 
+use super::overwriting::Proposals;
 use super::unsets::Unsets;
 use super::values::{Held, clamped, extreme};
 use super::writer_logs::Role;
@@ -117,6 +118,9 @@ impl<'a> Reader<'a> {
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
+        if !overwritten.has_chains {
+            return Err(too_long(1));
+        }
         if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
             return Err(too_long(1));
         }
@@ -229,6 +233,17 @@ impl States {
                     (write, rule, additions),
                     ttl,
                 )?
+            }
+            // The value leaves no room to list the chains below its predecessor, so a retraction lists them.
+            Err(Refusal::ValueTooLong { got, .. })
+                if kind == LogKind::Values
+                    && got <= ContributionWriter::content_len_max(value_len_max(cx, write.key), 0)
+                    && self.reader().chains_below(log, write.key).next().is_some() =>
+            {
+                self.retract(cx, members, (write.key, write.class), &Proposals::new(), |states, writer| {
+                    states.reader().chains_below(log, write.key).map_while(|first| writer.add_stamp(first)).count() > 0
+                })?;
+                self.write_contribution(cx, members, log, (write, rule, additions), ttl)?
             }
             written => written?,
         };

@@ -11,7 +11,7 @@ use crate::wire::RawSequence;
 impl States {
     /// Advances the [watermark](crate::state) of a log to its first remaining gap, after a page of the log was applied.
     /// It passes at most `entries_max` entries, and leaves the others to a [chore](Chore::Advance). Returns how many it has
-    /// passed.
+    /// passed, or `entries_max` if it has spent a step on a [chain](crate::state::chains).
     pub(in crate::state) fn advance_over_gaps(
         &mut self,
         cx: &mut Context,
@@ -38,14 +38,19 @@ impl States {
             .unwrap_or_default();
         if passed > entries_max {
             reached = last - 1;
+        }
+        let has_advanced = self.advance_watermark(cx, members, log, reached);
+        if passed > entries_max || !has_advanced {
             self.chores.add(log, Chore::Advance, RawSequence::MAX);
             self.jobs.wake(cx);
         }
+        if !has_advanced {
+            return entries_max;
+        }
         let is_filled = reached == log_gaps.known_upto;
         if is_filled {
-            gaps.forget(index);
+            self.gaps.forget_log(record.id());
         }
-        self.advance_watermark(cx, members, log, reached);
         // A missing version may be the write that replaced an omitted entry. So omitted entries count as removed only
         // when no gap is left, except in a log under a member's name.
         if is_filled || record.id().kind() == LogKind::Named {

@@ -298,14 +298,15 @@ impl States {
                 && !self.store.has_room_for(1, entry.draft.text_len());
             if advances || cannot_wait {
                 self.store.log_mut(log).partial |= cannot_wait && head.partial;
-                self.advance_watermark(cx, members, log, entry.draft.version - 1);
+                if !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
+                    return Some(self.postpone_log(log));
+                }
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
                 EntryResult::New => any_new = true,
                 EntryResult::Old => {}
                 EntryResult::Early => {
-                    self.gaps.forget_log(self.store.log(log).id());
-                    return Some(PageResult::Done);
+                    return Some(self.postpone_log(log));
                 }
                 EntryResult::NoRoom => {
                     // This version stays missing, so later anti-entropy sessions request it again, with backoff.
@@ -314,12 +315,12 @@ impl States {
                     return Some(PageResult::NoRoom);
                 }
             }
-            if advances {
-                self.advance_watermark(cx, members, log, entry.draft.version);
+            if advances && !self.advance_watermark(cx, members, log, entry.draft.version) {
+                return Some(self.postpone_log(log));
             }
         }
-        if advances {
-            self.advance_watermark(cx, members, log, head.upto);
+        if advances && !self.advance_watermark(cx, members, log, head.upto) {
+            return Some(self.postpone_log(log));
         }
         if any_new {
             self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot.number() + 1);
@@ -332,6 +333,13 @@ impl States {
             cx.counters.state_known += 1;
         }
         None
+    }
+
+    /// Leaves the rest of a page to a later comparison.
+    fn postpone_log(&mut self, log: LogSlot) -> PageResult {
+        self.gaps.forget_log(self.store.log(log).id());
+        self.first_copy.note_refusal();
+        PageResult::Done
     }
 
     /// Stores an entry of a page, unless it has no effect any more.

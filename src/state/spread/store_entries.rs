@@ -86,42 +86,44 @@ impl States {
     }
 
     /// Records that no version of a log up to `to` is missing. Entries that were waiting for these versions now take
-    /// effect, and replace their predecessors.
-    pub(in crate::state) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: LogSlot, to: u64) {
+    /// effect, and replace their predecessors. Stops early and returns `false` if a long [chain](crate::state::chains) has
+    /// to go first.
+    #[must_use]
+    pub(in crate::state) fn advance_watermark(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogSlot,
+        to: u64,
+    ) -> bool {
         if to <= self.store.log(log).complete {
-            return;
+            return true;
         }
         let id = self.store.log(log).id();
         self.folds.note_log(id);
+        let mut budget = Descent::budget_for_page(self);
         let mut next = self.store.first_after(log, self.store.log(log).complete);
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {
             next = self.store.next_in_log(slot);
             let entry = *self.store.get(slot);
+            let has_waited = entry.is_shared() && id.kind().is_of_writer() || self.store.is_waiting(slot);
+            let former = has_waited.then(|| predecessor(&self.store, slot)).flatten();
+            if former.is_some_and(|former| {
+                entry.is_shared() && !Descent::prepare_release(self, cx, (slot, former), &mut budget)
+            }) {
+                return false;
+            }
             self.store.log_mut(log).complete = entry.version();
             self.store.mark_changed(slot);
-            if !(entry.is_shared() && id.kind().is_of_writer() || self.store.is_waiting(slot)) {
+            if !has_waited {
                 continue;
             }
             self.store.set_aside(slot, Aside::HeldBack, false);
-            let is_former = |other: &EntrySlot| {
-                self.store.get(*other).log() == log && self.store.get(*other).version() < entry.version()
-            };
-            let key = self.store.key(slot);
-            let former = if entry.is_shared() {
-                self.store.contributions_by(id.owner, key).find(is_former)
-            } else {
-                self.store.find(id.owner, key)
-            };
             self.store.end_waiting(slot);
             if let Some(former) = former {
-                Descent::drop_targets(self, cx, &[former], None);
                 let old = self.store.get(former).write_id();
                 self.store.supersede(former);
                 self.on_superseded(cx, members, former, old, (log, entry.born));
-            }
-            // A malformed earlier entry may have listed this entry as overwritten, so that it was just dropped.
-            if !self.store.still_holds(slot, &entry) {
-                continue;
             }
             if self.estimates.has_lapsed(slot) {
                 // It is not shown itself, but the values that it has overwritten are gone.
@@ -139,6 +141,7 @@ impl States {
             }
         }
         self.store.log_mut(log).complete = to;
+        true
     }
 
     /// Stores an entry of a log in place of the entries `replaced`, and returns its slot.
@@ -258,6 +261,15 @@ impl States {
         self.store.remove(slot);
         self.note_root_change(now, root);
     }
+}
+
+/// Returns the slot of the visible entry beside which the entry in `slot` waits.
+fn predecessor(store: &Store, slot: EntrySlot) -> Option<EntrySlot> {
+    let (entry, key) = (store.get(slot), store.key(slot));
+    let owner = store.log(entry.log()).owner;
+    let is_former =
+        |other: &EntrySlot| store.get(*other).log() == entry.log() && store.get(*other).version() < entry.version();
+    if entry.is_shared() { store.contributions_by(owner, key).find(is_former) } else { store.find(owner, key) }
 }
 
 /// Returns the earlier writes of an attribute whose entry has expired on its way here. Raises the floor above those that
