@@ -1,15 +1,17 @@
-//! A history in which [puppets](super::puppets) write the same keys. Each of a thousand real nodes would have to store the
-//! entries of all others.
+//! Histories in which thousands of [puppets](super::puppets) write the same key. Real nodes would each store the entries
+//! of all others, which takes too much memory.
+
+use std::ops::Range;
 
 use bruit::wire::{Draft, Kind, Nature, RawStatePage, State, StateEntry, StateHead, Writer};
-use bruit::{Class, Config, Limits, MergeRule, NodeId, Rng, SharedOp, SharedValue, Stamp};
+use bruit::{Class, Config, Limits, MergeRule, NodeId, Rng, SharedContribution, SharedOp, SharedValue, Stamp};
 
 use super::network::{Meter, Network};
 use super::puppets::Puppet;
 
 /// The number of the first puppet. Only the node before it is real.
 const FIRST_PUPPET: usize = 1;
-/// The stamps that fill an entry.
+/// The number of stamps that fill an entry under the default limits.
 const STAMPS_MAX: usize = 55;
 /// The generations of writer logs, from `docs/wire.md`.
 const VALUES: u32 = 0xf8000;
@@ -40,76 +42,151 @@ fn write_page(writer: &mut Writer<'_>, stamp: Stamp, key: &[u8], value: &[u8]) -
         && entry.write(head.base, writer)
 }
 
-/// Lets each puppet write a version of one of its logs. The first puppet passes all on to the node in full datagrams.
-fn all_write(network: &mut Network<'_>, (life, version): (u32, u64), key: &[u8], value: &dyn Fn(usize) -> Vec<u8>) {
-    let mut rest = 0..network.puppets.len();
-    while !rest.is_empty() {
+/// Lets some puppets write a version of one of their logs. The first puppet forwards the pages in full datagrams, which
+/// all arrive in the next millisecond.
+fn write(
+    network: &mut Network<'_>,
+    mut puppets: Range<usize>,
+    (life, version): (u32, u64),
+    key: &str,
+    value: &dyn Fn(usize) -> Vec<u8>,
+) {
+    while !puppets.is_empty() {
         let mut written = 0;
         network.send_as_puppet(FIRST_PUPPET, 0, |writer| {
-            let write = |nth: &usize| write_page(writer, stamp(*nth, life, version), key, &value(*nth));
-            written = rest.clone().take_while(write).count();
+            let write = |nth: &usize| write_page(writer, stamp(*nth, life, version), key.as_bytes(), &value(*nth));
+            written = puppets.clone().take_while(write).count();
         });
         assert!(written > 0, "an entry fits into a datagram");
-        rest.start += written;
-        network.run(1);
+        puppets.start += written;
     }
-    network.run(1_000);
+    network.run(1);
 }
 
-/// The size is the number of puppets.
-pub fn played_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
-    let count = size as usize;
+fn send_profiles(network: &mut Network<'_>) {
+    for number in FIRST_PUPPET..FIRST_PUPPET + network.puppets.len() {
+        network.send_as_puppet(number, 0, |_| {});
+        network.run(1);
+    }
+}
+
+/// Starts a node among puppets, each of which has opened a log of values and a log of totals.
+fn among_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let limits = Limits { state_keys: 8 * size + 64, state_bytes: (size + 64) << 12, ..Limits::for_members(size + 24) };
     let mut network = Network::new(meter, 1, &Config::default(), &limits);
-    let tell_node = |network: &mut Network<'_>| {
-        for number in FIRST_PUPPET..FIRST_PUPPET + count {
-            network.send_as_puppet(number, 0, |_| {});
-            network.run(1);
-        }
-    };
-    let counting =
-        |network: &Network<'_>| network.node(0).shared_contributions(b"leader").filter(|it| !it.dominated).count();
-    let overwritten = |network: &Network<'_>| {
-        network.node(0).shared_contributions(b"leader").filter(|it| it.dominated && !it.absent).count()
-    };
-    network.add_puppets(FIRST_PUPPET..FIRST_PUPPET + count);
-    tell_node(&mut network);
-
-    network.phase = "all set a key, and add to a counter";
+    network.add_puppets(FIRST_PUPPET..FIRST_PUPPET + size as usize);
+    send_profiles(&mut network);
     let headers: Vec<_> = network.puppets.iter().map(Puppet::log_header).collect();
     for life in [VALUES, TOTALS] {
-        all_write(&mut network, (life, 1), b"\0writer", &|nth| headers[nth].clone());
+        write(&mut network, 0..headers.len(), (life, 1), "\0writer", &|nth| headers[nth].clone());
     }
-    all_write(&mut network, (VALUES, 2), b"leader", &|nth| contribution(MergeRule::Conflict, &[], &nth.to_le_bytes()));
-    let (total, since) = (1_u64.to_le_bytes(), 2_u64.to_le_bytes());
-    all_write(&mut network, (TOTALS, 2), b"hits", &|_| contribution(MergeRule::Counter, &[], &[total, since].concat()));
+    network
+}
+
+fn plain_value(number: usize, overwritten: &[Stamp]) -> Vec<u8> {
+    contribution(MergeRule::Conflict, overwritten, &number.to_le_bytes())
+}
+
+/// Returns the contribution of a writer that has added 1 to a counter, and has begun with the version `since`.
+fn one_since(since: u64) -> Vec<u8> {
+    contribution(MergeRule::Counter, &[], [1, since].map(u64::to_le_bytes).as_flattened())
+}
+
+/// Counts the wanted contributions to the key that all histories write.
+fn count(network: &Network<'_>, is_wanted: fn(&SharedContribution<'_>) -> bool) -> usize {
+    network.node(0).shared_contributions(b"leader").filter(is_wanted).count()
+}
+
+/// All puppets set one key, remove their values and leave. The size is their number.
+pub fn played_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+    let (mut network, all) = (among_writers(meter, size), size as usize);
+    network.phase = "all set a key, and add to a counter";
+    write(&mut network, 0..all, (VALUES, 2), "leader", &|nth| plain_value(nth, &[]));
+    write(&mut network, 0..all, (TOTALS, 2), "hits", &|_| one_since(2));
+    network.run(1_000);
 
     network.phase = "all set it twice more, and list as many values as fit";
     for version in [3, 4] {
-        all_write(&mut network, (VALUES, version), b"leader", &|nth| {
-            let others = (1..count).take(STAMPS_MAX).map(|after| stamp((nth + after) % count, VALUES, version - 1));
-            contribution(MergeRule::Conflict, &others.collect::<Vec<_>>(), &nth.to_le_bytes())
+        write(&mut network, 0..all, (VALUES, version), "leader", &|nth| {
+            let others = (1..all).take(STAMPS_MAX).map(|after| stamp((nth + after) % all, VALUES, version - 1));
+            plain_value(nth << 8 | version as usize, &others.collect::<Vec<_>>())
         });
+        network.run(1_000);
     }
-    assert_eq!(counting(&network), count);
+    assert_eq!(count(&network, |it| !it.dominated && it.said.starts_with(&[4])), all);
 
     network.phase = "the node overwrites them";
     network.share(0, "leader", SharedOp::Set(b"settled"));
     network.run(100);
-    assert_eq!((counting(&network), overwritten(&network)), (1, count));
+    assert_eq!(count(&network, |it| it.dominated && !it.absent), all);
 
     network.phase = "all remove their values";
-    all_write(&mut network, (VALUES, 5), b"leader", &|_| Vec::new());
-    assert_eq!(overwritten(&network), 0);
+    write(&mut network, 0..all, (VALUES, 5), "leader", &|_| Vec::new());
+    assert_eq!(count(&network, |it| !it.absent), 1);
 
     network.phase = "all leave, and the node folds their logs";
     network.puppets.iter_mut().for_each(|puppet| (puppet.state, puppet.is_silent) = (State::Left, true));
-    tell_node(&mut network);
-    let has_folded =
-        (0..600).any(|_| (network.run(1_000), network.node(0).shared_contributions(b"hits").count() == 1).1);
-    network.run(1_000);
-    assert!(has_folded && network.refused == 0);
-    assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(b"settled")))));
-    assert!(matches!(network.node(0).shared(b"hits"), Some((_, SharedValue::Number(sum))) if sum == i64::from(size)));
+    send_profiles(&mut network);
+    network.run(60_000);
+    let node = network.node(0);
+    assert_eq!(
+        (node.shared_contributions(b"hits").count(), count(&network, |it| !it.absent), network.refused),
+        (1, 1, 0)
+    );
+    assert!(matches!(node.shared(b"leader"), Some((_, SharedValue::Bytes(b"settled")))));
+    assert!(matches!(node.shared(b"hits"), Some((_, SharedValue::Number(sum))) if sum == i64::from(size)));
+    network
+}
+
+/// Returns the value of a puppet in a chain of this length. It overwrites the value of the next one.
+fn link(nth: usize, len: usize) -> Vec<u8> {
+    plain_value(nth, (nth + 1 < len).then(|| stamp(nth + 1, VALUES, 2)).as_slice())
+}
+
+/// The puppets set a key in turn. Then the node sets it twice, the second time to the longest value.
+pub fn longest_value(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+    let (mut network, all) = (among_writers(meter, size), size as usize);
+    write(&mut network, 0..all, (VALUES, 2), "leader", &|nth| link(nth, all));
+    network.phase = "a value has no room to list the chain";
+    let longest = vec![1; Limits::default().state_value as usize - contribution(MergeRule::Conflict, &[], &[]).len()];
+    network.share(0, "leader", SharedOp::Set(b"short"));
+    network.share(0, "leader", SharedOp::Set(&longest));
+    for _ in 0..60 {
+        assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(bytes))) if bytes == longest));
+        network.run(1_000);
+    }
+    assert_eq!((count(&network, |it| !it.absent), network.refused), (1, 0));
+    network
+}
+
+/// The values that the puppets have set in turn arrive while the removal of the last one waits for a lost write.
+pub fn late_chain(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+    let (mut network, all) = (among_writers(meter, size), size as usize);
+    let link = |nth| link(nth, all);
+    network.phase = "the chain arrives after the removal";
+    write(&mut network, 0..1, (VALUES, 2), "leader", &link);
+    write(&mut network, 0..1, (VALUES, 4), "leader", &|_| Vec::new());
+    write(&mut network, 1..all, (VALUES, 2), "leader", &link);
+    assert_eq!(count(&network, |_| true), all);
+
+    network.phase = "the gap is filled";
+    write(&mut network, 0..1, (VALUES, 3), "other", &|nth| plain_value(nth, &[]));
+    for _ in 0..200 {
+        let value = network.node(0).shared(b"leader");
+        assert!(matches!(value, None | Some((_, SharedValue::Bytes([0, 0, ..])))), "{value:?} counts again");
+        network.run(1);
+    }
+    assert!(network.node(0).shared(b"leader").is_none() && count(&network, |_| true) == 0);
+    network
+}
+
+/// All puppets overwrite a write of the first one, which then adds to the key as a counter.
+pub fn changed_rule(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+    let (mut network, all) = (among_writers(meter, size), size as usize);
+    write(&mut network, 1..all, (VALUES, 2), "leader", &|nth| plain_value(nth, &[stamp(0, TOTALS, 1)]));
+    network.phase = "the key gets another rule";
+    write(&mut network, 0..1, (TOTALS, 2), "leader", &|_| one_since(2));
+    assert!(network.node(0).counters().state_conflicts > 0);
+    assert_eq!(count(&network, |it| !it.dominated), all);
     network
 }

@@ -89,6 +89,22 @@ fn no_call_grows_with_the_writers_of_a_key() {
 }
 
 #[test]
+fn no_call_drops_a_whole_chain() {
+    for history in [histories::late_chain as histories::History, histories::longest_value] {
+        let calls = history(&mut Entries, 1_000).calls;
+        let longest = calls.into_iter().max_by_key(|call| call.cost).expect("there are calls");
+        assert!(longest.cost <= 4 * STEP, "{longest:?}");
+    }
+}
+
+#[test]
+fn a_new_rule_does_not_read_the_former_values() {
+    let calls = histories::changed_rule(&mut Entries, 1_000).calls;
+    let received = calls.into_iter().rfind(|call| call.method == "receive").expect("there are calls");
+    assert!(received.cost < STEP, "{received:?}");
+}
+
+#[test]
 fn a_chain_of_overwritten_values_is_dropped_in_steps() {
     let [short, long] = [30, 300].map(|count| {
         let calls = histories::chain(&mut Entries, count).calls;
