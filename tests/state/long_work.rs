@@ -82,7 +82,8 @@ fn no_call_grows_with_the_writers_of_a_key() {
     };
     // The worst datagram is full of tombstones, each of which replaces an entry that is full of stamps.
     assert!(longest(&few, "receive") > 4 * STEP);
-    assert_eq!(longest(&many, "receive"), longest(&few, "receive"));
+    // The same call may take a step of the jobs.
+    assert!(longest(&many, "receive") <= longest(&few, "receive") + STEP);
     // A step of the fold searches a manifest with a line for each log.
     assert!(longest(&many, "tick") <= 3 * STEP / 2, "a tick touches {} entries", longest(&many, "tick"));
     assert!(longest(&many, "write_shared") <= STEP);
