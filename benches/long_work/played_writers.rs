@@ -143,7 +143,7 @@ fn link(nth: usize, len: usize) -> Vec<u8> {
     plain_value(nth, (nth + 1 < len).then(|| stamp(nth + 1, VALUES, 2)).as_slice())
 }
 
-/// The puppets set a key in turn. Then the node sets it twice, the second time to the longest value.
+/// The puppets set a key in turn. Then the node sets it, and tries to replace its value by the longest one.
 pub fn longest_value(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let (mut network, all) = (among_writers(meter, size), size as usize);
     write(&mut network, 0..all, (VALUES, 2), "leader", &|nth| link(nth, all));
@@ -151,11 +151,16 @@ pub fn longest_value(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let longest = vec![1; Limits::default().state_value as usize - contribution(MergeRule::Conflict, &[], &[]).len()];
     network.share(0, "leader", SharedOp::Set(b"short"));
     network.share(0, "leader", SharedOp::Set(&longest));
+    assert!(
+        network.refused == 1 && matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(b"short"))))
+    );
+    network.run(200);
+    network.share(0, "leader", SharedOp::Set(&longest));
     for _ in 0..60 {
         assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(bytes))) if bytes == longest));
         network.run(1_000);
     }
-    assert_eq!((count(&network, |it| !it.absent), network.refused), (1, 0));
+    assert_eq!((count(&network, |it| !it.absent), network.refused), (1, 1));
     network
 }
 

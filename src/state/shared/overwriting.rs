@@ -34,8 +34,6 @@ pub(in crate::state) struct Overwritten {
     pub has_all: bool,
     /// Whether the write replaces all other valid entries of the key, by listing them or by a later timestamp.
     pub is_whole: bool,
-    /// Whether there was room for the [chains](Reader::chains_below) below the log's previous entry.
-    pub has_chains: bool,
 }
 
 /// Whether a contribution is a *total*: it has the value of a counter, a maximum or a minimum.
@@ -82,16 +80,6 @@ impl<'a> Reader<'a> {
         all.filter(move |held| held.stamp.log() != log)
     }
 
-    /// Returns the first write of each [chain](crate::state::chains) below a log's entry for a key. The next entry must
-    /// list them again. Otherwise it would have to drop these chains at once.
-    pub(super) fn chains_below(self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = Stamp> + 'a {
-        self.contribution_in(log, key).filter(|former| former.has_stamps()).into_iter().flat_map(move |former| {
-            let is_first =
-                move |held: &Held<'a>| held.has_stamps() && self.superseders_of(held).all(|by| by.slot == former.slot);
-            self.targets_of(former).filter(is_first).map(|first| first.stamp)
-        })
-    }
-
     /// If a write relies on its time, returns the entries that may count, and whose clocks are not behind its own.
     pub(super) fn slots_ahead(self, key: &'a [u8], head: ContributionHead) -> impl Iterator<Item = EntrySlot> + 'a {
         let is_left = move |first, shape| self.store.is_left(first, shape);
@@ -115,7 +103,7 @@ impl Reader<'_> {
         let is_other = |stamp: &Stamp| stamp.log() != log;
         let may_name = move |shape: Shape| log.kind() != LogKind::Values || !shape.is_part();
         let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
-        let mut result = Overwritten { has_all: true, is_whole, has_chains: true };
+        let mut result = Overwritten { has_all: true, is_whole };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
         if log.kind() == LogKind::Totals && self.each_counting(key, Shape::has_value).next().is_some() {
             name_proposals(proposals, writer);
@@ -128,7 +116,7 @@ impl Reader<'_> {
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
         if log.kind() == LogKind::Values {
-            result.has_chains = self.chains_below(log, key).all(|first| writer.add_stamp(first).is_some());
+            self.name_chains(log, key, writer);
         }
         let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
         let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
@@ -159,6 +147,17 @@ impl Reader<'_> {
             }
         }
         result
+    }
+
+    /// Lists again the first write of each [chain](crate::state::chains) below a log's previous entry for a key. If other
+    /// stamps took their room, the new write would have to drop these chains at once.
+    fn name_chains(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
+        let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return };
+        for first in self.targets_of(former).filter(|held| held.has_stamps()) {
+            if self.superseders_of(&first).all(|by| by.slot == former.slot) && writer.add_stamp(first.stamp).is_none() {
+                return;
+            }
+        }
     }
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.

@@ -1,6 +1,5 @@
 //! Writes this node's [contributions](super) to shared keys.
 
-use super::overwriting::Proposals;
 use super::unsets::Unsets;
 use super::values::{Held, clamped, extreme};
 use super::writer_logs::Role;
@@ -8,6 +7,7 @@ use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::chains::Descent;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, element_len_max};
 use crate::state::keys::write::{check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
@@ -116,9 +116,6 @@ impl<'a> Reader<'a> {
         }
         let overwritten = self.name_overwritten(members, log, (key, &head), proposals, &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
-            return Err(too_long(1));
-        }
-        if !overwritten.has_chains {
             return Err(too_long(1));
         }
         if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
@@ -234,17 +231,6 @@ impl States {
                     ttl,
                 )?
             }
-            // The value leaves no room to list the chains below its predecessor, so a retraction lists them.
-            Err(Refusal::ValueTooLong { got, .. })
-                if kind == LogKind::Values
-                    && got <= ContributionWriter::content_len_max(value_len_max(cx, write.key), 0)
-                    && self.reader().chains_below(log, write.key).next().is_some() =>
-            {
-                self.retract(cx, members, (write.key, write.class), &Proposals::new(), |states, writer| {
-                    states.reader().chains_below(log, write.key).map_while(|first| writer.add_stamp(first)).count() > 0
-                })?;
-                self.write_contribution(cx, members, log, (write, rule, additions), ttl)?
-            }
             written => written?,
         };
         if !is_whole && !matches!(write.op, SharedOp::Remove(_)) {
@@ -306,6 +292,29 @@ impl States {
         })
     }
 
+    /// Drops the [chains](crate::state::chains) below a log's entry for a key that its full successor has no room to list.
+    /// If that takes more than a step, refuses the write. A job then goes on, so a later attempt may succeed.
+    fn drop_unlisted_chains(
+        &mut self,
+        cx: &mut Context,
+        (log, write): (LogId, &SharedWrite<'_>),
+        successor: &[u8],
+    ) -> Result<(), Refusal> {
+        let former = self
+            .reader()
+            .contribution_in(log, write.key)
+            .filter(|_| log.kind() == LogKind::Values)
+            .map(|held| held.slot);
+        let (Some(former), Some(new), SharedOp::Set(value)) = (former, Contribution::read(successor), write.op) else {
+            return Ok(());
+        };
+        if Descent::drop_targets_within(self, cx, &[former], Some(&new), &mut self.jobs.step()) {
+            return Ok(());
+        }
+        let max = ContributionWriter::content_len_max(value_len_max(cx, write.key), new.named_stamps().count() + 1);
+        Err(Refusal::ValueTooLong { got: value.len(), max })
+    }
+
     /// Writes the entry for a shared key that `encode` returns.
     fn write_encoded(
         &mut self,
@@ -321,6 +330,9 @@ impl States {
         let result = encoded.and_then(|Encoded { len, is_whole }| {
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
+            }
+            if len + Stamp::LEN > room {
+                self.drop_unlisted_chains(cx, (log, write), &scratch[..len])?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
