@@ -203,7 +203,7 @@ load_job() {
     # The publisher fails when all pods run, since its agent refuses such rumors.
     sed -i 's/--size, "64"/--size, "64000"/' contrib/load/kubernetes.yaml
     check "the commands fail with a job that fails" fails follow load Kubernetes 1
-    check "they print the cause" has_said '^error: .*64000'
+    check "they print the cause" has_said 'error: the payload has 64000 bytes'
     check "they have not waited for a time limit" has_said 'job.batch/bruit-load condition met'
     check "nor has the job" [ "$(kubectl get job bruit-load -o jsonpath='{.status.conditions[0].reason}')" = BackoffLimitExceeded ]
     check "the job is removed" works load Kubernetes 2
