@@ -9,7 +9,7 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::state::States;
 use crate::state::encoding::Contribution;
-use crate::state::store::{Budget, Entry};
+use crate::state::store::{Budget, Entry, LogId, LogKind};
 use crate::wire::Draft;
 
 /// The number of entries that a [`Descent`] remembers. To get back to the others, it begins again at its first one.
@@ -120,6 +120,23 @@ impl Descent {
         let is_done = Self::drop_targets_within(states, cx, &[former], Contribution::read(copy).as_ref(), budget);
         states.scratch = scratch;
         is_done
+    }
+
+    /// Drops the chains below a log's entry for a key that this node's next entry has no room to list. If that takes more
+    /// than a step, a job goes on, and the error is the number of stamps for which the entry would need room at least.
+    pub(in crate::state) fn prepare_full_value(
+        states: &mut States,
+        cx: &mut Context,
+        (log, key): (LogId, &[u8]),
+        successor: &[u8],
+    ) -> Result<(), usize> {
+        let former = states.reader().contribution_in(log, key).filter(|_| log.kind() == LogKind::Values);
+        let Some((former, new)) = former.map(|held| held.slot).zip(Contribution::read(successor)) else {
+            return Ok(());
+        };
+        let mut budget = states.jobs.step();
+        let is_done = Self::drop_targets_within(states, cx, &[former], Some(&new), &mut budget);
+        if is_done { Ok(()) } else { Err(new.named_stamps().count() + 1) }
     }
 
     /// Continues the chain that a call has left to the jobs.

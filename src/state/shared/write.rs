@@ -292,29 +292,6 @@ impl States {
         })
     }
 
-    /// Drops the [chains](crate::state::chains) below a log's entry for a key that its full successor has no room to list.
-    /// If that takes more than a step, refuses the write. A job then goes on, so a later attempt may succeed.
-    fn drop_unlisted_chains(
-        &mut self,
-        cx: &mut Context,
-        (log, write): (LogId, &SharedWrite<'_>),
-        successor: &[u8],
-    ) -> Result<(), Refusal> {
-        let former = self
-            .reader()
-            .contribution_in(log, write.key)
-            .filter(|_| log.kind() == LogKind::Values)
-            .map(|held| held.slot);
-        let (Some(former), Some(new), SharedOp::Set(value)) = (former, Contribution::read(successor), write.op) else {
-            return Ok(());
-        };
-        if Descent::drop_targets_within(self, cx, &[former], Some(&new), &mut self.jobs.step()) {
-            return Ok(());
-        }
-        let max = ContributionWriter::content_len_max(value_len_max(cx, write.key), new.named_stamps().count() + 1);
-        Err(Refusal::ValueTooLong { got: value.len(), max })
-    }
-
     /// Writes the entry for a shared key that `encode` returns.
     fn write_encoded(
         &mut self,
@@ -331,8 +308,10 @@ impl States {
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
             }
-            if len + Stamp::LEN > room {
-                self.drop_unlisted_chains(cx, (log, write), &scratch[..len])?;
+            if let (SharedOp::Set(value), true) = (write.op, len + Stamp::LEN > room) {
+                Descent::prepare_full_value(self, cx, (log, write.key), &scratch[..len]).map_err(|stamps| {
+                    Refusal::ValueTooLong { got: value.len(), max: ContributionWriter::content_len_max(room, stamps) }
+                })?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;

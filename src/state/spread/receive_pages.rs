@@ -299,14 +299,14 @@ impl States {
             if advances || cannot_wait {
                 self.store.log_mut(log).partial |= cannot_wait && head.partial;
                 if !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
-                    return Some(self.postpone_log(log));
+                    return Some(postpone(self, log));
                 }
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
                 EntryResult::New => any_new = true,
                 EntryResult::Old => {}
                 EntryResult::Early => {
-                    return Some(self.postpone_log(log));
+                    return Some(postpone(self, log));
                 }
                 EntryResult::NoRoom => {
                     // This version stays missing, so later anti-entropy sessions request it again, with backoff.
@@ -316,11 +316,11 @@ impl States {
                 }
             }
             if advances && !self.advance_watermark(cx, members, log, entry.draft.version) {
-                return Some(self.postpone_log(log));
+                return Some(postpone(self, log));
             }
         }
         if advances && !self.advance_watermark(cx, members, log, head.upto) {
-            return Some(self.postpone_log(log));
+            return Some(postpone(self, log));
         }
         if any_new {
             self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot.number() + 1);
@@ -333,13 +333,6 @@ impl States {
             cx.counters.state_known += 1;
         }
         None
-    }
-
-    /// Leaves the rest of a page to a later comparison.
-    fn postpone_log(&mut self, log: LogSlot) -> PageResult {
-        self.gaps.forget_log(self.store.log(log).id());
-        self.first_copy.note_refusal();
-        PageResult::Done
     }
 
     /// Stores an entry of a page, unless it has no effect any more.
@@ -428,6 +421,13 @@ impl States {
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
     }
+}
+
+/// Leaves the rest of a page to a later comparison.
+fn postpone(states: &mut States, log: LogSlot) -> PageResult {
+    states.gaps.forget_log(states.store.log(log).id());
+    states.first_copy.note_refusal();
+    PageResult::Done
 }
 
 /// Refuses a contribution that a checkpoint covers, or that names a checkpoint for which this node still waits.
