@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::state::States;
 use crate::state::encoding::Contribution;
 use crate::state::store::{Budget, Entry, LogId, LogKind};
+use crate::types::MergeRule;
 use crate::wire::Draft;
 
 /// The number of entries that a [`Descent`] remembers. To get back to the others, it begins again at its first one.
@@ -131,12 +132,12 @@ impl Descent {
         successor: &[u8],
     ) -> Result<(), usize> {
         let former = states.reader().contribution_in(log, key).filter(|_| log.kind() == LogKind::Values);
-        let Some((former, new)) = former.map(|held| held.slot).zip(Contribution::read(successor)) else {
-            return Ok(());
-        };
-        let mut budget = states.jobs.step();
-        let is_done = Self::drop_targets_within(states, cx, &[former], Some(&new), &mut budget);
-        if is_done { Ok(()) } else { Err(new.named_stamps().count() + 1) }
+        let Some((former, new)) = former.zip(Contribution::read(successor)) else { return Ok(()) };
+        let (slot, stamps, mut budget) = (former.slot, new.named_stamps().count(), states.jobs.step());
+        // Chains are listed first, except after the values whose time is too far ahead.
+        let lists_all = new.head.rule != MergeRule::Latest && stamps >= former.named_stamps().count();
+        let is_done = lists_all || Self::drop_targets_within(states, cx, &[slot], Some(&new), &mut budget);
+        if is_done { Ok(()) } else { Err(stamps + 1) }
     }
 
     /// Continues the chain that a call has left to the jobs.
