@@ -81,7 +81,7 @@ fn contributions_that_name_each_other_expire_once() {
 }
 
 #[test]
-fn a_contribution_that_names_its_successor_takes_it_along() {
+fn a_contribution_that_names_its_successor_is_replaced_by_it() {
     let mut node = with_one_member();
     let at = |version| Stamp { owner: NodeId::from_u64(1), life: 0xf8000, version };
     contribute(&mut node, at(1), &[at(3)], 0);
@@ -89,7 +89,12 @@ fn a_contribution_that_names_its_successor_takes_it_along() {
     let Stamp { owner, life: generation, .. } = at(2);
     let head = StateHead { owner, life: generation, base: 1, upto: 2, floor: 0, partial: false, lost: false };
     feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries: Vec::new() }], MIN_MAX_DATAGRAM).0);
-    assert_eq!((node.watermark(owner, generation), node.shared_contributions(b"k").count()), (3, 0));
+    assert_eq!((node.watermark(owner, generation), node.shared_contributions(b"k").count()), (3, 1));
+    // It is the same without a gap.
+    let mut in_order = with_one_member();
+    contribute(&mut in_order, at(1), &[at(2)], 0);
+    contribute(&mut in_order, at(2), &[], 0);
+    assert_eq!(in_order.shared_contributions(b"k").count(), 1);
 }
 
 /// Returns the node `anna` with a small store, before its start.
