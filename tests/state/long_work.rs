@@ -91,11 +91,17 @@ fn no_call_grows_with_the_writers_of_a_key() {
 
 #[test]
 fn no_call_drops_a_whole_chain() {
-    for history in [histories::late_chain as histories::History, histories::longest_value] {
-        let calls = history(&mut Entries, 1_000).calls;
-        let longest = calls.into_iter().max_by_key(|call| call.cost).expect("there are calls");
-        assert!(longest.cost <= 4 * STEP, "{longest:?}");
-    }
+    let calls = histories::late_chain(&mut Entries, 1_000).calls;
+    let longest = calls.into_iter().max_by_key(|call| call.cost).expect("there are calls");
+    assert!(longest.cost <= 4 * STEP, "{longest:?}");
+}
+
+#[test]
+fn the_longest_value_costs_the_same_above_a_long_chain() {
+    // It drops the values that its predecessor lists. From 55 writers on, their stamps fill that entry.
+    let [short, long] =
+        [100, 1_000].map(|count| longest(&histories::longest_value(&mut Entries, count), "write_shared"));
+    assert!(long <= short, "a write touches {long} entries, and {short} with a short chain");
 }
 
 #[test]
