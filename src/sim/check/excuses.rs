@@ -53,8 +53,8 @@ excuses! {
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.
     OLDER_MEMBER_UP = "older_member_up" for "shared_value" in "keys.md": "suspend this while they are up",
-    /// Two processes of an older protocol version have had the same name and generation, and their host has written the key.
-    OLDER_WRITER_REUSES_GENERATION = "older_writer_reuses_generation" for "orderly_value" in "mixed-versions.md":
+    /// Two processes have had the same name and generation, and their host has written the key while a member of an older version was up.
+    GENERATION_REUSED_AMONG_OLDER = "generation_reused_among_older" for "orderly_value" in "mixed-versions.md":
         "can lose its next writes to those of its former process",
     /// A host with a data folder was down during a removal, while a member of an older version was up. It has returned after `tombstone_retention`.
     OLD_FOLDER_AMONG_OLDER = "old_folder_among_older" for "orderly_value" in "mixed-versions.md":

@@ -14,8 +14,8 @@ use crate::types::{Instant, MergeRule};
 #[derive(Debug, Default)]
 pub(super) struct OrderlyValues {
     values: BTreeMap<String, Value>,
-    /// The numbers of the hosts that have written each key.
-    writers: BTreeMap<String, BTreeSet<u32>>,
+    /// Each key with the hosts that have written it while an older member was up. These writes are in the logs of their names.
+    writers_among_older: BTreeSet<(String, u32)>,
     /// By host, the removals that its data folder has missed while an older member was up: each key, and the time at which
     /// its removal is forgotten.
     missed_removals: BTreeMap<u32, Vec<(String, Instant)>>,
@@ -24,9 +24,8 @@ pub(super) struct OrderlyValues {
 }
 
 impl OrderlyValues {
-    /// Notes a write that the host with the number `writer` has accepted.
-    pub(super) fn note_write(&mut self, writer: u32, key: &str, rule: MergeRule, deed: SharedDeed) {
-        self.writers.entry(key.to_owned()).or_default().insert(writer);
+    /// Notes a write that a host has accepted.
+    pub(super) fn note_write(&mut self, key: &str, rule: MergeRule, deed: SharedDeed) {
         let value = self.values.entry(key.to_owned()).or_insert(Value::Absent);
         let text = |number: u16| number.to_string().into_bytes();
         *value = match (deed, core::mem::replace(value, Value::Absent)) {
@@ -42,6 +41,15 @@ impl OrderlyValues {
                 Value::Set(&elements_of(old) - &BTreeSet::from([text(element.into())]))
             }
         };
+    }
+
+    pub(super) fn note_writer_among_older(&mut self, host: u32, key: &str) {
+        self.writers_among_older.insert((key.to_owned(), host));
+    }
+
+    /// Returns the hosts that have written a key while an older member was up.
+    pub(super) fn writers_among_older(&self, key: &str) -> impl Iterator<Item = u32> {
+        self.writers_among_older.iter().filter(move |(written, _)| written == key).map(|(_, host)| *host)
     }
 
     /// Notes that a host with a data folder is down during a removal, and that a member of an older version is up.
@@ -62,14 +70,14 @@ impl OrderlyValues {
             && elements_of(got).is_superset(&elements_of(self.values[key].clone()))
     }
 
-    /// Returns each key that has a wrong value at this node, with a description and the numbers of its writers.
-    pub(super) fn wrong_at(&self, node: &Node) -> impl Iterator<Item = (&str, String, &BTreeSet<u32>)> {
+    /// Returns each key that has a wrong value at this node, with a description.
+    pub(super) fn wrong_at(&self, node: &Node) -> impl Iterator<Item = (&str, String)> {
         self.values.iter().filter_map(|(key, expected)| {
             let got = Value::at(node, key.as_bytes());
             let is_empty = |value: &Value| *value == Value::Absent || *value == Value::Set(BTreeSet::new());
             let is_right = got == *expected || is_empty(&got) && is_empty(expected);
             let describe = || format!("holds {got:?} as {key}, but the writes in their order give {expected:?}");
-            (!is_right).then(|| (key.as_str(), describe(), &self.writers[key]))
+            (!is_right).then(|| (key.as_str(), describe()))
         })
     }
 }

@@ -258,10 +258,14 @@ impl Player<'_> {
 
     fn note_orderly_write(&mut self, writer: u32, key: &str, rule: MergeRule, deed: SharedDeed) {
         let Some(values) = &mut self.orderly else { return };
-        values.note_write(writer, key, rule, deed);
+        values.note_write(key, rule, deed);
         let hosts = |state| self.hosts.iter().filter(move |(_, host)| host.state == state).map(|(number, _)| *number);
         let has_older = hosts(ProcessState::Up).any(|host| self.features.build_of(host).protocol() < FOLDS_SINCE);
-        if has_older && matches!(deed, SharedDeed::Unset | SharedDeed::Remove(_)) {
+        if !has_older {
+            return;
+        }
+        values.note_writer_among_older(writer, key);
+        if matches!(deed, SharedDeed::Unset | SharedDeed::Remove(_)) {
             let forgotten_at = self.stage.world.now() + self.plan.config.tombstone_retention.into();
             for host in hosts(ProcessState::Down).filter(|host| self.features.build_of(*host).has_folder()) {
                 values.note_missed_removal(host, key, forgotten_at);

@@ -29,7 +29,6 @@ use crate::sim::check::{Check, Checks, Excuse, Quiet, Violation, disquiet};
 use crate::sim::keys::numbered_keys;
 use crate::sim::{Coverage, Death, HostId, Link, Spec};
 use crate::types::{Instant, Span};
-use crate::wire::FOLDS_SINCE;
 use crate::wire::Mode;
 use keyring::KeyFiles;
 
@@ -224,15 +223,13 @@ impl<'a> Player<'a> {
     fn check_values(&mut self) {
         let Some(values) = self.orderly.as_ref().filter(|_| self.wrong_value.is_none()) else { return };
         let world = &self.stage.world;
-        let has_reused = |writer: &u32| {
-            self.features.build_of(*writer).protocol() < FOLDS_SINCE
-                && world.observer.0.has_reused_generation(world.id(self.hosts[writer].id))
-        };
+        let has_reused = |writer: u32| world.observer.0.has_reused_generation(world.id(self.hosts[&writer].id));
         let mut found = Vec::new();
         for host in self.hosts.values().filter(|host| host.state == ProcessState::Up) {
             let Some(node) = world.node(host.id) else { continue };
-            for (key, what, writers) in values.wrong_at(node) {
-                let excuse = writers.iter().any(has_reused).then_some(Excuse::OLDER_WRITER_REUSES_GENERATION);
+            for (key, what) in values.wrong_at(node) {
+                let excuse =
+                    values.writers_among_older(key).any(has_reused).then_some(Excuse::GENERATION_REUSED_AMONG_OLDER);
                 let excuse = excuse.or(values.may_have_returned(node, key).then_some(Excuse::OLD_FOLDER_AMONG_OLDER));
                 found.push((Violation { check: Check::Replicas, at: world.now(), host: Some(host.id), what }, excuse));
             }
