@@ -198,3 +198,26 @@ pub fn changed_rule(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     assert_eq!(count(&network, |it| !it.dominated), all);
     network
 }
+
+/// A departed member of a protocol version below 4 has left a value of one key in each generation. The size is their number.
+pub fn many_generations(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+    let mut network = among_writers(meter, size / 4);
+    let of_member = |life, version| Stamp { owner: NodeId::from_u64(0x5eed << 48), life, version };
+    let mut set = |stamp: Stamp, overwritten: &[Stamp]| {
+        network.send_as_puppet(FIRST_PUPPET, 0, |writer| {
+            assert!(write_page(writer, Stamp { version: 1, ..stamp }, b"attribute", b"x"));
+        });
+        network.send_as_puppet(FIRST_PUPPET, 0, |writer| {
+            assert!(write_page(writer, stamp, b"leader", &plain_value(stamp.life as usize, overwritten)));
+        });
+        network.run(1);
+    };
+    (1..=size).for_each(|life| set(of_member(life, 2), &[]));
+    // The next generation replaces the last one, and a writer overwrites the first ones.
+    set(of_member(size + 1, 2), &[of_member(size, 2)]);
+    assert_eq!(count(&network, |it| !it.dominated), size as usize);
+    let first: Vec<_> = (1..=STAMPS_MAX as u32).map(|life| of_member(life, 2)).collect();
+    write(&mut network, 0..1, (VALUES, 2), "leader", &|nth| plain_value(nth, &first));
+    assert_eq!((count(&network, |it| it.dominated), count(&network, |_| true)), (STAMPS_MAX, size as usize + 1));
+    network
+}

@@ -100,7 +100,7 @@ impl Descent {
         let record = states.store.log(log);
         let is_former = |entry: &Entry| entry.log() == log && entry.version() <= record.complete;
         let former = (replaced.is_empty() && draft.version > record.complete + 1)
-            .then(|| states.store.contributions_by(record.owner, draft.key).find(|it| is_former(states.store.get(*it))))
+            .then(|| states.store.contributions_by(record.id(), draft.key).find(|it| is_former(states.store.get(*it))))
             .flatten();
         let going = if former.is_some() { former.as_slice() } else { replaced };
         going.is_empty() || Self::drop_targets_for_page(states, cx, going, Contribution::read(draft.value).as_ref())

@@ -105,6 +105,12 @@ fn the_longest_value_costs_the_same_above_a_long_chain() {
 }
 
 #[test]
+fn an_entry_does_not_read_all_generations_of_an_older_member() {
+    let touched = longest(&histories::many_generations(&mut Entries, 1_000), "receive");
+    assert!(touched < STEP, "a datagram touches {touched} entries");
+}
+
+#[test]
 fn a_new_rule_does_not_read_the_former_values() {
     let calls = histories::changed_rule(&mut Entries, 1_000).calls;
     let received = calls.into_iter().rfind(|call| call.method == "receive").expect("there are calls");

@@ -66,8 +66,8 @@ impl<'a> Reader<'a> {
     /// Returns the other entries that `by` supersedes.
     pub(super) fn targets_of(self, by: Held<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
         by.named_stamps().flat_map(move |named| {
-            let of_owner = self.store.contributions_by(named.owner, by.key).filter_map(move |slot| self.held_at(slot));
-            of_owner.filter(move |held| held.slot != by.slot && named.covers(&held.stamp))
+            let of_log = self.store.contributions_by(named.log(), by.key).filter_map(move |slot| self.held_at(slot));
+            of_log.filter(move |held| held.slot != by.slot && named.covers(&held.stamp))
         })
     }
 
@@ -158,7 +158,7 @@ impl States {
             self.deadlines.set(now, settled, now);
         }
         let named = new.named_stamps().flat_map(|named| {
-            store.contributions_by(named.owner, key).filter(move |slot| named.covers(&store.stamp_of(*slot)))
+            store.contributions_by(named.log(), key).filter(move |slot| named.covers(&store.stamp_of(*slot)))
         });
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());

@@ -211,11 +211,7 @@ impl Reader<'_> {
     /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
     fn may_be_held_elsewhere(self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
         let log = self.store.find_log(stamp.owner, stamp.life);
-        let has_entry = || {
-            self.store
-                .contributions_by(stamp.owner, key)
-                .any(|slot| self.store.stamp_of(slot).has_same_generation(stamp))
-        };
+        let has_entry = || self.store.contributions_by(stamp.log(), key).next().is_some();
         let is_gone = log.is_none_or(|log| self.writer_slot(&members.table, log).is_none());
         !self.installed.voids(self.store, stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
     }

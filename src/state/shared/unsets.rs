@@ -5,6 +5,8 @@
 //! Views, snapshots, surveys and folds wait for the last one. The write is refused unless there is room for all retractions,
 //! and the store then keeps that room for them.
 
+use core::iter::once;
+
 use super::SharedWrite;
 use super::overwriting::{Proposals, must_name, name};
 use super::values::Held;
@@ -16,9 +18,10 @@ use crate::state::States;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter};
 use crate::state::keys::write::{full_refusal, no_log_refusal, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::spread::store_entries::Replaced;
+use crate::state::spread::store_entries::{Replaced, earlier_generations};
 use crate::state::store::{Budget, Full, LogId, LogRoom, Shape, Stamp};
-use crate::types::{Class, MergeRule, NodeId, Refusal};
+use crate::types::{Class, MergeRule, Refusal};
+use crate::wire::WholePage;
 
 /// The cost of listing an entry. Each name is stored and indexed, so one full retraction takes a step.
 const NAME: u32 = 2 * Budget::CHANGE;
@@ -222,14 +225,18 @@ impl States {
         self.resume_survey(cx, members);
     }
 
-    /// Retracts the marked parts of an owner now, because its page may replace them by ones that still have their content.
-    /// An entry that waits for a gap loses its mark, since the unset has not seen it.
-    pub(in crate::state) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, owner: NodeId) {
+    /// Retracts the marked parts that a page may replace by ones that still have their content: those of its log, and those of
+    /// the earlier generations that it names. An entry that waits for a gap loses its mark, since the unset has not seen it.
+    pub(in crate::state) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let mut from = EntrySlot::FIRST;
         while let Some(first) = self.store.has_marks().then(|| self.store.marked_list_from(from)).flatten() {
             let store = &self.store;
             let is_due = |slot: &EntrySlot| store.shape_of(*slot).is_some_and(Shape::is_part) && store.is_marked(*slot);
-            let marked = store.contributions_by(owner, store.key(first)).find(is_due);
+            let (key, log) = (store.key(first), LogId { owner: page.head().owner, generation: page.head().life });
+            let drafts =
+                page.entries().map(|entry| entry.draft).filter(|draft| draft.nature.shared && draft.key == key);
+            let earlier = drafts.flat_map(|draft| earlier_generations(log, draft.value)).map(|named| named.log());
+            let marked = once(log).chain(earlier).flat_map(|log| store.contributions_by(log, key)).find(is_due);
             match marked {
                 Some(slot) => _ = Unsets::retract_from(self, cx, members, (slot, first)),
                 None => from = first.next(),

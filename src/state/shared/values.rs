@@ -156,10 +156,7 @@ impl<'a> Reader<'a> {
 
     /// Returns a log's entry for a shared key.
     pub(in crate::state) fn contribution_in(self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
-        self.store
-            .contributions_by(log.owner, key)
-            .filter_map(|slot| self.held_at(slot))
-            .find(|held| held.stamp.log() == log)
+        self.store.contributions_by(log, key).find_map(|slot| self.held_at(slot))
     }
 
     /// Returns the entries of a shared key that may have a mention.

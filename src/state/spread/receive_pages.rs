@@ -107,7 +107,7 @@ impl States {
             self.commit(cx, members, Class::Normal);
             return PageResult::Done;
         }
-        self.retract_before_page(cx, members, head.owner);
+        self.retract_before_page(cx, members, page);
         // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to
         // the leader what these logs contain.
         let id = LogId { owner: head.owner, generation: head.life };

@@ -12,7 +12,9 @@ use crate::members::Members;
 use crate::state::chains::{Descent, GOING_MAX};
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
-use crate::state::store::{AHEAD, Aside, Born, EntryStage, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
+use crate::state::store::{
+    AHEAD, Aside, Born, EntryStage, FEW, Full, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store,
+};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
@@ -266,10 +268,10 @@ impl States {
 /// Returns the slot of the visible entry beside which the entry in `slot` waits.
 fn predecessor(store: &Store, slot: EntrySlot) -> Option<EntrySlot> {
     let (entry, key) = (store.get(slot), store.key(slot));
-    let owner = store.log(entry.log()).owner;
+    let log = store.log(entry.log()).id();
     let is_former =
         |other: &EntrySlot| store.get(*other).log() == entry.log() && store.get(*other).version() < entry.version();
-    if entry.is_shared() { store.contributions_by(owner, key).find(is_former) } else { store.find(owner, key) }
+    if entry.is_shared() { store.contributions_by(log, key).find(is_former) } else { store.find(log.owner, key) }
 }
 
 /// Returns the earlier writes of an attribute whose entry has expired on its way here. Raises the floor above those that
@@ -304,27 +306,36 @@ pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'
         replaced.extend(if waits { None } else { present });
         return Some(replaced);
     }
-    let new = Contribution::read(draft.value);
     let stamp = Stamp { owner, life: generation, version: draft.version };
-    let is_held_back = record.id().kind().is_of_writer() && draft.version > record.complete + 1;
-    for slot in store.contributions_by(owner, draft.key) {
-        let other = store.stamp_of(slot);
-        // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
-        if is_held_back != store.is_held_back(slot) && other.has_same_generation(&stamp) {
-            continue;
-        }
-        let held = Contribution::read(store.value(slot));
-        let superseded =
-            other.covers(&stamp) || other.life > generation && held.is_some_and(|held| held.supersedes(&stamp));
-        if superseded {
+    let is_held_back = stamp.log().kind().is_of_writer() && draft.version > record.complete + 1;
+    // An entry that waits for earlier versions neither replaces a visible entry, nor is replaced by it.
+    for slot in store.contributions_by(stamp.log(), draft.key).filter(|slot| is_held_back == store.is_held_back(*slot))
+    {
+        if store.stamp_of(slot).covers(&stamp) {
             return None;
         }
-        let replaces =
-            other.life == generation || other.life < generation && new.is_some_and(|new| new.supersedes(&other));
+        _ = replaced.try_push(slot);
+    }
+    if stamp.log().kind() != LogKind::Named {
+        return Some(replaced);
+    }
+    // Among more superseders, the entry is stored, and dropped like one that another member has overwritten.
+    let mut superseders = store.superseders(draft.key, stamp).take(FEW).map(|slot| store.stamp_of(slot));
+    if superseders.any(|by| by.owner == owner && by.life > generation) {
+        return None;
+    }
+    for named in earlier_generations(stamp.log(), draft.value) {
+        let target = store.contributions_by(named.log(), draft.key).find(|slot| named.covers(&store.stamp_of(*slot)));
         // If the new contribution replaces more earlier ones than the list has room for, the others stay.
-        if replaces && replaced.try_push(slot).is_err() {
+        if target.is_some_and(|slot| !replaced.contains(&slot) && replaced.try_push(slot).is_err()) {
             break;
         }
     }
     Some(replaced)
+}
+
+/// Returns the writes that a contribution in `log` names in earlier generations of the same owner.
+pub(in crate::state) fn earlier_generations(log: LogId, value: &[u8]) -> impl Iterator<Item = Stamp> {
+    let named = Contribution::read(value).into_iter().flat_map(|new| new.named_stamps());
+    named.filter(move |named| named.owner == log.owner && named.life < log.generation)
 }

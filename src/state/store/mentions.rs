@@ -111,8 +111,20 @@ impl Store {
         let (key, own) = (self.key(slot), self.stamp_of(slot).log());
         let logs = self.has_shape(key, Shape::is_taker).then(|| self.logs_named_by(slot).chain([own]));
         let is_taker = move |other: &EntrySlot| *other != slot && self.shape_of(*other).is_some_and(Shape::is_taker);
-        let near = move |log: LogId| self.takers_of(key, log).chain(self.contributions_by(log.owner, key));
-        logs.into_iter().flatten().flat_map(near).filter(is_taker)
+        let near = move |log: LogId| self.takers_of(key, log).chain(self.contributions_by(log, key));
+        logs.into_iter().flat_map(move |logs| logs.flat_map(near).chain(self.holders_named_by(slot))).filter(is_taker)
+    }
+
+    /// Returns the takers whose owner an [inexact removal](Removals::inexact_of) in `slot` names. Such a removal does not say
+    /// which generation holds the element, so this reads all takers of the key.
+    fn holders_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
+        let set = Contribution::read(self.value(slot)).map_or(&[][..], |contribution| set_in(&contribution));
+        let takers = Removals::inexact_of(set).next().map(|_| self.takers(self.key(slot)));
+        let is_named = move |taker: &EntrySlot| {
+            let holder = self.stamp_of(*taker).owner;
+            Removals::inexact_of(set).any(|dot| dot.owner == holder)
+        };
+        takers.into_iter().flatten().filter(is_named)
     }
 
     /// Returns the logs of the writes that the entry in `slot` names, and of the additions that it removes.
@@ -132,7 +144,7 @@ impl Store {
                 let copied = Contribution::read(self.value(taker)).into_iter().flat_map(|it| it.copied_stamps());
                 copied.flat_map(move |stamp| self.takers_of(key, stamp.log())).chain([taker])
             };
-            let named = self.logs_named_by(slot).flat_map(move |log| self.contributions_by(log.owner, key));
+            let named = self.logs_named_by(slot).flat_map(move |log| self.contributions_by(log, key));
             named.chain(self.takers_near(slot).flat_map(with_rivals))
         })
     }

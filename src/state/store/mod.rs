@@ -110,8 +110,8 @@ impl Records {
 
     /// Returns the hash by which [`Store::key_index`] finds an entry.
     fn entry_hash(&self, slot: EntrySlot) -> NodeId {
-        let (owner, sibling) = (self.owner(self.entries[slot.index()].log()), &self.siblings[slot.index()]);
-        if sibling.shape.is_some() { writer_hash(sibling.key_hash(), owner) } else { sibling.key_hash() }
+        let (log, sibling) = (&self.logs[self.entries[slot.index()].log().index()], &self.siblings[slot.index()]);
+        if sibling.shape.is_some() { writer_hash(sibling.key_hash(), log.id()) } else { sibling.key_hash() }
     }
 }
 
@@ -149,7 +149,7 @@ pub struct Store {
     held: SlotSet<EntrySlot>,
     ghosts: SlotSet<EntrySlot>,
     pub removals: SlotSet<EntrySlot>,
-    /// Finds the slots of entries by the hash of owner and key.
+    /// Finds an attribute by its owner and key, and a contribution to a shared key by its log and key.
     key_index: Index<EntrySlot>,
     /// Finds the first entry of each list of [`siblings`] by the hash of the key.
     first_siblings: Index<EntrySlot>,

@@ -10,7 +10,7 @@
 
 use super::siblings::writer_hash;
 use super::sizes::arena_capacity;
-use super::{LogId, Stamp, Store};
+use super::{Stamp, Store};
 use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
 use crate::state::encoding::Contribution;
@@ -35,7 +35,7 @@ pub(super) struct ListId {
 impl ListId {
     /// Returns the list of the entries that name a write to the key with this hash.
     pub const fn of_write(key_hash: NodeId, write: Stamp) -> Self {
-        Self { hash: (name_hash(key_hash, write.log()).as_u64() >> 32) as u32, version: write.version }
+        Self { hash: (writer_hash(key_hash, write.log()).as_u64() >> 32) as u32, version: write.version }
     }
 
     /// Returns the list for the hash of a mention.
@@ -101,11 +101,6 @@ const fn len_max(limits: &Limits) -> usize {
 
 const fn capacity(limits: &Limits) -> usize {
     len_max(limits) + Store::entry_len_max(limits) / BYTES_PER_NAME_MIN
-}
-
-/// Returns the hash under which the names of a log's writes to a key are indexed.
-const fn name_hash(key_hash: NodeId, log: LogId) -> NodeId {
-    writer_hash(key_hash, NodeId::from_u64(log.owner.as_u64() ^ log.generation as u64))
 }
 
 impl Names {

@@ -56,7 +56,7 @@ impl Store {
         while let Some(named) = Contribution::read(self.value(slot)).and_then(|namer| namer.stamp_at(nth)) {
             let is_target = |other: &EntrySlot| *other != slot && named.covers(&self.stamp_of(*other));
             let target =
-                self.contributions_by(named.owner, self.key(slot)).find(|it| is_target(it) && must_move(self, *it));
+                self.contributions_by(named.log(), self.key(slot)).find(|it| is_target(it) && must_move(self, *it));
             match target {
                 Some(target) => self.regroup(target, group),
                 None => nth += 1,

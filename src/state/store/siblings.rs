@@ -3,7 +3,7 @@
 //! The entries of a key that have the same [`Shape`] form a list, and an index has the first entry of each list. So a
 //! write finds the few entries that concern it, without a look at the others.
 
-use super::{LogKind, Store};
+use super::{LogId, LogKind, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
@@ -165,9 +165,10 @@ impl Sibling {
     }
 }
 
-/// Returns the hash by which the store finds the entries of one owner for a shared key.
-pub(super) const fn writer_hash(key_hash: NodeId, owner: NodeId) -> NodeId {
-    NodeId::from_u64((key_hash.as_u64() >> 32 ^ owner.as_u64()).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+/// Returns the hash by which the store finds the entries of one log for a shared key, and the names of these entries.
+pub(super) const fn writer_hash(key_hash: NodeId, log: LogId) -> NodeId {
+    let log = log.owner.as_u64() ^ log.generation as u64;
+    NodeId::from_u64((key_hash.as_u64() >> 32 ^ log).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
 impl Store {
@@ -186,18 +187,23 @@ impl Store {
         self.siblings(key, is_wanted).filter(|slot| !self.is_in_hidden_log(*slot))
     }
 
-    /// Returns the slots of the contributions to a shared key in the logs with this owner id.
-    pub fn contributions_by<'a>(&'a self, owner: NodeId, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.key_index.alike(writer_hash(shared_hash(key), owner), u32::BITS).filter(move |slot| {
+    /// Returns the slots of the contributions to a shared key in one log: a visible one, and one that is held back.
+    pub fn contributions_by<'a>(&'a self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.key_index.alike(writer_hash(shared_hash(key), log), u32::BITS).filter(move |slot| {
             self.touch(1);
             let entry = self.get(*slot);
             // While an entry is replaced, the index still has its slot.
             entry.is_held()
                 && entry.is_shared()
-                && self.log(entry.log()).owner == owner
+                && self.log(entry.log()).id() == log
                 && self.key(*slot) == key
                 && !self.is_hidden(entry.log())
         })
+    }
+
+    /// Returns the slots of all entries of a shared key that have taken something over, also if an unset has marked them.
+    pub(super) fn takers<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.siblings(key, Shape::is_taker).filter(|slot| !self.is_in_hidden_log(*slot))
     }
 
     /// Returns the merge rules of the values of a shared key. Entries that are hidden or held back are included.

@@ -37,8 +37,14 @@ impl Store {
         self.check_room_replacing(1, self.stored_len(slot), draft.text_len())?;
         let (_, text) = self.retire(slot);
         let by = self.store(log, draft, born, Some(text));
-        debug_assert_eq!(self.records.entry_hash(by), hash, "both entries have the same key");
-        self.key_index.replace_slot(hash, slot, by);
+        let records = &self.records;
+        if records.entry_hash(by) == hash {
+            self.key_index.replace_slot(hash, slot, by);
+        } else {
+            // A contribution has replaced one of an earlier generation.
+            self.key_index.remove_slot(hash, slot, |other| records.entry_hash(other));
+            self.key_index.insert(records.entry_hash(by), by);
+        }
         Ok(by)
     }
 

@@ -156,7 +156,7 @@ impl Store {
     pub fn find_write(&self, key_hash: NodeId, write: Stamp) -> Option<EntrySlot> {
         let log = self.find_log(write.owner, write.life)?;
         let find = |hash| self.key_index.find(hash, |slot| self.get(slot).write_id() == (log, write.version));
-        find(writer_hash(key_hash, write.owner)).or_else(|| find(key_hash))
+        find(writer_hash(key_hash, write.log())).or_else(|| find(key_hash))
     }
 
     /// Notes that the watermark, the floor or the flags of a log may change.
