@@ -22,6 +22,8 @@ pub enum Mention<'a> {
     Removal(Dot),
     /// A log whose account the entry has [copied](crate::state::shared), or whose elements it has taken over.
     TakenFrom(LogId),
+    /// The owner of the entry, if that is of a set and has taken elements over.
+    TakenBy(NodeId),
 }
 
 impl Mention<'_> {
@@ -30,6 +32,7 @@ impl Mention<'_> {
             Self::Element(element) => shared_hash(element).as_u64(),
             Self::Removal(dot) => !dot.owner.as_u64() ^ (u64::from(dot.generation) << 32 | u64::from(dot.tag)),
             Self::TakenFrom(log) => log.owner.as_u64().rotate_left(32) ^ u64::from(log.generation),
+            Self::TakenBy(owner) => owner.as_u64().rotate_left(16),
         };
         ListId::of_mention(own.wrapping_add(key_hash.as_u64()).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
@@ -63,6 +66,9 @@ fn add_names(names: &mut Names, key_hash: NodeId, (new, log): (&Contribution<'_>
         if !known.contains(&source) && known.try_push(source).is_ok() {
             names.insert(Mention::TakenFrom(source).list(key_hash), slot);
         }
+    }
+    if !known.is_empty() && !set.is_empty() {
+        names.insert(Mention::TakenBy(log.owner).list(key_hash), slot);
     }
     !known.is_empty()
 }
@@ -115,16 +121,11 @@ impl Store {
         logs.into_iter().flat_map(move |logs| logs.flat_map(near).chain(self.holders_named_by(slot))).filter(is_taker)
     }
 
-    /// Returns the takers whose owner an [inexact removal](Removals::inexact_of) in `slot` names. Such a removal does not say
-    /// which generation holds the element, so this reads all takers of the key.
+    /// Returns the takers whose owner an [inexact removal](Removals::inexact_of) in `slot` may name. Such a removal does not
+    /// say which generation holds the element.
     fn holders_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
         let set = Contribution::read(self.value(slot)).map_or(&[][..], |contribution| set_in(&contribution));
-        let takers = Removals::inexact_of(set).next().map(|_| self.takers(self.key(slot)));
-        let is_named = move |taker: &EntrySlot| {
-            let holder = self.stamp_of(*taker).owner;
-            Removals::inexact_of(set).any(|dot| dot.owner == holder)
-        };
-        takers.into_iter().flatten().filter(is_named)
+        Removals::inexact_of(set).flat_map(move |dot| self.mentioning(self.key(slot), Mention::TakenBy(dot.owner)))
     }
 
     /// Returns the logs of the writes that the entry in `slot` names, and of the additions that it removes.

@@ -201,11 +201,6 @@ impl Store {
         })
     }
 
-    /// Returns the slots of all entries of a shared key that have taken something over, also if an unset has marked them.
-    pub(super) fn takers<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.siblings(key, Shape::is_taker).filter(|slot| !self.is_in_hidden_log(*slot))
-    }
-
     /// Returns the merge rules of the values of a shared key. Entries that are hidden or held back are included.
     pub fn rules_of(&self, key: &[u8]) -> Rules {
         let mut rules = self.lists(shared_hash(key), key).filter_map(|(_, shape)| shape.rule);
