@@ -238,7 +238,11 @@ impl States {
             let earlier = drafts.flat_map(|draft| earlier_generations(log, draft.value)).map(|named| named.log());
             let marked = once(log).chain(earlier).flat_map(|log| store.contributions_by(log, key)).find(is_due);
             match marked {
-                Some(slot) => _ = Unsets::retract_from(self, cx, members, (slot, first)),
+                Some(slot) => {
+                    Unsets::retract_from(self, cx, members, (slot, first));
+                    // The list may now begin in a lower slot.
+                    from = EntrySlot::FIRST;
+                }
                 None => from = first.next(),
             }
         }
