@@ -151,6 +151,13 @@ mod tests {
             let amount = if held.head.rule == MergeRule::Counter { keys.counted_amount(&held) } else { 0 };
             Some((amount, keys.elements_left(held).count()))
         }
+
+        /// Returns the number of entries that a view touches for a new entry.
+        fn cost(&self, slot: EntrySlot) -> u64 {
+            let before = self.store.touched();
+            let _ = (self.share(slot), self.store.dependents(slot).count());
+            self.store.touched() - before
+        }
     }
 
     #[test]
@@ -194,13 +201,23 @@ mod tests {
                 writers.write(log_of(nth).at(2), &value)
             };
             let slots: Vec<_> = (0..count).map(&mut write).collect();
-            let cost = |slot: &EntrySlot| {
-                let before = writers.store.touched();
-                let _ = (writers.share(*slot), writers.store.dependents(*slot).count());
-                writers.store.touched() - before
-            };
-            slots.iter().map(cost).sum::<u64>() / u64::from(count)
+            slots.iter().map(|slot| writers.cost(*slot)).sum::<u64>() / u64::from(count)
         });
         assert!(large <= 2 * small, "an entry takes {large} looks, and {small} among few");
+    }
+
+    #[test]
+    fn a_taker_takes_a_few_looks_at_each_rival() {
+        // On each side of a partition, one member has taken over the same account.
+        for sides in [10, 100] {
+            let (mut writers, marks) = (Writers::new(), Stamp { owner: NodeId::from_u64(1), life: 0, version: 0 });
+            let mut value = vec![MergeRule::Counter as u8, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+            value.extend([log_of(0).at(1), marks, marks].iter().flat_map(|stamp| stamp.to_bytes()));
+            value.extend([7_i64, 7].map(i64::to_le_bytes).as_flattened());
+            let slots: Vec<_> = (1..=sides).map(|nth| writers.write(log_of(2 * nth).at(1), &value)).collect();
+            assert_eq!(slots.iter().filter_map(|slot| writers.share(*slot)).map(|it| it.0).sum::<i128>(), 7);
+            let looks = slots.iter().map(|slot| writers.cost(*slot)).max().unwrap_or(0);
+            assert!(looks <= 7 * u64::from(sides), "an entry takes {looks} looks among {sides}");
+        }
     }
 }

@@ -140,13 +140,15 @@ impl Store {
     pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
         let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
         entry.map(|_| self.key(slot)).into_iter().flat_map(move |key| {
-            // Of equal copies only one counts. So if a taker is outdated, another one may count in its place.
-            let with_rivals = move |taker: EntrySlot| {
-                let copied = Contribution::read(self.value(taker)).into_iter().flat_map(|it| it.copied_stamps());
-                copied.flat_map(move |stamp| self.takers_of(key, stamp.log())).chain([taker])
+            // Of equal copies only one counts. So if a taker is overwritten, another one may count in its place.
+            let with_rivals = move |named: EntrySlot| {
+                let is_taker = self.shape_of(named).is_some_and(Shape::is_taker);
+                let taker = is_taker.then(|| Contribution::read(self.value(named))).flatten();
+                let copied = taker.into_iter().flat_map(|taker| taker.copied_stamps());
+                copied.flat_map(move |stamp| self.takers_of(key, stamp.log())).chain([named])
             };
             let named = self.logs_named_by(slot).flat_map(move |log| self.contributions_by(log, key));
-            named.chain(self.takers_near(slot).flat_map(with_rivals))
+            named.flat_map(with_rivals).chain(self.takers_near(slot))
         })
     }
 
