@@ -143,13 +143,43 @@ fn link(nth: usize, len: usize) -> Vec<u8> {
     plain_value(nth, (nth + 1 < len).then(|| stamp(nth + 1, VALUES, 2)).as_slice())
 }
 
+/// The log to which the node writes its second value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OwnLog {
+    OfValues,
+    /// The log of its name, since a member speaks an older protocol.
+    Named,
+    /// Likewise, after a change of its tags.
+    OfNextGeneration,
+}
+
 /// The puppets set a key in turn. Then the node sets it, and tries to replace its value by the longest one.
-pub fn longest_value(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+pub fn longest_value(meter: &mut dyn Meter, size: u32, log: OwnLog) -> Network<'_> {
     let (mut network, all) = (among_writers(meter, size), size as usize);
+    if log != OwnLog::OfValues {
+        let older = FIRST_PUPPET + all;
+        network.puppets.push(Puppet::new(older));
+        network.puppets[all].protocol = 3;
+        network.send_as_puppet(older, 0, |_| {});
+        network.run(1);
+    }
     write(&mut network, 0..all, (VALUES, 2), "leader", &|nth| link(nth, all));
     network.phase = "a value has no room to list the chain";
-    let longest = vec![1; Limits::default().state_value as usize - contribution(MergeRule::Conflict, &[], &[]).len()];
     network.share(0, "leader", SharedOp::Set(b"short"));
+    let mut former = Vec::new();
+    if log == OwnLog::OfNextGeneration {
+        // The next value must list the former one, and a short one lists the chain too.
+        former.push(stamp(0, VALUES, 1));
+        for version in ["1", "2"] {
+            network.command(0, "set_tags", |node, now| node.set_tags(now, [("version", version)])).expect("it fits");
+            network.run(1);
+            if version == "1" {
+                network.share(0, "leader", SharedOp::Set(b"short"));
+            }
+        }
+    }
+    let used = contribution(MergeRule::Conflict, &former, &[]).len();
+    let longest = vec![1; Limits::default().state_value as usize - used];
     network.share(0, "leader", SharedOp::Set(&longest));
     assert!(
         network.refused == 1 && matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(b"short"))))

@@ -9,8 +9,8 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::state::States;
 use crate::state::encoding::Contribution;
+use crate::state::spread::store_entries::{Replaced, add_earlier_generations};
 use crate::state::store::{Budget, Entry, LogId, LogKind};
-use crate::types::MergeRule;
 use crate::wire::Draft;
 
 /// The number of entries that a [`Descent`] remembers. To get back to the others, it begins again at its first one.
@@ -123,21 +123,24 @@ impl Descent {
         is_done
     }
 
-    /// Drops the chains below a log's entry for a key that this node's next entry has no room to list. If that takes more
-    /// than a step, a job goes on, and the error is the number of stamps for which the entry would need room at least.
-    pub(in crate::state) fn prepare_full_value(
+    /// Drops the chains that this node's next entry in a log has no room to list, although it replaces the entries above
+    /// them. If that takes more than a step, a job goes on, and the error is the number of stamps for which the entry would
+    /// need room at least.
+    pub(in crate::state) fn prepare_full_entry(
         states: &mut States,
         cx: &mut Context,
         (log, key): (LogId, &[u8]),
         successor: &[u8],
     ) -> Result<(), usize> {
-        let former = states.reader().contribution_in(log, key).filter(|_| log.kind() == LogKind::Values);
-        let Some((former, new)) = former.zip(Contribution::read(successor)) else { return Ok(()) };
-        let (slot, stamps, mut budget) = (former.slot, new.named_stamps().count(), states.jobs.step());
-        // Chains are listed first, except after the values whose time is too far ahead.
-        let lists_all = new.head.rule != MergeRule::Latest && stamps >= former.named_stamps().count();
-        let is_done = lists_all || Self::drop_targets_within(states, cx, &[slot], Some(&new), &mut budget);
-        if is_done { Ok(()) } else { Err(stamps + 1) }
+        let Some(new) = Contribution::read(successor) else { return Ok(()) };
+        let mut going: Replaced = states.store.contributions_by(log, key).take(1).collect();
+        if log.kind() == LogKind::Named {
+            add_earlier_generations(&states.store, log, (key, successor), &mut going);
+        }
+        let lists_all = states.reader().chains_below(&going).all(|first| new.supersedes(&first));
+        let mut budget = states.jobs.step();
+        let is_done = lists_all || Self::drop_targets_within(states, cx, &going, Some(&new), &mut budget);
+        if is_done { Ok(()) } else { Err(new.named_stamps().count() + 1) }
     }
 
     /// Continues the chain that a call has left to the jobs.

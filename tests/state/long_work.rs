@@ -5,7 +5,7 @@
 mod histories;
 
 use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, SharedWrite, Span};
-use histories::{Entries, HISTORIES, Meter, Network};
+use histories::{Entries, HISTORIES, Meter, Network, OwnLog};
 
 const SMALL: u32 = 1_024;
 /// The entries that one step of a job may touch.
@@ -99,9 +99,11 @@ fn no_call_drops_a_whole_chain() {
 #[test]
 fn the_longest_value_costs_the_same_above_a_long_chain() {
     // It drops the values that its predecessor lists. From 55 writers on, their stamps fill that entry.
-    let [short, long] =
-        [100, 1_000].map(|count| longest(&histories::longest_value(&mut Entries, count), "write_shared"));
-    assert!(long <= short, "a write touches {long} entries, and {short} with a short chain");
+    for log in [OwnLog::OfValues, OwnLog::Named, OwnLog::OfNextGeneration] {
+        let [short, long] =
+            [100, 1_000].map(|count| longest(&histories::longest_value(&mut Entries, count, log), "write_shared"));
+        assert!(long <= short, "{log:?}: a write touches {long} entries, and {short} with a short chain");
+    }
 }
 
 #[test]

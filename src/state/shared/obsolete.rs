@@ -52,15 +52,27 @@ impl<'a> Reader<'a> {
         let loses_last_mention = |held: &Held<'_>| {
             !successor.is_some_and(|new| new.supersedes(&held.stamp)) && !self.superseders_of(held).any(|by| stays(&by))
         };
-        let may_go = |held: &Held<'_>| {
-            !self.store.log(self.store.get(held.slot).log()).owner_is_up
-                && !going.contains(&held.slot)
-                && !stays_until_folded(held)
-        };
         all()
             .flat_map(|by| self.targets_of(by))
-            .find(|held| may_go(held) && loses_last_mention(held))
+            .find(|held| self.may_go_with(held, going) && loses_last_mention(held))
             .map(|held| held.slot)
+    }
+
+    /// Whether any member may drop an overwritten entry before those in `going`.
+    fn may_go_with(self, held: &Held<'_>, going: &[EntrySlot]) -> bool {
+        !self.store.log(self.store.get(held.slot).log()).owner_is_up
+            && !going.contains(&held.slot)
+            && !stays_until_folded(held)
+    }
+
+    /// Returns the first write of each [chain](crate::state::chains) that only the entries in `going` overwrite.
+    pub(in crate::state) fn chains_below(self, going: &[EntrySlot]) -> impl Iterator<Item = Stamp> {
+        let above = going.iter().filter_map(move |slot| self.held_at(*slot)).filter(|held| held.has_stamps());
+        above
+            .flat_map(move |by| self.targets_of(by))
+            .filter(move |first| first.has_stamps() && self.may_go_with(first, going))
+            .filter(move |first| self.superseders_of(first).all(|by| going.contains(&by.slot)))
+            .map(|first| first.stamp)
     }
 
     /// Returns the other entries that `by` supersedes.

@@ -115,13 +115,19 @@ impl Reader<'_> {
             let mut urgent = self.to_name(log, key, *head);
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
-        if log.kind() == LogKind::Values {
-            self.name_chains(log, key, writer);
+        if let Some(former) = (log.kind() != LogKind::Totals).then(|| self.contribution_in(log, key)).flatten() {
+            self.name_chains(&former, writer);
         }
         let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
         let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
         result.has_all = counting.all(|held| name(&held, writer));
         result.is_whole &= result.has_all || relies_on_time(head);
+        if log.kind() == LogKind::Named {
+            // The write also replaces the entries of this member's earlier generations.
+            let counting = self.each_counting(key, is_wanted).take(writer.stamp_count());
+            let is_earlier = |held: &Held<'_>| held.stamp.owner == log.owner && is_other(&held.stamp);
+            counting.filter(is_earlier).for_each(|earlier| self.name_chains(&earlier, writer));
+        }
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {
@@ -149,15 +155,10 @@ impl Reader<'_> {
         result
     }
 
-    /// Lists again the first write of each [chain](crate::state::chains) below a log's previous entry for a key. If other
-    /// stamps took their room, the new write would have to drop these chains at once.
-    fn name_chains(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
-        let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return };
-        for first in self.targets_of(former).filter(|held| held.has_stamps()) {
-            if self.superseders_of(&first).all(|by| by.slot == former.slot) && writer.add_stamp(first.stamp).is_none() {
-                return;
-            }
-        }
+    /// Lists again the chains below an entry that the new write replaces. If other stamps took their room, the write would
+    /// have to drop these chains first.
+    fn name_chains(self, replaced: &Held<'_>, writer: &mut ContributionWriter<'_>) {
+        self.chains_below(&[replaced.slot]).all(|first| writer.add_stamp(first).is_some());
     }
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.

@@ -26,6 +26,16 @@ struct Encoded {
     is_whole: bool,
 }
 
+/// Returns the refusal of a write whose entry of at most `max` bytes has no room for this many stamps.
+fn too_long(op: SharedOp<'_>, max: usize, stamps: usize) -> Refusal {
+    let content_max = ContributionWriter::content_len_max(max, stamps);
+    match op {
+        SharedOp::Set(value) => Refusal::ValueTooLong { got: value.len(), max: content_max },
+        SharedOp::Insert(element) => Refusal::ValueTooLong { got: element.len(), max: element_len_max(content_max) },
+        SharedOp::Unset | SharedOp::Add(_) | SharedOp::Remove(_) => Refusal::ValueTooLong { got: max + 1, max },
+    }
+}
+
 impl<'a> Reader<'a> {
     /// Returns the merge rule for a write, or refuses the write if the key has a different rule.
     fn rule_for(self, write: &SharedWrite<'_>) -> Result<MergeRule, Refusal> {
@@ -64,16 +74,7 @@ impl<'a> Reader<'a> {
         buf: &mut [u8],
     ) -> Result<Encoded, Refusal> {
         let (key, rule, max) = (write.key, head.rule, buf.len());
-        let too_long = |stamps| match write.op {
-            SharedOp::Set(value) => {
-                Refusal::ValueTooLong { got: value.len(), max: ContributionWriter::content_len_max(max, stamps) }
-            }
-            SharedOp::Insert(element) => {
-                let max = element_len_max(ContributionWriter::content_len_max(max, stamps));
-                Refusal::ValueTooLong { got: element.len(), max }
-            }
-            SharedOp::Unset | SharedOp::Add(_) | SharedOp::Remove(_) => Refusal::ValueTooLong { got: max + 1, max },
-        };
+        let too_long = |stamps| too_long(write.op, max, stamps);
         let mut is_whole = true;
         let mut writer = match write.op {
             SharedOp::Unset => ContributionWriter::with(&head, buf, &[]),
@@ -308,10 +309,9 @@ impl States {
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
             }
-            if let (SharedOp::Set(value), true) = (write.op, len + Stamp::LEN > room) {
-                Descent::prepare_full_value(self, cx, (log, write.key), &scratch[..len]).map_err(|stamps| {
-                    Refusal::ValueTooLong { got: value.len(), max: ContributionWriter::content_len_max(room, stamps) }
-                })?;
+            if len + Stamp::LEN > room {
+                Descent::prepare_full_entry(self, cx, (log, write.key), &scratch[..len])
+                    .map_err(|stamps| too_long(write.op, room, stamps))?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;

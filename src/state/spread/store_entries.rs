@@ -324,14 +324,24 @@ pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'
     if superseders.any(|by| by.owner == owner && by.life > generation) {
         return None;
     }
-    for named in earlier_generations(stamp.log(), draft.value) {
-        let target = store.contributions_by(named.log(), draft.key).find(|slot| named.covers(&store.stamp_of(*slot)));
+    add_earlier_generations(store, stamp.log(), (draft.key, draft.value), &mut replaced);
+    Some(replaced)
+}
+
+/// Adds the entries that a contribution in `log` replaces in [earlier generations](earlier_generations) of its owner.
+pub(in crate::state) fn add_earlier_generations(
+    store: &Store,
+    log: LogId,
+    (key, value): (&[u8], &[u8]),
+    replaced: &mut Replaced,
+) {
+    for named in earlier_generations(log, value) {
+        let target = store.contributions_by(named.log(), key).find(|slot| named.covers(&store.stamp_of(*slot)));
         // If the new contribution replaces more earlier ones than the list has room for, the others stay.
         if target.is_some_and(|slot| !replaced.contains(&slot) && replaced.try_push(slot).is_err()) {
             break;
         }
     }
-    Some(replaced)
 }
 
 /// Returns the writes that a contribution in `log` names in earlier generations of the same owner.
