@@ -19,7 +19,7 @@ pub(crate) mod handover;
 pub(crate) mod readiness;
 pub(crate) mod stranding;
 
-use crate::types::Phase;
+use crate::types::{Instant, Phase, Span};
 use handover::Handing;
 use readiness::{Readiness, Source};
 use stranding::Stranding;
@@ -83,6 +83,11 @@ impl Life {
     /// Whether the node is a member, or a leaving one, that has stopped waiting for the keys of its cluster.
     pub const fn has_caught_up(&self) -> bool {
         matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.has_caught_up())
+    }
+
+    /// Returns the uptime to show to a joiner of another name; see [`Readiness::uptime_for_joiner`].
+    pub fn uptime_for_joiner(&self, now: Instant, interval: Span, uptime: Span) -> Span {
+        if let Stage::Member(member) = &self.stage { member.uptime_for_joiner(now, interval, uptime) } else { uptime }
     }
 
     /// Returns the progress of a member that is not leaving.

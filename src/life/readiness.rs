@@ -149,6 +149,16 @@ impl Readiness {
         }
     }
 
+    /// Returns the uptime to show to a joiner, which takes a long one as proof that this node holds the state. So until
+    /// this node is ready, it shows at most the part of a founder's wait that is over.
+    pub fn uptime_for_joiner(&self, now: Instant, interval: Span, uptime: Span) -> Span {
+        match self.stage {
+            Stage::Founded { until, .. } => uptime.min(founder_wait(interval).saturating_sub(until.since(now))),
+            Stage::CatchingUp { .. } => Span::ZERO,
+            Stage::Ready => uptime,
+        }
+    }
+
     /// Whether the node waits to be found by an existing cluster.
     pub const fn is_founder(&self) -> bool {
         matches!(self.stage, Stage::Founded { .. })
@@ -242,6 +252,17 @@ mod tests {
         founder.note_being_sought(at(8), INTERVAL);
         assert_eq!(founder.on_timer(at(8), cluster), Some(Next::Wait(at(9))));
         assert_eq!(founder.on_timer(at(9), cluster), Some(Next::CompareFrom(at(9))));
+    }
+
+    #[test]
+    fn only_a_ready_member_shows_a_long_uptime() {
+        let (mut member, uptime) = (Readiness::new(Source::NONE), Span::secs(60));
+        member.begin(at(10), INTERVAL, Arrival::default(), |_| false);
+        assert_eq!(member.uptime_for_joiner(at(11), INTERVAL, uptime), Span::secs(1));
+        member.catch_up_from(at(13));
+        assert_eq!(member.uptime_for_joiner(at(14), INTERVAL, uptime), Span::ZERO);
+        member.finish();
+        assert_eq!(member.uptime_for_joiner(at(15), INTERVAL, uptime), uptime);
     }
 
     #[test]
