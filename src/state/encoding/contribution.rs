@@ -307,6 +307,11 @@ impl<'b> ContributionWriter<'b> {
         self.buf[STAMP_COUNT_AT] as usize
     }
 
+    /// Returns the number of further stamps for which there is room.
+    pub fn stamps_left(&self) -> usize {
+        ((self.buf.len() - self.len()) / Stamp::LEN).min(usize::from(u8::MAX) - self.stamp_count())
+    }
+
     /// Returns the number of bytes written.
     #[must_use]
     pub const fn len(&self) -> usize {

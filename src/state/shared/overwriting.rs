@@ -25,6 +25,10 @@ const EARLIER_WANTED: usize = 8;
 /// A write looks at this many stamps in other entries to find the [earlier writes](EARLIER_WANTED).
 const EARLIER_TRIED: usize = 64;
 
+/// An entry in the log of a member's name lists chains first only if it has room for this many stamps. Otherwise they could
+/// displace a write of a member that is up, which no other member may drop.
+const ROOM_FOR_CHAINS: usize = 8;
+
 /// The proposed checkpoints that a retraction lists.
 pub(super) type Proposals = ArrayVec<LogId, PLEDGES_MAX>;
 
@@ -115,19 +119,13 @@ impl Reader<'_> {
             let mut urgent = self.to_name(log, key, *head);
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
-        if let Some(former) = (log.kind() != LogKind::Totals).then(|| self.contribution_in(log, key)).flatten() {
-            self.name_chains(&former, writer);
+        if log.kind() == LogKind::Values || log.kind() == LogKind::Named && writer.stamps_left() >= ROOM_FOR_CHAINS {
+            self.name_chains(log, key, writer);
         }
         let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
         let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
         result.has_all = counting.all(|held| name(&held, writer));
         result.is_whole &= result.has_all || relies_on_time(head);
-        if log.kind() == LogKind::Named {
-            // The write also replaces the entries of this member's earlier generations.
-            let counting = self.each_counting(key, is_wanted).take(writer.stamp_count());
-            let is_earlier = |held: &Held<'_>| held.stamp.owner == log.owner && is_other(&held.stamp);
-            counting.filter(is_earlier).for_each(|earlier| self.name_chains(&earlier, writer));
-        }
         // Also list the writes that this log's previous entry had overwritten, so that they do not become valid again.
         let has_former = self.name_former_targets(log, key, writer);
         if log.kind() == LogKind::Totals {
@@ -155,10 +153,17 @@ impl Reader<'_> {
         result
     }
 
-    /// Lists again the chains below an entry that the new write replaces. If other stamps took their room, the write would
-    /// have to drop these chains first.
-    fn name_chains(self, replaced: &Held<'_>, writer: &mut ContributionWriter<'_>) {
-        self.chains_below(&[replaced.slot]).all(|first| writer.add_stamp(first).is_some());
+    /// Lists again the chains below the entries that a log's next one replaces: its previous entry for the key, and those of
+    /// earlier generations. If other stamps took their room, the write would have to drop these chains first.
+    fn name_chains(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
+        let listable = if log.kind() == LogKind::Named { writer.stamps_left() } else { 0 };
+        let is_earlier = |held: &Held<'_>| held.stamp.owner == log.owner && held.stamp.life < log.generation;
+        let earlier = self.each_counting(key, |_| true).take(listable).filter(is_earlier);
+        for replaced in self.contribution_in(log, key).into_iter().chain(earlier) {
+            if !self.chains_below(&[replaced.slot]).all(|first| writer.add_stamp(first).is_some()) {
+                return;
+            }
+        }
     }
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.
