@@ -37,7 +37,7 @@ pub(crate) struct Source {
     /// cluster, a member that has run for longer. Other members may have joined through this node, and lack the same
     /// entries. When a membership begins, it is set exactly if the node has joined through a seed.
     pub witness: Option<NodeId>,
-    /// Until when the seed would wait to be found by an existing cluster, if it had founded a new one at its start.
+    /// Until when the seed would wait to be found by an existing cluster, by the uptime that it has shown.
     seed_waits_until: Option<Instant>,
     /// Whether the node has copied all state of the witness.
     pub is_copy_complete: bool,
@@ -120,7 +120,7 @@ impl Readiness {
     }
 
     /// Decides what a new member waits for. `holds_older` says whether the store has an entry that is clearly older than
-    /// the given age. Only an entry from before the seed's start proves that the seed belongs to an existing cluster.
+    /// the given age. Only an entry from before the seed's wait proves that the seed belongs to an existing cluster.
     pub fn begin(
         &mut self,
         now: Instant,

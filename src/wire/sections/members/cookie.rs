@@ -62,7 +62,8 @@ pub struct Cookie {
     /// A value that the asking node must return when it requests members. It proves that the asking node receives
     /// datagrams at its address.
     pub cookie: u64,
-    /// The time in milliseconds for which the answering node has been running.
+    /// The time in milliseconds for which the answering node has been running. A member that is not ready shows less to
+    /// a node of another name.
     pub uptime_ms: u64,
     /// Whether the answering node is a member and can admit the asking node.
     pub status: SeedStatus,
