@@ -9,8 +9,7 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::state::States;
 use crate::state::encoding::Contribution;
-use crate::state::spread::store_entries::{Replaced, add_earlier_generations};
-use crate::state::store::{Budget, Entry, LogId, LogKind};
+use crate::state::store::{Budget, Entry, LogId, LogKind, Stamp, Store};
 use crate::wire::Draft;
 
 /// The number of entries that a [`Descent`] remembers. To get back to the others, it begins again at its first one.
@@ -133,7 +132,7 @@ impl Descent {
         successor: &[u8],
     ) -> Result<(), usize> {
         let Some(new) = Contribution::read(successor) else { return Ok(()) };
-        let mut going: Replaced = states.store.contributions_by(log, key).take(1).collect();
+        let mut going: ArrayVec<_, GOING_MAX> = states.store.contributions_by(log, key).take(1).collect();
         if log.kind() == LogKind::Named {
             add_earlier_generations(&states.store, log, (key, successor), &mut going);
         }
@@ -196,4 +195,26 @@ impl Descent {
         }
         descent.path.push((slot, states.store.get(slot).write_id()));
     }
+}
+
+/// Adds the entries that a contribution in `log` replaces in [earlier generations](earlier_generations) of its owner.
+pub(in crate::state) fn add_earlier_generations(
+    store: &Store,
+    log: LogId,
+    (key, value): (&[u8], &[u8]),
+    replaced: &mut ArrayVec<EntrySlot, GOING_MAX>,
+) {
+    for named in earlier_generations(log, value) {
+        let target = store.contributions_by(named.log(), key).find(|slot| named.covers(&store.stamp_of(*slot)));
+        // If the new contribution replaces more earlier ones than the list has room for, the others stay.
+        if target.is_some_and(|slot| !replaced.contains(&slot) && replaced.try_push(slot).is_err()) {
+            break;
+        }
+    }
+}
+
+/// Returns the writes that a contribution in `log` names in earlier generations of the same owner.
+pub(in crate::state) fn earlier_generations(log: LogId, value: &[u8]) -> impl Iterator<Item = Stamp> {
+    let named = Contribution::read(value).into_iter().flat_map(|new| new.named_stamps());
+    named.filter(move |named| named.owner == log.owner && named.life < log.generation)
 }

@@ -9,11 +9,11 @@ use arrayvec::ArrayVec;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
-use crate::state::chains::{Descent, GOING_MAX};
+use crate::state::chains::{Descent, GOING_MAX, add_earlier_generations};
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
 use crate::state::store::{
-    AHEAD, Aside, Born, EntryStage, FEW, Full, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store,
+    AHEAD, Aside, Born, EntryStage, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store,
 };
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
@@ -326,26 +326,4 @@ pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'
     }
     add_earlier_generations(store, stamp.log(), (draft.key, draft.value), &mut replaced);
     Some(replaced)
-}
-
-/// Adds the entries that a contribution in `log` replaces in [earlier generations](earlier_generations) of its owner.
-pub(in crate::state) fn add_earlier_generations(
-    store: &Store,
-    log: LogId,
-    (key, value): (&[u8], &[u8]),
-    replaced: &mut Replaced,
-) {
-    for named in earlier_generations(log, value) {
-        let target = store.contributions_by(named.log(), key).find(|slot| named.covers(&store.stamp_of(*slot)));
-        // If the new contribution replaces more earlier ones than the list has room for, the others stay.
-        if target.is_some_and(|slot| !replaced.contains(&slot) && replaced.try_push(slot).is_err()) {
-            break;
-        }
-    }
-}
-
-/// Returns the writes that a contribution in `log` names in earlier generations of the same owner.
-pub(in crate::state) fn earlier_generations(log: LogId, value: &[u8]) -> impl Iterator<Item = Stamp> {
-    let named = Contribution::read(value).into_iter().flat_map(|new| new.named_stamps());
-    named.filter(move |named| named.owner == log.owner && named.life < log.generation)
 }
