@@ -285,7 +285,7 @@ impl Members {
                 cx.histograms.probe_rtt.record(rtt);
                 // A sample above the timeout means that this node was paused, or the probe would have moved on.
                 if rtt <= timeout {
-                    self.zones.note_far_round_trip(target, rtt);
+                    self.zones.note_far_round_trip(cx, target, rtt);
                 }
             }
             self.note_ack(cx, target, rtt);
