@@ -360,7 +360,7 @@ impl States {
             return result;
         }
         let born = Born::ago(now, age);
-        let same_version = self.store.find_version(log, draft.version);
+        let same_version = self.store.go_to_version(log, draft.version);
         if same_version.is_some_and(|slot| self.store.get(slot).check >= draft.check) {
             return EntryResult::Old;
         }

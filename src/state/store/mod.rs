@@ -157,8 +157,8 @@ pub struct Store {
     times: Forest<EntrySlot>,
     /// A sample of all entries in the order of log and version: see [`order`].
     signposts: Tree,
-    /// The entry that was linked into its log last: its slot plus one, or 0 if it is gone.
-    last_linked: u32,
+    /// The entry that was last linked into its log, or [gone to](Store::go_to_version): its slot plus one, or 0 if it is gone.
+    bookmark: u32,
     /// The slots of all logs that are not [doomed](hidden): as a set, in the order of their ids, and for writer logs in the order of their writers.
     used_logs: SlotSet<LogSlot>,
     logs_by_id: Tree<LogSlot>,
@@ -232,7 +232,7 @@ impl Store {
             waiting: waiting::Waiting::new(slots),
             hidden: Hidden::new(slots, logs),
             owner_index: Index::dense(logs),
-            last_linked: 0,
+            bookmark: 0,
             free_entry: 0,
             free_log: 0,
             held_count: 0,

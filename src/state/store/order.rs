@@ -58,14 +58,16 @@ impl Store {
             if self.linked(record.first).is_some_and(|first| first.version() > version) {
                 return (None, slot_of(record.first));
             }
-            // The entries of a page that fills a gap follow each other.
+            // The entries of a page follow each other.
             let precedes = |entry: &&Entry| {
                 entry.log() == log
                     && entry.version() <= version
                     && self.linked(entry.next).is_some_and(|next| next.version() > version)
             };
-            if let Some(entry) = self.linked(self.last_linked).filter(precedes) {
-                (last_up_to, first_after) = (self.last_linked, entry.next);
+            let nearby = self.linked(self.bookmark).map_or([0; 3], |entry| [self.bookmark, entry.next, entry.previous]);
+            if let Some((link, entry)) = nearby.into_iter().find_map(|it| Some((it, self.linked(it).filter(precedes)?)))
+            {
+                (last_up_to, first_after) = (link, entry.next);
             } else if let Some(signpost) = self.signpost_after(log, version) {
                 (last_up_to, first_after) = (self.get(signpost).previous, link_to(signpost));
             }
@@ -98,6 +100,14 @@ impl Store {
     #[must_use]
     pub fn find_version(&self, log: LogSlot, version: u64) -> Option<EntrySlot> {
         self.last_up_to(log, version).filter(|slot| self.get(*slot).version() == version)
+    }
+
+    /// Like [`Store::find_version`]. Makes the next search cheap if it is for a nearby version.
+    #[must_use]
+    pub fn go_to_version(&mut self, log: LogSlot, version: u64) -> Option<EntrySlot> {
+        let slot = self.last_up_to(log, version)?;
+        self.bookmark = link_to(slot);
+        (self.get(slot).version() == version).then_some(slot)
     }
 
     /// Returns the slot of the last entry of a log whose version is at most `version`.
@@ -204,15 +214,15 @@ impl Store {
         }
         let entry = &mut self.records.entries[slot.index()];
         (entry.previous, entry.next) = (before, after);
-        self.last_linked = link_to(slot);
+        self.bookmark = link_to(slot);
     }
 
     /// Takes an entry out of its log.
     pub(super) fn unlink(&mut self, slot: EntrySlot) {
         let entry = self.records.entries[slot.index()];
         let (before, after) = (entry.previous, entry.next);
-        if self.last_linked == link_to(slot) {
-            self.last_linked = 0;
+        if self.bookmark == link_to(slot) {
+            self.bookmark = 0;
         }
         if let Some(signpost) = signpost_in(slot) {
             self.signposts.remove(signpost);
