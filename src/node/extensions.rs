@@ -115,7 +115,7 @@ extensions! {
         rumor_start::StartRequest => node.rumors.write_start_request(&mut node.cx, &node.members, &content, writer);
     /// The sequence number up to which an origin's rumors were published before the receiver joined.
     RumorStart(&'a rumor_start::RawRumorStart) = (rumor_start::ANSWER_CODE, "rumor_start")
-        => node.rumors.on_start_answer(&mut node.cx, sender, body),
+        => node.rumors.on_start_answer(&mut node.cx, &node.members, sender, body),
         rumor_start::RawRumorStart => write_record(writer, code, content);
     /// The last rumors of origins that have died, left or restarted.
     RumorEnds(&'a [rumor_ends::RawRumorEnd]) = (rumor_ends::CODE, "rumor_ends")

@@ -40,8 +40,14 @@ impl Rumors {
         self.before_join.write_request(cx, members, &self.origins, request, writer);
     }
 
-    pub(crate) fn on_start_answer(&mut self, cx: &mut Context, sender: Sender, answer: &RawRumorStart) {
-        self.before_join.on_answer(cx, &mut self.origins, sender, answer);
+    pub(crate) fn on_start_answer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        answer: &RawRumorStart,
+    ) {
+        self.before_join.on_answer(cx, members, &mut self.origins, sender, answer);
     }
 
     pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {

@@ -32,6 +32,8 @@ pub struct Inquiry {
     origin: OriginSlot,
     /// How often the origin has been asked.
     questions: u8,
+    /// The number of these questions that an answer has followed.
+    answered: u8,
     /// The number of successive retries at which the origin was down, or too old a version to answer.
     absences: u8,
 }
@@ -102,10 +104,18 @@ impl DeferredLosses {
         self.inquiries.iter().any(|inquiry| inquiry.origin == origin)
     }
 
-    /// Returns how often this node has asked about the origin at this slot since it deferred a report.
+    /// Returns how often this node has asked about the origin at this slot without an answer.
     #[must_use]
-    pub fn questions(&self, origin: OriginSlot) -> u8 {
-        self.inquiries.iter().find(|inquiry| inquiry.origin == origin).map_or(0, |inquiry| inquiry.questions)
+    pub fn unanswered(&self, origin: OriginSlot) -> u8 {
+        let inquiry = self.inquiries.iter().find(|inquiry| inquiry.origin == origin);
+        inquiry.map_or(0, |inquiry| inquiry.questions - inquiry.answered)
+    }
+
+    /// Notes an answer after which the inquiry goes on. Returns `false` if no report about the origin is deferred.
+    #[must_use]
+    pub fn ask_again(&mut self, origin: OriginSlot) -> bool {
+        let inquiry = self.inquiries.iter_mut().find(|inquiry| inquiry.origin == origin);
+        inquiry.map(|inquiry| inquiry.answered = inquiry.questions).is_some()
     }
 
     /// Adds the rumors `from..=to` of an origin. Returns `false` if there is no room.
@@ -121,7 +131,7 @@ impl DeferredLosses {
             return false;
         }
         if is_first {
-            self.inquiries.push(Inquiry { origin, questions: 0, absences: 0 });
+            self.inquiries.push(Inquiry { origin, questions: 0, answered: 0, absences: 0 });
         }
         self.runs.push(Run { origin, from, to });
         true
@@ -159,7 +169,7 @@ mod tests {
             (&[(7, absent), (1, unsent), (7, absent)], false, true, "only successive absences count"),
             (&[(8, absent)], true, true, "the origin stays away"),
         ] {
-            let mut inquiry = Inquiry { origin: OriginSlot::new(0), questions: 0, absences: 0 };
+            let mut inquiry = Inquiry { origin: OriginSlot::new(0), questions: 0, answered: 0, absences: 0 };
             for &(times, (can_answer, is_sent)) in retries {
                 (0..times).for_each(|_| inquiry.note_retry(can_answer, is_sent));
             }

@@ -10,10 +10,16 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::messages::rumor_start::{RawRumorStart, RawRumorStartRequest, StartRequest};
 use crate::rumors::origins::{Origins, Start};
 use crate::rumors::repair::limits::waits_for;
+use crate::types::Span;
 use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
 
 /// After each this many requests without a timely answer, a node waits one more ack timeout for the next answer.
 const QUESTIONS_PER_PATIENCE: u8 = 16;
+
+/// Returns the time within which a member usually answers.
+fn usual_patience(cx: &Context, members: &Members, slot: MemberSlot) -> Span {
+    members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip)
+}
 
 /// Asks the member at `slot` which rumors of an origin predate this node's join, because its digest shows that it
 /// lacks the first missing one. Asks the origin too, if it is up.
@@ -59,8 +65,8 @@ impl BeforeJoin {
         // The request names a relative time, which gets later while it travels. So if this node will wait long for the
         // answer, it names a time before the join.
         let slot = request.receiver;
-        let patience = members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip);
-        let patience = patience * (1 + u32::from(self.deferred.questions(request.origin) / QUESTIONS_PER_PATIENCE));
+        let factor = 1 + self.deferred.unanswered(request.origin) / QUESTIONS_PER_PATIENCE;
+        let patience = usual_patience(cx, members, slot) * u32::from(factor);
         let lead = members.table.travel_time(slot).unwrap_or_default()
             + patience.saturating_sub(tolerated_delay(cx.params.gossip_interval));
         let ago = joined.elapsed(cx.now()) + lead;
@@ -69,9 +75,16 @@ impl BeforeJoin {
     }
 
     /// Processes the answer to a [`RawRumorStartRequest`]. Only the answer of the origin itself is final.
-    pub fn on_answer(&mut self, cx: &mut Context, origins: &mut Origins, sender: Sender, answer: &RawRumorStart) {
+    pub fn on_answer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        origins: &mut Origins,
+        sender: Sender,
+        answer: &RawRumorStart,
+    ) {
         let (id, boot) = answer.request().origin();
-        let (Some(_), Some(joined)) = (sender.slot, self.joined) else { return };
+        let (Some(slot), Some(joined)) = (sender.slot, self.joined) else { return };
         let Some(origin) = cx.handles(id).then(|| origins.find(id, boot)).flatten() else { return };
         if !joined.fits_answer(cx.now(), cx.params.gossip_interval, answer.request().ago()) {
             cx.counters.late_answers += 1;
@@ -81,7 +94,12 @@ impl BeforeJoin {
         if record.start != Start::Known || self.deferred.has(origin) {
             record.note_before_join(answer.sequence());
         }
-        if (sender.id, sender.boot.tag()) == (id, boot) {
+        if (sender.id, sender.boot.tag()) != (id, boot) {
+            return;
+        }
+        // If the earlier requests were lost and not slow, this one has named a time long before the join.
+        let is_too_early = answer.request().ago() > joined.elapsed(cx.now()) + usual_patience(cx, members, slot);
+        if !(is_too_early && self.deferred.ask_again(origin)) {
             record.start = Start::Known;
             self.report_deferred(cx, record, origin);
         }
