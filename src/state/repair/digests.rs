@@ -59,6 +59,8 @@ pub(super) struct ListingResponse<'a> {
     pub diverged: ArrayVec<NodeId, LISTED_MAX>,
     /// Whether the listing may have writes of another process with this node's name.
     pub may_show_namesake: bool,
+    /// The owner of a log that this node is fetching again, and of which the peer has no more.
+    pub awaited_owner: Option<NodeId>,
     /// Whether the listed logs differ only in writes that this node is receiving anyway.
     pub lacks_nothing: bool,
     /// Whether, in addition, the peer has all versions that have settled here.
@@ -78,6 +80,7 @@ impl<'a> ListingResponse<'a> {
             pages: ArrayVec::new(),
             diverged: ArrayVec::new(),
             may_show_namesake: false,
+            awaited_owner: None,
             lacks_nothing: false,
             neither_lacks: false,
         }
@@ -86,6 +89,13 @@ impl<'a> ListingResponse<'a> {
     /// Whether entries are missing on either side.
     pub fn differs(&self) -> bool {
         self.needs_listing_back || !self.missing.is_empty() || !self.requests.is_empty() || !self.pages.is_empty()
+    }
+
+    /// Notes that the peer has no further versions of a log.
+    const fn note_no_more(&mut self, record: &Log) {
+        if record.complete_before_refetch > record.complete {
+            self.awaited_owner = Some(record.owner);
+        }
     }
 
     /// Records that the peer has listed a log of this node. Returns `false` if that was recorded before.
@@ -222,6 +232,7 @@ impl OwnLogs<'_> {
                     if response.is_listed(log) {
                         continue;
                     }
+                    response.note_no_more(record);
                     if record.is_empty() || record.complete == 0 {
                         skipped += 1;
                     } else {
@@ -278,6 +289,9 @@ impl OwnLogs<'_> {
         let record = self.store.log(log);
         let (owner, generation, complete) = (record.owner, record.generation, record.complete);
         let is_own = owner == self.named.owner && generation >= self.named.generation;
+        if theirs.complete <= complete {
+            response.note_no_more(record);
+        }
         // Request or send only the versions above the lower watermark. If the sender of a page has forgotten
         // tombstones, its floor shows this, and the receiver requests earlier versions too.
         match theirs.complete.cmp(&complete) {

@@ -253,6 +253,11 @@ impl States {
         if response.may_show_namesake {
             self.sync.ask_namesake_witness(slot);
         }
+        // Only the owner's listing can end a futile refetch, and the two may never compare by themselves.
+        let owner = response.awaited_owner.and_then(|id| members.table.find(id));
+        if let Some(owner) = owner.filter(|owner| *owner != slot && members.table.is_other_up(*owner)) {
+            let _or_next_comparison = cx.try_push(members.table.outgoing(owner, Message::StateSums));
+        }
         cx.counters.state_diverged += response.diverged.len() as u64;
         response.diverged.iter().for_each(|owner| self.sync.note_diverged(*owner));
         if response.needs_listing_back && !head.is_back() {
