@@ -3,8 +3,8 @@
 //! ```text
 //!  0  members, each: 0 node id u64   8 incarnation u64   16 1 if it is gone, else 0, u8
 //! ```
-//! A [stranded](crate::Node::stranded) node sends those that it misses. So a node that joins its side is stranded too, and
-//! a member that has seen them leave can answer that they are gone.
+//! A node that is [stranded](crate::Node::stranded), or about to be, sends those that it misses. So a node that joins its side
+//! is stranded too, and a member that has seen them leave can answer that they are gone.
 
 use zerocopy::little_endian::U64;
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};

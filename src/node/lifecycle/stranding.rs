@@ -91,11 +91,14 @@ impl Node {
         }
     }
 
-    /// Whether the missing members make this node stranded. Voters have their seats to tell the same.
+    /// Whether the missing members make this node stranded, or will once its suspects are dead. By then its whole side may
+    /// have restarted. Voters have their seats to tell the same.
     fn spreads_missing(&self) -> bool {
+        let (missing, suspects) = (self.members.missing.count(), self.members.suspicions.len());
         self.cx.phase() == Phase::Joined
             && self.fences.is_none()
             && self.knows(ExtensionKind::Departures)
-            && self.minority().is_some()
+            && missing > 0
+            && missing.saturating_add(2 * suspects) >= self.members.reachable_count()
     }
 }
