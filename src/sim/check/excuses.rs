@@ -66,6 +66,8 @@ excuses! {
     LONG_ABSENCE = "long_absence" for "drop" in "keys.md": "its member was away for longer than that",
     /// An operator has removed a member that could come back.
     REMOVED_MEMBER = "removed_member" for "drop" in "keys.md": "or was removed",
+    /// Two hosts have had the writer's name, and one of them has had to give it up as a member.
+    REPLACED_MEMBER = "replaced_member" for "drop" in "keys.md": "its agent was replaced by another of the same name",
     /// A data folder was restored, cloned or damaged, or its last snapshot had failed.
     OLD_FOLDER = "old_folder" for "drop" in "keys.md": "an old copy of a data folder was restored",
     /// A process has started without a snapshot, and has founded a second cluster.

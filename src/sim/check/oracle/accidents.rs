@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::sim::check::Excuse;
 use crate::sim::check::disturbance::Disturbance;
 use crate::sim::{FolderEvent, HostId};
-use crate::types::{Instant, Phase, Span};
+use crate::types::{Instant, NodeId, Phase, Span};
 
 /// The time that a clock which is 10 % fast needs for a second, in thousandths.
 const FAST_SECOND_PERMILLE: u64 = 900;
@@ -33,6 +33,10 @@ pub(super) struct Accidents {
     first: Option<Excuse>,
     /// The hosts that have founded a second cluster without a data folder.
     founders: BTreeSet<HostId>,
+    /// The name of each host's process.
+    names: BTreeMap<HostId, NodeId>,
+    /// The names that a member has had to leave to another host.
+    replaced: BTreeSet<NodeId>,
     pub disturbance: Disturbance,
     was_short_of_room: bool,
 }
@@ -42,6 +46,7 @@ impl Accidents {
         let retention = node.params().down_retention.permille(FAST_SECOND_PERMILLE);
         self.retention = Some(self.retention.map_or(retention, |other| other.min(retention)));
         self.up_at.insert(host, 0);
+        self.names.insert(host, node.me().id);
         self.compare_members(at);
     }
 
@@ -63,6 +68,10 @@ impl Accidents {
         let is_founder = core::mem::replace(before, up) == 0 && up == 1;
         if is_founder && self.has_cluster && !self.restored.contains(&host) {
             self.founders.insert(host);
+        }
+        let id = node.me().id;
+        if up == 0 && self.names.iter().any(|(other, name)| *other != host && *name == id) {
+            self.replaced.insert(id);
         }
         self.has_cluster |= up > 0;
         let boots = node.members().filter(|member| member.state.is_up()).map(|member| member.boot.as_u64());
@@ -125,13 +134,14 @@ impl Accidents {
         self.was_short_of_room |= used.iter().any(|(used, limit)| u64::from(*used) * 4 >= u64::from(*limit) * 3);
     }
 
-    /// Returns the accident because of which a write may be dropped now, or the reason why none may.
-    pub fn excuse_for_drop(&mut self, at: Instant) -> Result<Excuse, &'static str> {
+    /// Returns the accident because of which a write of `writer` may be dropped now, or the reason why none may.
+    pub fn excuse_for_drop(&mut self, at: Instant, writer: Option<NodeId>) -> Result<Excuse, &'static str> {
         self.compare_members(at);
         if !self.was_short_of_room {
             return Err("no store was short of room");
         }
-        self.accident().ok_or("no member was away for down_retention, and there was no other accident")
+        let replaced = writer.filter(|id| self.replaced.contains(id)).map(|_| Excuse::REPLACED_MEMBER);
+        self.accident().or(replaced).ok_or("no member was away for down_retention, and there was no other accident")
     }
 
     /// Returns whether an accident has happened, and a store was short of room.
