@@ -371,7 +371,7 @@ impl States {
             self.drop_entry(now, slot);
         }
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
-        if replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft.version, source) {
+        if replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft, age >= settle, source) {
             return EntryResult::Old;
         }
         if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
@@ -452,11 +452,15 @@ fn refused_by_checkpoint(
 
 /// Whether a version that is not stored was superseded or removed. The floor shows this only up to the watermark, because
 /// later versions may not have arrived yet.
-fn is_gone(log: &Log, version: u64, source: &PageSource) -> bool {
+fn is_gone(log: &Log, draft: &Draft<'_>, is_settled: bool, source: &PageSource) -> bool {
     // An entry of this node's own may also be missing here because a memory error has destroyed it. If the sender has
     // forgotten the same tombstones and still holds the entry, the entry was not removed.
     let may_be_lost = log.lost && source.floor >= log.floor;
-    version <= log.floor.min(log.complete) && !may_be_lost
+    // A log is fetched again only for its ephemeral entries. But another process may have reused the generation, so a
+    // recent write counts, and all that the owner sends.
+    let was_known = draft.nature.durable && is_settled && source.sender.id != log.owner;
+    draft.version <= log.floor.min(log.complete) && !may_be_lost
+        || was_known && draft.version <= log.complete_before_refetch && !log.lost
 }
 
 /// Wakes a dormant log of which a page has arrived, and sends it back. No listing has shown the sender that it is empty, and
