@@ -198,8 +198,15 @@ impl Readiness {
         has_agreed || is_alone && self.source.witness.is_none()
     }
 
-    /// Stops waiting for an existing cluster, and compares the state from the time `since` on.
-    pub fn catch_up_from(&mut self, since: Instant) -> Next {
+    /// Stops waiting for an existing cluster, because this node has met all of it, and compares the state from the time
+    /// `since` on. A seed that has just started gets its time to fetch the state first.
+    pub fn end_founder_wait(&mut self, since: Instant) -> Option<Next> {
+        let fetches_until = self.source.witness.and(self.source.seed_waits_until);
+        self.is_founder().then(|| self.catch_up_from(since.max(fetches_until.unwrap_or(since))))
+    }
+
+    /// Compares the state from the time `since` on.
+    fn catch_up_from(&mut self, since: Instant) -> Next {
         debug_assert!(!self.has_caught_up(), "a member stays ready");
         self.stage = Stage::CatchingUp { since };
         Next::CompareFrom(since)

@@ -74,7 +74,7 @@ impl Node {
     /// node.
     pub(in crate::node) fn end_founder_wait(&mut self) {
         let since = self.cx.now() + self.members.settle_time();
-        let next = self.readiness().filter(|readiness| readiness.is_founder()).map(|it| it.catch_up_from(since));
+        let next = self.readiness().and_then(|readiness| readiness.end_founder_wait(since));
         self.get_ready(next);
     }
 
