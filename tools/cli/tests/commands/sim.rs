@@ -110,7 +110,7 @@ fn detect_and_loss_report_all_figures() {
 #[test]
 fn missing_events_have_no_figures() {
     let cases: [(&[&str], &str, &str); 2] = [
-        (&["detect", "-n", "3", "--runs", "1", "--loss", "0.95"], "/all_detected_ms", "known to be dead by all"),
+        (&["detect", "-n", "3", "--runs", "1", "--loss", "0.99"], "/all_detected_ms", "known to be dead by all"),
         (&["churn", "-n", "10", "--loss", "0.95", "--rate", "5", "--watch", "1s"], "/rates/0/join_known_ms", "lags"),
     ];
     for (args, path, name) in cases {
