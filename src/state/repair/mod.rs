@@ -70,6 +70,9 @@ impl States {
             return;
         }
         self.gossip.begin_pulling(cx, sends_per_entry(cx, members));
+        // Only the owner's listing can end a futile refetch, and the two may never compare by themselves.
+        let owner = self.sync.awaited_owner.take().and_then(|id| members.table.find(id));
+        let slot = owner.filter(|owner| members.table.is_other_up(*owner)).unwrap_or(slot);
         if is_ack
             || !self.lottery.draw(now, &mut cx.rng, &members.zones, slot, RepairKind::State)
             || !cx.budgets.repair.spend(now, 1)
@@ -253,10 +256,9 @@ impl States {
         if response.may_show_namesake {
             self.sync.ask_namesake_witness(slot);
         }
-        // Only the owner's listing can end a futile refetch, and the two may never compare by themselves.
-        let owner = response.awaited_owner.and_then(|id| members.table.find(id));
-        if let Some(owner) = owner.filter(|owner| *owner != slot && members.table.is_other_up(*owner)) {
-            let _or_next_comparison = cx.try_push(members.table.outgoing(owner, Message::StateSums));
+        let is_all_that_is_left = |owner: &NodeId| response.missing.iter().all(|(want, _)| want.owner == *owner);
+        if let Some(owner) = response.awaited_owner.filter(|owner| *owner != sender.id && is_all_that_is_left(owner)) {
+            self.sync.awaited_owner = Some(owner);
         }
         cx.counters.state_diverged += response.diverged.len() as u64;
         response.diverged.iter().for_each(|owner| self.sync.note_diverged(*owner));
