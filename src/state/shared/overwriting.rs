@@ -38,6 +38,8 @@ pub(in crate::state) struct Overwritten {
     pub has_all: bool,
     /// Whether the write replaces all other valid entries of the key, by listing them or by a later timestamp.
     pub is_whole: bool,
+    /// Whether it is sure to list all [chains](crate::state::chains) below the entries that it takes the place of.
+    pub has_chains: bool,
 }
 
 /// Whether a contribution is a *total*: it has the value of a counter, a maximum or a minimum.
@@ -107,7 +109,7 @@ impl Reader<'_> {
         let is_other = |stamp: &Stamp| stamp.log() != log;
         let may_name = move |shape: Shape| log.kind() != LogKind::Values || !shape.is_part();
         let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
-        let mut result = Overwritten { has_all: true, is_whole };
+        let mut result = Overwritten { has_all: true, is_whole, has_chains: false };
         // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
         if log.kind() == LogKind::Totals && self.each_counting(key, Shape::has_value).next().is_some() {
             name_proposals(proposals, writer);
@@ -120,7 +122,7 @@ impl Reader<'_> {
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
         if log.kind() == LogKind::Values || log.kind() == LogKind::Named && writer.stamps_left() >= ROOM_FOR_CHAINS {
-            self.name_chains(log, key, writer);
+            result.has_chains = self.name_chains(log, key, writer);
         }
         let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
         let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
@@ -154,16 +156,14 @@ impl Reader<'_> {
     }
 
     /// Lists again the chains below the entries that a log's next one replaces: its previous entry for the key, and those of
-    /// earlier generations. If other stamps took their room, the write would have to drop these chains first.
-    fn name_chains(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
+    /// earlier generations. If other stamps took their room, the write would have to drop these chains first. Returns
+    /// whether there was room.
+    fn name_chains(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let listable = if log.kind() == LogKind::Named { writer.stamps_left() } else { 0 };
         let is_earlier = |held: &Held<'_>| held.stamp.owner == log.owner && held.stamp.life < log.generation;
         let earlier = self.each_counting(key, |_| true).take(listable).filter(is_earlier);
-        for replaced in self.contribution_in(log, key).into_iter().chain(earlier) {
-            if !self.chains_below(&[replaced.slot]).all(|first| writer.add_stamp(first).is_some()) {
-                return;
-            }
-        }
+        let mut replaced = self.contribution_in(log, key).into_iter().chain(earlier);
+        replaced.all(|held| self.chains_below(&[held.slot]).all(|first| writer.add_stamp(first).is_some()))
     }
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.

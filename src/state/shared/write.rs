@@ -24,6 +24,8 @@ struct Encoded {
     len: usize,
     /// `false` if some overwritten writes or removed elements could not be listed, so that a further entry is needed.
     is_whole: bool,
+    /// `false` if the entry may lack a [chain](crate::state::chains) that its predecessor lists.
+    has_chains: bool,
 }
 
 /// Returns the refusal of a write whose entry of at most `max` bytes has no room for this many stamps.
@@ -113,7 +115,7 @@ impl<'a> Reader<'a> {
             if !self.name_former_targets(log, key, &mut writer) && log.kind() != LogKind::Named {
                 return Err(too_long(1));
             }
-            return Ok(Encoded { len: writer.len(), is_whole });
+            return Ok(Encoded { len: writer.len(), is_whole, has_chains: false });
         }
         let overwritten = self.name_overwritten(members, log, (key, &head), proposals, &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
@@ -122,7 +124,7 @@ impl<'a> Reader<'a> {
         if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
             return Err(too_long(1));
         }
-        Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole })
+        Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole, has_chains: overwritten.has_chains })
     }
 
     /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
@@ -271,7 +273,7 @@ impl States {
             let max = ContributionWriter::content_len_max(buf.len(), 0);
             let writer =
                 ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
-            Ok(Encoded { len: writer.len(), is_whole: true })
+            Ok(Encoded { len: writer.len(), is_whole: true, has_chains: false })
         })
         .map(|_| ())
     }
@@ -305,11 +307,11 @@ impl States {
         let mut scratch = self.take_scratch();
         let room = value_len_max(cx, write.key);
         let encoded = encode(self, cx, &mut scratch[..room]);
-        let result = encoded.and_then(|Encoded { len, is_whole }| {
+        let result = encoded.and_then(|Encoded { len, is_whole, has_chains }| {
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
             }
-            if len + Stamp::LEN > room {
+            if !has_chains && len + Stamp::LEN > room {
                 Descent::prepare_full_entry(self, cx, (log, write.key), &scratch[..len])
                     .map_err(|stamps| too_long(write.op, room, stamps))?;
             }
