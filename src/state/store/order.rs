@@ -58,22 +58,28 @@ impl Store {
             if self.linked(record.first).is_some_and(|first| first.version() > version) {
                 return (None, slot_of(record.first));
             }
-            // The entries of a page follow each other.
-            let precedes = |entry: &&Entry| {
-                entry.log() == log
-                    && entry.version() <= version
-                    && self.linked(entry.next).is_some_and(|next| next.version() > version)
-            };
-            let nearby = self.linked(self.bookmark).map_or([0; 3], |entry| [self.bookmark, entry.next, entry.previous]);
-            if let Some((link, entry)) = nearby.into_iter().find_map(|it| Some((it, self.linked(it).filter(precedes)?)))
-            {
-                (last_up_to, first_after) = (link, entry.next);
+            if let Some(nearby) = self.beside_bookmark(log, version) {
+                (last_up_to, first_after) = nearby;
             } else if let Some(signpost) = self.signpost_after(log, version) {
                 (last_up_to, first_after) = (self.get(signpost).previous, link_to(signpost));
             }
         }
         self.touch(steps.into());
         (slot_of(last_up_to), slot_of(first_after))
+    }
+
+    /// Returns the links to the [neighbours](Store::neighbours) of a version, if they are at most one entry from the bookmark.
+    /// The entries of a page follow each other, so they usually are.
+    fn beside_bookmark(&self, log: LogSlot, version: u64) -> Option<(u32, u32)> {
+        let marked = self.linked(self.bookmark).filter(|entry| entry.log() == log)?;
+        if marked.version() > version {
+            return (self.linked(marked.previous)?.version() <= version).then_some((marked.previous, self.bookmark));
+        }
+        let next = self.linked(marked.next)?;
+        if next.version() > version {
+            return Some((self.bookmark, marked.next));
+        }
+        (self.linked(next.next)?.version() > version).then_some((marked.next, next.next))
     }
 
     /// Returns the slot of the first signpost of a log whose version is higher than `version`.
