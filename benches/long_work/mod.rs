@@ -19,7 +19,9 @@ pub use large_cluster::zones;
 #[cfg(debug_assertions)]
 pub use network::Reads;
 pub use network::{Call, Meter, Network};
-pub use played_writers::{OwnLog, changed_rule, late_chain, longest_value, many_generations, played_writers};
+pub use played_writers::{
+    OwnLog, changed_rule, late_chain, longest_value, many_generations, overwritten_generation, played_writers,
+};
 pub use tables::tables;
 
 /// Plays a history of a size, and returns its network.

@@ -122,10 +122,10 @@ impl Descent {
         is_done
     }
 
-    /// Drops the chains that this node's next entry in a log has no room to list, although it replaces the entries above
-    /// them. If that takes more than a step, a job goes on, and the error is the number of stamps for which the entry would
+    /// Drops the chains that this node's next entry in a log does not list, although it replaces the entries above them.
+    /// If that takes more than a step, a job goes on, and the error is the number of stamps for which the entry would
     /// need room at least.
-    pub(in crate::state) fn prepare_full_entry(
+    pub(in crate::state) fn prepare_own_entry(
         states: &mut States,
         cx: &mut Context,
         (log, key): (LogId, &[u8]),

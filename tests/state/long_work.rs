@@ -107,6 +107,14 @@ fn the_longest_value_costs_the_same_above_a_long_chain() {
 }
 
 #[test]
+fn a_write_keeps_the_chain_below_an_overwritten_generation() {
+    for stamps in [1, 2, 3, 4, 8, 55] {
+        let touched = longest(&histories::overwritten_generation(&mut Entries, 1_000, stamps), "write_shared");
+        assert!(touched <= 2 * STEP, "with room for {stamps} stamps, a write touches {touched} entries");
+    }
+}
+
+#[test]
 fn an_entry_does_not_read_all_generations_of_an_older_member() {
     let touched = longest(&histories::many_generations(&mut Entries, 1_000), "receive");
     assert!(touched < STEP, "a datagram touches {touched} entries");

@@ -38,7 +38,7 @@ pub(in crate::state) struct Overwritten {
     pub has_all: bool,
     /// Whether the write replaces all other valid entries of the key, by listing them or by a later timestamp.
     pub is_whole: bool,
-    /// Whether it is sure to list all [chains](crate::state::chains) below the entries that it takes the place of.
+    /// Whether it is sure to list all [chains](crate::state::chains) below the log's previous entry.
     pub has_chains: bool,
 }
 
@@ -139,7 +139,7 @@ impl Reader<'_> {
             let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
             let is_wanted = move |shape: Shape| shape.has_value() && may_name(shape) && !shape.is_aside(Aside::Lapsed);
             for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
-                if !name(&held, writer) {
+                if !self.name_chains_freed_by(log, key, held.stamp, writer) || !name(&held, writer) {
                     break;
                 }
             }
@@ -147,7 +147,10 @@ impl Reader<'_> {
             let listing = self.shaped(key, |shape| shape.has_stamps() && !shape.is_in_totals());
             let earlier = listing.flat_map(|held| held.named_stamps()).take(EARLIER_TRIED).filter(is_other);
             for stamp in earlier.filter(|stamp| self.may_be_held_elsewhere(members, key, stamp)) {
-                if writer.stamp_count() >= stamps_max || writer.add_stamp(stamp).is_none() {
+                if writer.stamp_count() >= stamps_max
+                    || !self.name_chains_freed_by(log, key, stamp, writer)
+                    || writer.add_stamp(stamp).is_none()
+                {
                     break;
                 }
             }
@@ -164,6 +167,17 @@ impl Reader<'_> {
         let earlier = self.each_counting(key, |_| true).take(listable).filter(is_earlier);
         let mut replaced = self.contribution_in(log, key).into_iter().chain(earlier);
         replaced.all(|held| self.chains_below(&[held.slot]).all(|first| writer.add_stamp(first).is_some()))
+    }
+
+    /// Lists the chains that a log's next entry would have to drop if it listed `stamp`. That happens if the stamp is of an
+    /// earlier generation, whose entry the next one then replaces. Returns whether there was room.
+    fn name_chains_freed_by(self, log: LogId, key: &[u8], stamp: Stamp, writer: &mut ContributionWriter<'_>) -> bool {
+        if stamp.owner != log.owner || stamp.life >= log.generation {
+            return true;
+        }
+        let replaced = [stamp.log(), log].into_iter().filter_map(|log| self.contribution_in(log, key));
+        let going: ArrayVec<_, 2> = replaced.map(|held| held.slot).collect();
+        self.chains_below(&going).all(|first| writer.add_stamp(first).is_some())
     }
 
     /// Lists again the writes that a log's previous entry for a key had overwritten, as far as they are still needed.

@@ -311,8 +311,9 @@ impl States {
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
             }
-            if !has_chains && len + Stamp::LEN > room {
-                Descent::prepare_full_entry(self, cx, (log, write.key), &scratch[..len])
+            // In a named log, the entry also replaces those of earlier generations, and a chain may be below several.
+            if log.kind() == LogKind::Named || !has_chains && len + Stamp::LEN > room {
+                Descent::prepare_own_entry(self, cx, (log, write.key), &scratch[..len])
                     .map_err(|stamps| too_long(write.op, room, stamps))?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
