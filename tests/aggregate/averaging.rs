@@ -1,6 +1,7 @@
 //! Tests that averaging by gossip gives all members the right estimates, even if datagrams are lost.
 
 use super::support::{contribute, rounds, set_loss, two_zones, worst};
+use crate::common::large_cluster;
 
 const NODES: usize = if cfg!(debug_assertions) { 200 } else { 1_000 };
 /// The maximum number of gossip rounds until all members estimate the average correctly. Release builds test five times
@@ -11,6 +12,7 @@ const LOSSES: [u32; 4] = [0, 100, 200, 300];
 
 #[test]
 fn estimates_converge_despite_loss() {
+    let _turn = large_cluster::wait_for_turn();
     for loss in LOSSES {
         let (mut world, hosts) = two_zones(u64::from(loss) + 1, NODES);
         set_loss(&mut world, loss);

@@ -1,4 +1,4 @@
-//! Lets the tests with thousands of nodes take turns.
+//! Lets the tests with a thousand nodes or more take turns.
 //!
 //! Each of them needs gigabytes of memory. If they ran at the same time, the system could kill the test program.
 

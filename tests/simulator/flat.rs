@@ -5,6 +5,7 @@ use bruit::sim::experiment::Base;
 use bruit::{Profile, Span};
 
 use crate::common::clusters::form;
+use crate::common::large_cluster;
 
 const SECONDS: u64 = 20;
 
@@ -27,6 +28,7 @@ fn in_a_node_second(nodes: u32) -> [f64; 3] {
 
 #[test]
 fn idle_cost_ignores_cluster_size() {
+    let _turn = large_cluster::wait_for_turn();
     let among_100 = in_a_node_second(100);
     for nodes in if cfg!(debug_assertions) { &[300][..] } else { &[300, 1_000] } {
         let among = in_a_node_second(*nodes);

@@ -12,6 +12,7 @@ use bruit::{
 };
 
 use crate::common::clusters::{form, numbered};
+use crate::common::large_cluster;
 use crate::common::params::{params, params_with};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -99,6 +100,7 @@ fn pattern(len: usize) -> Vec<u8> {
 
 #[test]
 fn a_large_cluster_answers_within_a_second_despite_loss() {
+    let _turn = large_cluster::wait_for_turn();
     let count = if cfg!(debug_assertions) { 300 } else { 1_000 };
     let mut cluster = Cluster::new(count, &room_for(count));
     cluster.set_loss(100);

@@ -11,6 +11,8 @@ use bruit::sim::experiment::spread::{self, Setup};
 use bruit::sim::experiment::{Runs, Timing};
 use bruit::{Profile, Span};
 
+use crate::common::large_cluster;
+
 const SEED: u64 = 11;
 
 fn setup(nodes: u32, fanout: u32, loss_permille: u32, dead_permille: u32, runs: u32) -> Setup {
@@ -60,6 +62,7 @@ fn small(mode: Mode) {
 }
 
 fn larger(mode: Mode) {
+    let _turn = large_cluster::wait_for_turn();
     // A debug build would need too long to start a cluster of 1,000 nodes.
     if cfg!(debug_assertions) {
         agrees(&Setup { mode, ..setup(200, 3, 0, 0, 10) });
@@ -102,6 +105,7 @@ fn larger_clusters_push_and_pull_as_planned() {
 
 #[test]
 fn unsynchronized_pulls_match_the_plan() {
+    let _turn = large_cluster::wait_for_turn();
     let (nodes, runs) = if cfg!(debug_assertions) { (100, 10) } else { (1_000, 50) };
     for mode in [Mode::Pull, Mode::PushPull] {
         for (fanout, loss) in [(1, 0), (3, 100)] {
@@ -124,6 +128,7 @@ fn unsynchronized_pulls_match_the_plan() {
 
 #[test]
 fn eager_push_beats_gossip_rounds() {
+    let _turn = large_cluster::wait_for_turn();
     let (nodes, runs) = if cfg!(debug_assertions) { (100, 10) } else { (1_000, 100) };
     let mut setup = Setup { timing: Timing::Event, ..setup(nodes, 3, 0, 0, runs) };
     let report = spread::run(&setup, &|_, _| ()).expect("a good setup");

@@ -3,6 +3,8 @@
 use bruit::sim::experiment::mass_restart::{Setup, run};
 use bruit::{Profile, Span};
 
+use crate::common::large_cluster;
+
 #[test]
 fn return_takes_at_least_one_latency() {
     for (nodes, over) in [(30, Span::secs(1)), (6, Span::secs(10))] {
@@ -29,6 +31,7 @@ fn restarted_nodes_return_without_false_deaths() {
 
 #[test]
 fn all_are_back_within_a_second() {
+    let _turn = large_cluster::wait_for_turn();
     let mut setup = Setup::new(Profile::Lan);
     (setup.base.nodes, setup.runs.count) = (if cfg!(debug_assertions) { 150 } else { 1_000 }, 1);
     let report = run(&setup, &|_, _| ()).expect("a good setup");
