@@ -80,6 +80,10 @@ impl States {
             return;
         }
         cx.differences.note_comparison(now, FingerprintKind::State, peer, prints, settle / 2);
+        let may_have_gap = self.sync.was_fruitless() && self.gap_search.is_due(now);
+        if may_have_gap && self.gap_search.step(cx, &self.store, slot, &mut self.gaps) {
+            self.continue_fetching(cx, members);
+        }
         if let Some(event) = self.sync.on_comparison(now, members.table.get(slot).id, position, settle) {
             cx.emit(event);
         }
@@ -87,7 +91,7 @@ impl States {
     }
 
     fn on_equal_fingerprint(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, position: Position) {
-        let (now, pause) = (cx.now(), cx.params.probe_interval);
+        let now = cx.now();
         cx.differences.forget(FingerprintKind::State, || members.table.peer_at(slot));
         self.sync.on_equal(now, slot, position);
         self.gossip.end_pulling();
@@ -96,9 +100,7 @@ impl States {
         if !matches!(action, Action::None) {
             self.act(cx, members, action);
         }
-        if self.gap_search.is_due(now)
-            && self.gap_search.step((now, pause), &self.store, cx.me.id, slot, &mut self.gaps)
-        {
+        if self.gap_search.is_due(now) && self.gap_search.step(cx, &self.store, slot, &mut self.gaps) {
             self.continue_fetching(cx, members);
         }
     }

@@ -78,6 +78,11 @@ impl SyncStatus {
         self.diverged_owner = None;
     }
 
+    /// Whether the last comparison has brought nothing new, and no peer has agreed since.
+    pub(super) const fn was_fruitless(&self) -> bool {
+        self.fruitless > 0
+    }
+
     /// Whether `peer` was asked for writes that another process may have made under this node's name. If so, forgets
     /// the request, so that only one answer is accepted.
     pub fn take_namesake_witness(&mut self, peer: Option<MemberSlot>) -> bool {
