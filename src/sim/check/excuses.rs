@@ -224,7 +224,7 @@ excuses! {
     /// The two processes were cut off from each other, while the replaced one reached a member that knew its successor.
     SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md": "is out of reach when the old one comes back",
     /// The cable of the replaced process was throttled.
-    SLOW_LINK_OF_PREDECESSOR = "slow_link_of_predecessor" for "successor_stays" in "operations.md": "or the old one's link is so slow that it seems so",
+    SLOW_LINK_OF_NAMESAKE = "slow_link_of_namesake" for "successor_stays" in "operations.md": "or the link of either is so slow that it seems so",
     /// A member has declared the replaced process dead only after its successor had started, or a seed within reach has not yet.
     SUCCESSOR_STARTED_EARLY = "successor_started_early" for "successor_stays" in "operations.md": "if it has started before the old one was declared dead",
     /// More members were declared dead than `limits.book` has room for.

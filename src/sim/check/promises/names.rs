@@ -113,8 +113,9 @@ impl Names {
     /// Drops the successions whose new process is hindered, or cut off from the members that it has joined. It may be
     /// replaced in turn then.
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions) {
-        for succession in self.successions.iter_mut().filter(|it| world.hosts[it.old.0.index()].cable.is_some()) {
-            succession.excuse.get_or_insert(Excuse::SLOW_LINK_OF_PREDECESSOR);
+        let is_slow = |(host, _): Process| world.hosts[host.index()].cable.is_some();
+        for succession in self.successions.iter_mut().filter(|it| is_slow(it.old) || is_slow(it.new)) {
+            succession.excuse.get_or_insert(Excuse::SLOW_LINK_OF_NAMESAKE);
         }
         let is_cut = |a: HostId, b: HostId| conditions.cut_from.contains_key(&(a.min(b), a.max(b)));
         for Succession { new, old, excuse, .. } in &mut self.successions {
