@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use bruit_agent::protocol::ANSWER_WITHIN;
+use bruit_agent::protocol::later::FullInfo;
 use bruit_agent::protocol::state::asked::WaitHeld;
 use bruit_agent::protocol::state::documents::Held;
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{count, micros, named};
 
@@ -82,6 +83,20 @@ impl Holding {
             format!("it is missing at {}", held.missing.join(", "))
         };
         Err(Failure::new(Code::NotMet, cause).advise(format!("{what} continues to spread; {missing}; see `{see}`")))
+    }
+}
+
+/// Warns if a wait has succeeded among the few members that a stranded agent sees.
+pub fn warn_if_stranded(client: &mut Client, held: Option<&Held>) {
+    if !held.is_some_and(|held| held.met && !held.voters) {
+        return;
+    }
+    // The write has succeeded, so an error here must not fail the command.
+    if let Ok(FullInfo { stranded: Some(stranded), .. }) = client.ask(&Request::Info {}) {
+        eprintln!(
+            "warning: the agent is stranded: it sees {}, and only these have confirmed; to wait for the others, declare voters",
+            stranded.seen()
+        );
     }
 }
 

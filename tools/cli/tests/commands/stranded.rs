@@ -2,7 +2,7 @@
 
 use crate::doctor::said;
 use crate::http;
-use crate::support::{Agent, TIMEOUT, scratch, until};
+use crate::support::{Agent, TIMEOUT, cluster, scratch, until};
 
 #[test]
 fn an_agent_that_restarts_alone_says_so() {
@@ -29,4 +29,18 @@ fn an_agent_that_restarts_alone_says_so() {
     until("nothing says so", || a.ask(&["info", "--json"]).json()["stranded"].is_null());
     assert!(has_metric(&a, "bruit_stranded 0"));
     assert_eq!(a.ask(&["set", "mode", "new", "--wait", "100%", "--timeout", TIMEOUT]).code, 0);
+}
+
+#[test]
+fn a_wait_among_the_survivors_warns() {
+    let [mut a, b] = cluster(&scratch("stranded-wait"));
+    let wait = ["--wait", "100%", "--timeout", TIMEOUT];
+    let set = [&["set", "mode", "new"], &wait[..]].concat();
+    assert_eq!(a.ask(&set).stderr, "");
+    drop(b);
+    a.log("stranded");
+    for command in [set, [&["unset", "mode"], &wait[..]].concat()] {
+        let alone = a.ask(&command);
+        assert!(alone.code == 0 && alone.stderr.contains("stranded: it sees 1 of 2"), "{alone:?}");
+    }
 }
