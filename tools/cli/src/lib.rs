@@ -31,7 +31,7 @@ use bruit_agent::command as agent;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::journal;
 use bruit_terminal::output::{BAD, Paint};
-use bruit_terminal::screen::in_order;
+use bruit_terminal::screen::printable_lines;
 use clap::Parser;
 
 /// Runs the command. `bruit agent` has an argument parser of its own, because the parser for all commands would take
@@ -56,7 +56,7 @@ pub fn main() -> ExitCode {
         Err(failure) => {
             if failure.code != Code::PipeClosed {
                 let text = journal::error(&format!("error: {failure}")).unwrap_or_else(|| {
-                    format!("{} {}", Paint::stderr().paint(BAD, "error:"), in_order(&failure.to_string()))
+                    format!("{} {}", Paint::stderr().paint(BAD, "error:"), printable_lines(&failure.to_string()))
                 });
                 // Ignore an error here: a closed terminal or a full disk must not change the exit code.
                 let _ = writeln!(std::io::stderr(), "{text}");

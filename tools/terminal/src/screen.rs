@@ -65,9 +65,9 @@ pub fn indented(message: &str) -> String {
     lines.map(|line| printable(line.strip_prefix("  ").unwrap_or(line))).collect::<Vec<_>>().join("\n  ")
 }
 
-/// Returns the text with a replacement for each character that changes its direction. Colours and the ends of lines stay.
-pub fn in_order(text: &str) -> String {
-    text.replace(changes_direction, "\u{fffd}")
+/// Like [`printable`], but keeps the ends of lines, and tabs.
+pub fn printable_lines(text: &str) -> String {
+    text.replace("\r\n", "\n").replace(|c| is_unprintable(c) && c != '\n' && c != '\t', "\u{fffd}")
 }
 
 #[cfg(test)]

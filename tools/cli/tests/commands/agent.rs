@@ -148,6 +148,10 @@ fn dead_members_can_be_removed() {
     assert!(alive.stderr.contains("not dead"), "{}", alive.stderr);
     let nobody = a.ask(&["remove", "nobody"]);
     assert_eq!((nobody.code, nobody.stderr.contains("no member is called `nobody`")), (1, true), "{}", nobody.stderr);
+    assert!(
+        a.ask(&["remove", "\x1b[31mred"]).stderr.contains("`\u{fffd}[31mred`"),
+        "a name cannot colour the terminal"
+    );
 
     let id = c.started["id"].as_str().expect("an id");
     let removed = a.ask(&["remove", id, "--json"]);
