@@ -12,7 +12,7 @@ pub enum NotText {
         /// The byte.
         byte: u8,
     },
-    /// UTF-16 without a byte order mark, or damaged UTF-16.
+    /// UTF-16 without a byte order mark, damaged UTF-16, or UTF-32.
     Utf16,
 }
 
@@ -42,7 +42,8 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
         let pairs = bytes.chunks_exact(2);
         let units = pairs.clone().map(|pair| number([pair[0], pair[1]]));
         let chars = char::decode_utf16(units);
-        if !pairs.remainder().is_empty() || chars.clone().any(|c| c.is_err()) {
+        // UTF-32 can begin with the same two bytes, and then has a zero beside each letter.
+        if !pairs.remainder().is_empty() || chars.clone().any(|c| matches!(c, Err(_) | Ok('\0'))) {
             return Err(NotText::Utf16);
         }
         return Ok(plain(chars.flatten()));
@@ -104,6 +105,7 @@ mod tests {
         assert_eq!(decode(b"a = 1\nname = \"zo\xeb\"\n"), Err(NotText::Byte { line: 2, byte: 0xeb }));
         assert_eq!(decode(&utf16("", u16::to_le_bytes)[..12]), Err(NotText::Utf16));
         assert_eq!(decode(&utf16("\u{feff}", u16::to_le_bytes)[..7]), Err(NotText::Utf16));
+        assert_eq!(decode(['\u{feff}', 'a'].map(|c| u32::from(c).to_le_bytes()).as_flattened()), Err(NotText::Utf16));
         let said = NotText::Byte { line: 2, byte: 0xeb }.to_string();
         assert_eq!(said, "line 2 has the byte 0xeb, which is not UTF-8; save the file as UTF-8");
     }

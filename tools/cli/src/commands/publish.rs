@@ -8,7 +8,7 @@ use bruit_agent::protocol::view::Published;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Publish, Refused, Request, hex, parse};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_terminal::{output, text};
 
 use crate::input;
 
@@ -35,8 +35,8 @@ pub struct Args {
     /// Print one JSON document
     #[arg(long)]
     json: bool,
-    /// Publish each line of standard input as a rumor, without its newline. A refused line is reported, and the next
-    /// ones are published nevertheless
+    /// Publish each line of standard input as a rumor: all its bytes but the line feed. A refused line is reported, and the
+    /// next ones are published nevertheless
     #[arg(long, conflicts_with_all = ["payload", "json"])]
     lines: bool,
 }
@@ -89,6 +89,10 @@ fn read_line(stdin: &mut impl BufRead, line: &mut Vec<u8>, number: u64) -> Resul
     line.clear();
     let read = stdin.take(input::MAX as u64 + 1).read_until(b'\n', line);
     let read = read.map_err(Failure::doing("cannot read standard input"))?;
+    if number == 1 && text::is_utf16(line) {
+        return Err(Failure::new(Code::Usage, "standard input is UTF-16, so it cannot be split at its line feeds")
+            .advise("nothing was published; convert it with `iconv -f UTF-16 -t UTF-8`"));
+    }
     if line.ends_with(b"\n") {
         line.pop();
     }

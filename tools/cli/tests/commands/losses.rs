@@ -19,6 +19,13 @@ fn log_until(agent: &mut Agent, text: &str) {
 }
 
 #[test]
+fn lines_in_utf16_are_refused() {
+    let [a] = cluster(&scratch("lines-utf16"));
+    let refused = shell(&a, r"printf '\377\376a\000\n\000' | $0 publish t --lines", "");
+    assert!(refused.code == 2 && refused.stdout.is_empty() && refused.stderr.contains("UTF-16"), "{refused:?}");
+}
+
+#[test]
 fn requests_that_are_not_utf8_are_refused() {
     let [a] = cluster(&scratch("latin-1"));
     let mut client = Client::new(&a);
