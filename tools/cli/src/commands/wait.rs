@@ -77,7 +77,11 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Str
     }
     let info: Info = client.ask(&Request::Info {})?;
     if args.fence && !info.fence.is_some_and(|fence| fence.valid) {
-        let state = if info.fence.is_some() { "the fence of {} is not valid" } else { "{} has no fence" };
+        let state = if info.fence.is_some() {
+            "the fence of {} is not valid"
+        } else {
+            "{} has no fence (see --fence-ttl of `bruit agent`)"
+        };
         return Ok(Some(state.replace("{}", &doc.own)));
     }
     let Some(wanted) = args.standing else { return Ok(None) };

@@ -49,4 +49,5 @@ fn a_fold_names_the_absent_member_and_a_dropped_write() {
     assert_eq!(apart.log("write_dropped")["key"], "early");
     assert!(has_metric(&apart, "bruit_state_writes_dropped_total 1"));
     assert!(said(&apart.ask(&["doctor", "--local", "--json"]), "state").contains("early"));
+    assert!(apart.ask(&["doctor", "--local"]).stdout.contains("log has all"));
 }

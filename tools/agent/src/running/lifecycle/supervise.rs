@@ -151,7 +151,9 @@ impl Agent {
 fn not_joined(settings: &Settings) -> Failure {
     let patience = humantime::format_duration(join_patience(settings));
     Failure::new(Code::Unreachable, format_args!("not joined within {patience} through {}", settings.join.join(", ")))
-        .advise("check that a node of the same cluster label runs there and that UDP passes in both directions")
+        .advise(
+            "check that a node with the same cluster label and keys runs there, and that UDP passes in both directions",
+        )
 }
 
 fn refused(reason: JoinRefusal, by: SocketAddr) -> Failure {

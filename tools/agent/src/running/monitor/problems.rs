@@ -102,7 +102,9 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
         _ => true,
     };
     for line in lines.into_iter().filter(applies) {
-        found.add(Severity::Warning, &line.event, line.text, "");
+        let is_dropped = matches!(line.event.as_str(), "write_dropped" | "more_writes_dropped");
+        let advice = if is_dropped { "This is only the last such report. The agent's log has all of them" } else { "" };
+        found.add(Severity::Warning, &line.event, line.text, advice);
     }
     found.0.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
     found.0
