@@ -26,7 +26,7 @@ impl States {
         let head = page.head();
         let own_log = self.store.find_log(head.owner, head.life);
         let is_of_other_process = |entry: StateEntry<'_>| {
-            let held = own_log.and_then(|log| self.store.find_version(log, entry.draft.version));
+            let held = own_log.and_then(|log| self.store.go_to_version(log, entry.draft.version));
             held.is_some_and(|slot| self.store.get(slot).check != entry.draft.check)
         };
         if page.entries().any(is_of_other_process) {
