@@ -49,6 +49,8 @@ excuses! {
     ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md": "if every folder that has it is opened with a clock that is ahead",
     /// One copy was read in this way while some members lacked the write, and there was an accident such as a long absence.
     TRUE_AGE_TOO_LATE = "true_age_too_late" for "shared_value" in "data-folder.md": "The others wait `down_retention` for a member that may know better",
+    /// An overwrite has expired, and its writer is gone. No survivor has replaced the value, and that with the lowest id has missed it.
+    OVERWRITE_EXPIRED = "overwrite_expired" for "shared_value" in "reference/keys.md": "If the writer is lost before that, the former value stays",
     /// The key was written with several rules.
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.

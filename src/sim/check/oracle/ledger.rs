@@ -81,8 +81,10 @@ pub(super) struct Reading {
 pub(super) struct Knowledge {
     /// The writes that it has made or shown.
     pub held: Ops,
-    /// The writes that it has ceased to show, or whose successors it has shown.
+    /// The writes that it has ceased to show after their removal, or whose successors it has shown.
     pub gone: Ops,
+    /// The writes that it has held before their successors.
+    pub replaced: Ops,
     /// The writes with a time to live that it has only read from a folder, with a clock that was ahead.
     pub aged: Ops,
 }
@@ -91,6 +93,7 @@ impl Knowledge {
     pub fn add(&mut self, other: &Self) {
         self.held.extend(&other.held);
         self.gone.extend(&other.gone);
+        self.replaced.extend(&other.replaced);
         self.aged.extend(&other.aged);
     }
 
@@ -152,7 +155,10 @@ impl Ledger {
     /// Adds what a value shows to the knowledge of the process that shows it.
     pub fn learn(&self, reading: &Reading, knowledge: &mut Knowledge) {
         knowledge.held.extend(&reading.sure);
-        knowledge.gone.extend(knowledge.held.difference(&reading.maybe));
+        // A store without room can lack a write for a while. That is no sign of a removal that is made later.
+        let is_removed = |write: &&usize| self.ops.iter().any(|op| self.removes(op, **write));
+        knowledge.replaced.extend(knowledge.held.difference(&reading.maybe).filter(is_removed));
+        knowledge.gone.extend(&knowledge.replaced);
         if self.rule.is_some_and(MergeRule::replaces) {
             knowledge.gone.extend(reading.sure.iter().flat_map(|nth| &self.ops[*nth].saw.sure));
         }
@@ -171,10 +177,10 @@ impl Ledger {
 
     /// Adds an acknowledged operation. Returns the knowledge of a replica that has received it.
     pub fn add(&mut self, op: Op) -> Knowledge {
-        let gone = op.knew.iter().copied().filter(|write| self.removes(&op, *write)).inserted();
+        let gone: Ops = op.knew.iter().copied().filter(|write| self.removes(&op, *write)).inserted();
         let held = matches!(op.change, Change::Put(_) | Change::Add(_)).then_some(self.ops.len());
         self.ops.push(op);
-        Knowledge { held: held.into_iter().inserted(), gone, aged: Ops::new() }
+        Knowledge { held: held.into_iter().inserted(), replaced: gone.clone(), gone, aged: Ops::new() }
     }
 
     /// Notes that a part of a divided cluster knows no more than this.

@@ -24,7 +24,7 @@ use crate::state::{SharedOp, SharedWrite};
 use crate::types::{BootId, Instant, MergeRule, NodeId, Phase, Span};
 use crate::wire::NEWEST_PROTOCOL;
 use accidents::Accidents;
-use ledger::{Knowledge, Ledger, Op, Reading};
+use ledger::{Knowledge, Ledger, Op, Ops, Reading};
 use shown::Shown;
 use verdict::Verdict;
 
@@ -301,7 +301,11 @@ impl Oracle {
                     let (wrong, excuse) = verdict.judge(&shown);
                     let is_aged =
                         wrong.is_some() && self.accidents.accident().is_some() && verdict.lacks_only_aged(&shown);
-                    (wrong, excuse.or(unmodelled).or(full).or(is_aged.then_some(Excuse::TRUE_AGE_TOO_LATE)))
+                    let is_unseen =
+                        wrong.is_some() && verdict.has_only_outlasted(&shown, &self.witnessed(name, members));
+                    let timed =
+                        first_of([(Excuse::TRUE_AGE_TOO_LATE, is_aged), (Excuse::OVERWRITE_EXPIRED, is_unseen)]);
+                    (wrong, excuse.or(unmodelled).or(full).or(timed))
                 } else {
                     (Some(format!("another member holds {agreed:?}")), full)
                 };
@@ -311,6 +315,18 @@ impl Oracle {
             }
         }
         found.into_iter().collect()
+    }
+
+    /// Returns the overwritten writes of a key that stay gone when their successors expire: a member has replaced them, or the
+    /// member with the lowest id has had a successor.
+    fn witnessed(&self, name: &[u8], members: &[(HostId, &Node)]) -> Ops {
+        let lowest = members.iter().min_by_key(|(_, node)| node.me().id).map(|(host, _)| *host);
+        let mut writes = Ops::new();
+        for (host, _) in members {
+            let Some(known) = self.processes.get(host).and_then(|process| process.replica.get(name)) else { continue };
+            writes.extend(if lowest == Some(*host) { &known.gone } else { &known.replaced });
+        }
+        writes
     }
 }
 

@@ -195,3 +195,32 @@ fn a_notice_excuses_only_endangered_writes_of_its_writer() {
         .reported(None)
         .judges([(Number(1), ""), (Absent, "of 1 at 0 ms is lost")]);
 }
+
+#[test]
+fn a_write_that_was_missing_before_a_lost_unset_may_stay() {
+    let missing = || {
+        Story::of(MergeRule::Set)
+            .op(1, Value::Absent, put("a"))
+            .survivor_shows(set(&["a"]))
+            .survivor_shows(Value::Absent)
+    };
+    let unset = || missing().op(2, set(&["a"]), Change::Unset);
+    assert!(unset().survivor.gone.is_empty());
+    assert_eq!(unset().survivor_shows(Value::Absent).survivor.gone.len(), 1);
+}
+
+#[test]
+fn only_an_expired_successor_can_be_outlasted() {
+    let overwritten = || Story::of(MergeRule::Conflict).op(1, Value::Absent, put("a")).op(2, bytes("a"), put("b"));
+    let cases = [
+        (overwritten().expiring(), None, true),
+        (overwritten().expiring(), Some(0), false),
+        (overwritten(), None, false),
+    ];
+    for (story, witnessed, is_excused) in cases {
+        let story = story.survivor_shows(bytes("b"));
+        let verdict = Verdict::new(&story.ledger, &story.survivor, Instant::ZERO + Span::secs(2));
+        assert!(verdict.judge(&shown(bytes("a"))).0.is_some());
+        assert_eq!(verdict.has_only_outlasted(&shown(bytes("a")), &witnessed.into_iter().inserted()), is_excused);
+    }
+}

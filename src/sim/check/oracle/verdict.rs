@@ -1,6 +1,6 @@
 //! Judges the value that a key has once all faults are repaired and all updates have spread.
 
-use super::ledger::{Change, Knowledge, Ledger, Reading};
+use super::ledger::{Change, Knowledge, Ledger, Ops, Reading};
 use super::shown::{Shown, Value};
 use crate::sim::check::Excuse;
 use crate::types::{Instant, MergeRule};
@@ -50,6 +50,16 @@ impl<'a> Verdict<'a> {
         let mut survivors = self.survivors.clone();
         survivors.held.retain(|nth| !self.ledger.aged_at_risk.contains(nth));
         Verdict { survivors: &survivors, accepts_clocks: true, ..self }.wrong(shown).is_none()
+    }
+
+    /// Returns whether the value is right if a write may outlast successors that have all expired. `witnessed` has the writes
+    /// for which that must not happen.
+    pub fn has_only_outlasted(self, shown: &Shown, witnessed: &Ops) -> bool {
+        let ops = || self.ledger.ops.iter().enumerate();
+        let stays_removed = |write| ops().any(|(nth, op)| self.ledger.removes(op, write) && !self.has_expired(nth));
+        let mut survivors = self.survivors.clone();
+        survivors.gone.retain(|write| witnessed.contains(write) || stays_removed(*write));
+        Verdict { survivors: &survivors, ..self }.wrong(shown).is_none()
     }
 
     /// Returns an error message if a write is lost, or if one is there that was removed.
