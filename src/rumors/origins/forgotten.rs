@@ -143,6 +143,14 @@ impl ForgottenOrigins {
         self.entries[range].iter_mut().any(|entry| entry.is_of(id, boot) && core::mem::take(&mut entry.is_hearsay))
     }
 
+    /// Removes an origin that was only [adopted](Self::adopt).
+    pub fn drop_hearsay(&mut self, id: NodeId, boot: u32) {
+        let range = self.set(id, boot);
+        if let Some(entry) = self.entries[range].iter_mut().find(|entry| entry.is_of(id, boot) && entry.is_hearsay) {
+            (entry.complete, entry.is_hearsay) = (RawSequence::new(0), false);
+        }
+    }
+
     /// Returns the latest publication time among the entries evicted from this cache, or `None` if none was evicted.
     #[must_use]
     pub const fn dropped_until(&self) -> Option<Instant> {

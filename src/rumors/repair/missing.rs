@@ -198,6 +198,10 @@ impl Rumors {
     fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
         let highest = digest.complete + u64::from(digest.ahead);
+        if known.is_none() && digest.kept > 0 {
+            // These rumors have not expired, so the age of their end was a wrong guess.
+            self.forgotten.drop_hearsay(digest.origin, digest.boot);
+        }
         // An origin that was removed from the table need not be added again if none of its rumors is missing. But an
         // origin that is up must be added, because it counts in the fingerprint that members compare.
         let watermark = self.forgotten.watermark(digest.origin, digest.boot);
