@@ -100,6 +100,10 @@ impl Sealer {
 
     /// Notes the key of a whois. See [`KeyChoice::on_refusal`].
     pub(super) fn on_refusal(&mut self, cx: &mut Context, table: &Table, from: Peer, key: KeyId, is_awaited: bool) {
+        // A peer that does not know this node also sends a whois for other datagrams. Its answer then cancels the trial.
+        if is_awaited && cx.is_member() && Some(key) != self.sender_key().map(Key::id) {
+            self.ask_about_key(cx, from.id, from.addr);
+        }
         if self.choice.on_refusal(cx, table, from, key, is_awaited) {
             self.try_other_key(cx);
         }
