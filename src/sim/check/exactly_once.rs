@@ -92,7 +92,9 @@ struct Subscriber {
     joined_at: Option<Instant>,
     /// Until this time, it takes an instance that it has never met for one from before its join.
     new_until: Instant,
-    /// The instances that it has reported as up.
+    /// Its `rumor_retention`.
+    retention: Span,
+    /// The instances that it has reported as up, unless they had gone and their rumors had expired by then.
     met: BTreeSet<Publisher>,
     /// The value of [`Clocks::apart`] at that time.
     apart_at_join: Span,
@@ -136,7 +138,9 @@ impl ExactlyOnce {
         {
             self.shared_names.insert(id);
         }
-        self.subscribers.insert(host, Subscriber { started_at: at, publisher, deaf_loops: 1, ..Subscriber::default() });
+        let retention = node.params().rumor_retention;
+        let subscriber = Subscriber { started_at: at, publisher, deaf_loops: 1, retention, ..Subscriber::default() };
+        self.subscribers.insert(host, subscriber);
         self.has_older |= node.params().newest_protocol < NEWEST_PROTOCOL;
     }
 
@@ -169,7 +173,12 @@ impl ExactlyOnce {
     pub fn event(&mut self, host: HostId, event: &Event) {
         let Some(subscriber) = self.subscribers.get_mut(&host) else { return };
         if let Event::Up(member) = event {
-            subscriber.met.insert((member.id, member.boot.tag()));
+            let publisher = (member.id, member.boot.tag());
+            let last = self.published.get(&publisher).and_then(|all| all.last());
+            let has_expired = last.is_some_and(|last| self.clocks.at.since(last.at) >= subscriber.retention);
+            if self.members.contains(&publisher) || !has_expired {
+                subscriber.met.insert(publisher);
+            }
         } else if matches!(event, Event::Rumor(_) | Event::RumorsLost { .. } | Event::Resync { .. }) {
             subscriber.events.push(*event);
         }
