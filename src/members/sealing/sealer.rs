@@ -100,8 +100,10 @@ impl Sealer {
 
     /// Notes the key of a whois. See [`KeyChoice::on_refusal`].
     pub(super) fn on_refusal(&mut self, cx: &mut Context, table: &Table, from: Peer, key: KeyId, is_awaited: bool) {
-        // A peer that does not know this node also sends a whois for other datagrams. Its answer then cancels the trial.
-        if is_awaited && cx.is_member() && Some(key) != self.sender_key().map(Key::id) {
+        // A member that has restarted also sends a whois for other datagrams. Its answer then cancels the trial. A stranger
+        // is not asked, since the question is longer than its whois.
+        let is_member = table.find(from.id).is_some_and(|slot| table.addr(slot) == from.addr);
+        if is_awaited && is_member && cx.is_member() && Some(key) != self.sender_key().map(Key::id) {
             self.ask_about_key(cx, from.id, from.addr);
         }
         if self.choice.on_refusal(cx, table, from, key, is_awaited) {
