@@ -245,7 +245,12 @@ impl Fetching {
         }
         let is_up =
             |Request { supplier, boot, .. }| can_supply(members, supplier) && members.table.get(supplier).boot == boot;
-        let step = self.step_after_timeout(gaps, self.request.is_some_and(is_up));
+        let is_up = self.request.is_some_and(is_up);
+        let step = match self.step_after_timeout(gaps, is_up) {
+            // A supplier with a small budget is slow, and the pages of others would end the comparison without it.
+            Step::AskAnother(last) if is_up && gaps.are_compared_with(store, last.supplier) => Step::AskAgain(last),
+            step => step,
+        };
         self.take_step(cx, members, store, gaps, step)
     }
 

@@ -405,6 +405,17 @@ impl Gaps {
         self.gaps.iter().any(|gap| self.logs[gap.log].supplier == supplier)
     }
 
+    /// Whether no other member can answer in place of this one: all its logs are of attributes without an owner that is up,
+    /// and are requested only because its copy differs.
+    pub fn are_compared_with(&self, store: &Store, supplier: MemberSlot) -> bool {
+        self.logs.iter().filter(|log| log.supplier == supplier).all(|wanted| {
+            let log = store.find_log(wanted.owner, wanted.generation).map(|slot| store.log(slot));
+            log.is_some_and(|log| {
+                log.id().kind() == LogKind::Named && !log.owner_is_up && wanted.known_upto <= log.complete
+            })
+        })
+    }
+
     /// Returns the versions to request from a member: log by log, the lowest versions first.
     pub fn ranges(&mut self, supplier: MemberSlot) -> impl Iterator<Item = StateRange> + '_ {
         self.gaps.sort_unstable_by_key(|gap| (gap.log, gap.after));
