@@ -2,7 +2,7 @@
 
 use core::marker::PhantomData;
 
-use super::{Slot, boxed_slice};
+use super::{Slot, clear_words};
 
 /// A set of slots that one step of an algorithm has marked.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl Marks {
 impl<S: Slot> Marks<S> {
     /// Creates an empty set for this many slots.
     pub fn new(slots: usize) -> Self {
-        Self(boxed_slice(slots.div_ceil(64), 0), PhantomData)
+        Self(clear_words(slots.div_ceil(64)), PhantomData)
     }
 
     pub fn clear(&mut self) {

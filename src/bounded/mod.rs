@@ -48,7 +48,14 @@ pub(crate) const fn scatter(number: u32) -> u32 {
 }
 
 /// Makes the system provide the memory of a table of zeros now, and not at the first access to each of its pages.
-pub(crate) fn fault_in(zeros: &mut [u32]) {
+pub(crate) fn fault_in<T: From<u8>>(zeros: &mut [T]) {
     const PAGE: usize = 4_096;
-    zeros.iter_mut().step_by(PAGE / size_of::<u32>()).for_each(|word| *word = core::hint::black_box(0));
+    zeros.iter_mut().step_by(PAGE / size_of::<T>()).for_each(|word| *word = core::hint::black_box(T::from(0)));
+}
+
+/// Allocates the words of a table of bits that a call may clear as a whole. That call must not wait for all their pages.
+pub(crate) fn clear_words(n: usize) -> Box<[u64]> {
+    let mut words = boxed_slice(n, 0);
+    fault_in(&mut words);
+    words
 }

@@ -6,7 +6,7 @@
 
 use core::marker::PhantomData;
 
-use super::{Slot, boxed_slice};
+use super::{Slot, clear_words};
 
 /// Bits in a word.
 const BITS: usize = u64::BITS as usize;
@@ -53,7 +53,7 @@ impl<S: Slot> SlotSet<S> {
     pub fn new(slots: usize) -> Self {
         assert!(0 < slots && slots <= BITS.pow(LEVELS as u32), "the top level has one word");
         let (levels, words) = layout(slots);
-        Self { words: boxed_slice(words, 0), levels, next: 0, slot: PhantomData }
+        Self { words: clear_words(words), levels, next: 0, slot: PhantomData }
     }
 
     /// Whether the set is empty.

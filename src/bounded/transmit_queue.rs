@@ -10,7 +10,7 @@
 use core::marker::PhantomData;
 
 use super::lists::Lists;
-use super::{Slot, boxed_slice};
+use super::{Slot, boxed_slice, clear_words};
 
 /// The maximum number of times that a node can send one item.
 pub const TRANSMISSIONS_MAX: u32 = 63;
@@ -63,7 +63,7 @@ impl<const CLASSES: usize, S: Slot> TransmitQueue<CLASSES, S> {
             lists: Lists::new(Self::LISTS, slots),
             levels: [0; CLASSES],
             waiting: [0; CLASSES],
-            in_burst: boxed_slice(slots.div_ceil(64), 0),
+            in_burst: clear_words(slots.div_ceil(64)),
             burst: boxed_slice(burst_list_len(slots, burst), 0),
             burst_len: 0,
             slot: PhantomData,

@@ -4,7 +4,7 @@
 
 use super::siblings::writer_hash;
 use super::{LogCursor, Stamp, Store};
-use crate::bounded::{EntrySlot, LogSlot, SetQueue, boxed_slice};
+use crate::bounded::{EntrySlot, LogSlot, SetQueue, clear_words};
 use crate::config::Limits;
 use crate::types::NodeId;
 use crate::wire::{key_hash, shared_hash};
@@ -101,7 +101,7 @@ impl Store {
             removals: Vec::with_capacity(REMOVALS_MAX),
             cursor: None,
             logs: Vec::with_capacity(Self::log_slots(limits)),
-            entries: boxed_slice(Self::entry_slots(limits).div_ceil(64), 0),
+            entries: clear_words(Self::entry_slots(limits).div_ceil(64)),
         }));
     }
 
