@@ -170,7 +170,7 @@ impl Node {
     }
 
     /// Whether [`Node::poll_transmit`] may write a datagram.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn may_transmit(&self) -> bool {
         !self.has_nothing_to_send()
     }

@@ -24,8 +24,6 @@ use crate::wire::{Binding, Datagram, Kind, Section, Sections};
 #[derive(Debug, Default)]
 pub(super) struct Stranger {
     request: Option<Request>,
-    /// The hosts whose nodes could not send all that they had after their last step. What they send next is no answer.
-    backlogged: BTreeSet<HostId>,
     /// The buffer of the previous request, for reuse.
     buffer: Vec<u8>,
     /// The cookies that each node has issued, with the address for which each is valid. A node issues a new cookie for
@@ -91,11 +89,9 @@ impl Stranger {
     /// Notes that a node has handled the datagram that it had received. Returns an error message if the sender is a
     /// stranger and the node has answered with more bytes than the datagram had.
     pub fn stepped(&mut self, host: HostId, node: &Node, opener: &Opener) -> Option<String> {
-        let had_backlog =
-            if node.may_transmit() { !self.backlogged.insert(host) } else { self.backlogged.remove(&host) };
         let request = self.request.take().filter(|request| request.host == host)?;
         let (request_bytes, answer_bytes) = (request.bytes.len(), request.answer_bytes);
-        let is_too_long = answer_bytes > request_bytes && !had_backlog && Self::is_stranger(node, &request, opener);
+        let is_too_long = answer_bytes > request_bytes && Self::is_stranger(node, &request, opener);
         let what = || format!("answered {request_bytes} bytes of a stranger at {} with {answer_bytes}", request.from);
         let wrong = is_too_long.then(what);
         self.buffer = request.bytes;
