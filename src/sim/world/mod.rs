@@ -273,6 +273,10 @@ impl<O: Observer> World<O> {
 
     /// Pauses a process, like SIGSTOP. Its timers stop, and its socket holds up to [`Bounds::inbox`] datagrams.
     pub fn pause(&mut self, host: HostId) {
+        // A pause ends a block, so the node first sends the datagrams that it has queued.
+        if self.hosts[host.index()].process == Process::Blocked {
+            self.resume(host);
+        }
         let h = &mut self.hosts[host.index()];
         match h.process {
             Process::Up | Process::Starved(_) | Process::Blocked => {
