@@ -13,7 +13,7 @@ use crate::types::{Instant, Phase, Span};
 const PATIENCE_INTERVALS: u32 = 40;
 /// An operator looks this often in a probe interval whether the wait is over.
 const LOOKS_PER_INTERVAL: u32 = 10;
-/// The time that a node gets to hand its keys over.
+/// The least time that a node gets to hand its keys over.
 const HANDOVER_WITHIN: Span = Span::secs(2);
 
 impl Player<'_> {
@@ -44,8 +44,10 @@ impl Player<'_> {
     /// Stops a node as the agent does: it hands its keys over, and leaves.
     fn stop(&mut self, number: u32) -> Option<HostId> {
         let host = self.host_if(number, &[ProcessState::Up])?;
-        self.stage.world.hand_over(host, HANDOVER_WITHIN);
-        self.script.push_command(&format!("hand-over n{number} {}", time(HANDOVER_WITHIN)));
+        // Two probe intervals are over ten round trips between zones, which is what the manual advises.
+        let within = HANDOVER_WITHIN.max(self.interval * 2);
+        self.stage.world.hand_over(host, within);
+        self.script.push_command(&format!("hand-over n{number} {}", time(within)));
         self.wait_until(|world| world.node(host).and_then(Node::handover) != Some(Handover::Running));
         self.leave(number)?;
         self.wait_until(|world| world.node(host).is_none_or(|node| node.phase() == Phase::Left));

@@ -60,7 +60,8 @@ impl Agent {
             || handle.members().len() > 1 || handle.stranded().is_some() || handle.phase() == Phase::Joining;
         let is_unconfirmed = !is_done && has_others();
         if is_unconfirmed && !timeout.is_zero() {
-            let text = "no other member has confirmed that it holds all keys and rumors; some may end with this agent";
+            let text = "no other member has confirmed that it holds all keys and rumors; some may end with this agent. \
+                        If members are up and far away, raise leave_timeout";
             self.log.say(Level::Warn, text);
         }
         Handover { is_unconfirmed, is_interrupted }
