@@ -107,7 +107,7 @@ excuses! {
     WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md": "The value stays if all members that saw the change fail in these seconds",
     /// A write has expired that had replaced a durable one of an earlier generation.
     EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",
-    /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value.
+    /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value. Or all have missed it, and its owner has gone.
     REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
     /// The small store of an owner was full, and the owner has gone since.
     REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "A member whose store is full forgets such removals sooner",

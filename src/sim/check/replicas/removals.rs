@@ -4,6 +4,9 @@
 //! earlier generation shows that the key is gone. The value can come back if one node still holds it, and another
 //! one has forgotten this log too.
 //!
+//! If no other node has received the removal by then, only the owner can show it. So the value stays if the owner goes
+//! before a comparison has ended.
+//!
 //! An owner with a full store forgets a removal early, even at once. When the owner is gone, a node that has missed the
 //! removal can then bring the value back in the same way.
 
@@ -41,13 +44,16 @@ pub(super) struct Removal {
     is_outlived: bool,
     /// Whether a node has lacked the earlier log since then.
     is_traceless: bool,
+    /// Whether a node of another name has received the removal before then.
+    is_witnessed: bool,
 }
 
 impl Removals {
     pub fn add(&mut self, key: &[u8], earlier: LogId, write: (LogId, u64), forgotten_at: Instant) {
         let key = key.to_vec();
         let all = if earlier == write.0 { &mut self.within_generations } else { &mut self.across_generations };
-        all.push(Removal { key, earlier, write, forgotten_at, is_outlived: false, is_traceless: false });
+        let (is_outlived, is_traceless, is_witnessed) = (false, false, false);
+        all.push(Removal { key, earlier, write, forgotten_at, is_outlived, is_traceless, is_witnessed });
     }
 
     /// Notes what a member holds of the removals that may be forgotten. This is called after each step.
@@ -79,10 +85,13 @@ impl Removals {
     /// Notes the values that a node holds after their removal may be forgotten. It need not be a member: one that a full
     /// cluster keeps out brings its values along later.
     pub fn note_stale_values(&mut self, at: Instant, node: &Node, faults: Disturbance) {
-        let within = if self.has_few_logs { &mut self.within_generations[..] } else { &mut [] };
-        for removal in self.across_generations.iter_mut().chain(within).filter(|removal| at >= removal.forgotten_at) {
+        let within = self.within_generations.iter_mut().filter(|removal| self.has_few_logs || !removal.is_witnessed);
+        for removal in self.across_generations.iter_mut().chain(within) {
             let (LogId { owner, generation }, (log, version)) = (removal.earlier, removal.write);
-            if node.watermark(log.owner, log.generation) < version && faults.lasts_at(removal.forgotten_at) {
+            let has_received = || node.watermark(log.owner, log.generation) >= version;
+            if at < removal.forgotten_at {
+                removal.is_witnessed = removal.is_witnessed || node.me().id != owner && has_received();
+            } else if !has_received() && faults.lasts_at(removal.forgotten_at) {
                 let held = node.state(Instant::ZERO, owner, &removal.key);
                 removal.is_outlived |= held.is_some_and(|view| view.life == generation);
             }
@@ -94,7 +103,7 @@ impl Removals {
     pub fn may_be_undone(&self, owner: NodeId, key: &[u8], is_gone: bool) -> bool {
         let all = self.across_generations.iter().chain(self.within_generations.iter().filter(|_| is_gone));
         let mut of_key = all.filter(|removal| removal.earlier.owner == owner && removal.key == key);
-        of_key.any(|removal| removal.is_outlived && removal.is_traceless)
+        of_key.any(|removal| removal.is_outlived && (removal.is_traceless || is_gone && !removal.is_witnessed))
     }
 
     /// Returns whether the owner of a log has forgotten removals early.
