@@ -45,6 +45,8 @@ pub(super) struct Oracle {
     accidents: Accidents,
     /// Whether processes have been apart, and do not hold the same state again yet.
     is_divided: bool,
+    /// The time since which the processes of a divided cluster are together again.
+    together_since: Option<Instant>,
     requested: Option<Request>,
 }
 
@@ -88,7 +90,7 @@ impl Oracle {
     pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
         self.processes.insert(host, Process::default());
         self.accidents.started(at, host, node);
-        self.note_division();
+        self.note_division(at, node);
         if node.params().newest_protocol < NEWEST_PROTOCOL {
             self.older.insert(node.me().boot, true);
             self.keys.values_mut().for_each(|key| key.has_met_older = true);
@@ -153,7 +155,7 @@ impl Oracle {
         if !process.stands_alone && (node.is_ready() || node.phase() == Phase::Joined && node.members_up() == 1) {
             self.note_standing_alone(host);
         }
-        self.note_division();
+        self.note_division(at, node);
         wrong
     }
 
@@ -193,14 +195,18 @@ impl Oracle {
     }
 
     /// Notes whether the cluster is divided. When it divides, all operations are at risk that some process lacks. When it is
-    /// whole again, none is.
-    fn note_division(&mut self) {
+    /// whole again, none is. Fingerprints show that only once the entries from the time apart have settled.
+    fn note_division(&mut self, at: Instant, node: &Node) {
         let running = || self.processes.values().filter(|process| process.root.is_some());
         if self.accidents.are_apart() {
+            self.together_since = None;
             if !core::mem::replace(&mut self.is_divided, true) {
                 running().filter(|one| one.stands_alone).for_each(|one| put_at_risk(&mut self.keys, &one.replica));
             }
-        } else if self.is_divided && running().zip(running().skip(1)).all(|(one, next)| one.root == next.root) {
+        } else if self.is_divided
+            && at.since(*self.together_since.get_or_insert(at)) > node.settle_time() * 2
+            && running().zip(running().skip(1)).all(|(one, next)| one.root == next.root)
+        {
             self.is_divided = false;
             self.keys.values_mut().for_each(|key| key.ledger.at_risk = Knowledge::default());
         }
