@@ -82,13 +82,21 @@ impl Seats {
 
     /// Returns whether the side of a host cannot be told from a new cluster: more voters have started than one of its members
     /// had declared at its own start, the side has a majority of that number, and none of its processes must know seats.
+    ///
+    /// With more hosts than `limits.members`, a cluster can stay apart from another one without a cut.
     pub fn is_like_new_cluster(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
-        let is_near = |other: &HostId| !conditions.cut_from.contains_key(&(host.min(*other), host.max(*other)));
+        let overfull = world.node(host).filter(|node| world.hosts().count() as u32 > node.params().limits().members);
+        let is_near = |other: &HostId| {
+            let id = world.id(*other);
+            !conditions.cut_from.contains_key(&(host.min(*other), host.max(*other)))
+                && overfull.is_none_or(|node| node.members().any(|member| member.id == id && member.state.is_up()))
+        };
         let side = || world.hosts().filter(is_near).filter(|other| conditions.instance(*other).is_some());
         let declared_at_start =
             side().filter_map(|other| world.node(other)?.params().voters.as_ref()).map(Voters::count);
         let Some(declared) = declared_at_start.min() else { return false };
-        !conditions.cut_from.is_empty()
+        (!conditions.cut_from.is_empty()
+            || overfull.is_some() && !conditions.members(world).all(|(it, _)| is_near(&it)))
             && declared < voters(world, conditions, |left_at| conditions.cut.since(left_at))
             && side().filter(|other| is_voter(world, *other)).count() as u32 * 2 > declared
             && !side().any(|other| self.are_known_at(world, conditions, other))
