@@ -157,7 +157,8 @@ impl Names {
     /// whether this node keeps the name.
     pub fn report_conflict(&mut self, cx: &mut Context, table: &Table, sender: Sender, keeps_name: bool) -> bool {
         let before = self.reported.replace((sender.boot, keeps_name));
-        let is_first = before.is_none_or(|(boot, kept)| boot != sender.boot || kept && !keeps_name);
+        let had_name = |kept: bool| kept || cx.phase() == Phase::Joined;
+        let is_first = before.is_none_or(|(boot, kept)| boot != sender.boot || had_name(kept) && !keeps_name);
         if is_first {
             let ours = table.addr(LOCAL_SLOT);
             cx.emit(Event::NameConflict { name: cx.me.name, ours, theirs: sender.addr, kept: keeps_name });

@@ -109,7 +109,7 @@ impl Node {
         self.states.drop_state_walk(&mut self.cx);
         // This node continues to send hellos to the node that keeps the name, which refuses each of them. Report only
         // the first refusal.
-        if is_first || was_member {
+        if is_first {
             self.cx.emit(Event::JoinRefused { reason: JoinRefusal::NameTaken, by });
         }
         self.members.join.send_hellos_rarely(&mut self.cx);
