@@ -103,6 +103,8 @@ excuses! {
     REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
     /// The owner has gone before its last write of the key reached a survivor. A lasting attribute that all members have held must keep some value.
     LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md": "the values that this write has replaced may be lost with it",
+    /// The same, and a member has held over one and a half times a limit of its store. Even a lasting attribute may be lost then.
+    LAST_WRITE_DIED_IN_CROWDED_STORE = "last_write_died_in_crowded_store" for "attribute" in "keys.md": "if a store holds over one and a half times its limit",
     /// A member has missed an overwrite until it expired, and all that had held it were gone five seconds after its return, or links lost most datagrams until then.
     WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md": "The value stays if all members that saw the change fail in these seconds",
     /// A write has expired that had replaced a durable one of an earlier generation.

@@ -12,6 +12,8 @@ use crate::types::{BootId, Instant, NodeId};
 pub(super) struct Lasting {
     keys: BTreeMap<(NodeId, Vec<u8>), Series>,
     members: BTreeMap<BootId, Member>,
+    /// Whether a member has held over one and a half times a limit of its store. It then waits for fewer successors.
+    pub was_crowded: bool,
 }
 
 /// The writes of an attribute since the last one that was of another kind.
@@ -51,6 +53,9 @@ impl Lasting {
         if self.members.insert(boot, Member { at, mark }).is_some_and(|before| before.mark == mark) {
             return;
         }
+        let ((entries, _, bytes), limits) = (node.state_used(), node.params().limits());
+        let used = [(entries as usize, limits.state_keys), (bytes, limits.state_bytes)];
+        self.was_crowded |= used.iter().any(|(used, limit)| used * 2 > *limit as usize * 3);
         for ((owner, key), series) in self.keys.iter_mut().filter(|(_, series)| !series.holders.contains(&boot)) {
             let Some(held) = node.state(Instant::ZERO, *owner, key) else { continue };
             if (held.life, held.version) >= series.first && held.version <= node.watermark(*owner, held.life) {

@@ -203,6 +203,7 @@ impl OwnKeys {
             excuses.extend(all_of([
                 (Excuse::REUSED_GENERATION, received.ambiguous.contains(log)),
                 (Excuse::LAST_WRITE_DIED_WITH_OWNER, is_last_lost),
+                (Excuse::LAST_WRITE_DIED_IN_CROWDED_STORE, is_last_lost && self.lasting.was_crowded),
             ]));
             let Some(write) = of_key().find(has_arrived) else { continue };
             let (is_gone, is_removal) = (up != Some(log.generation), write.value.is_none());
