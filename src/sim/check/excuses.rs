@@ -70,6 +70,8 @@ excuses! {
     REMOVED_MEMBER = "removed_member" for "drop" in "keys.md": "or was removed",
     /// Two hosts have had the writer's name, and one of them has had to give it up as a member.
     REPLACED_MEMBER = "replaced_member" for "drop" in "keys.md": "its agent was replaced by another of the same name",
+    /// The host that reports is not a member, and another host has its name.
+    COPY_OF_REFUSED_JOINER = "copy_of_refused_joiner" for "drop" in "reference/keys.md": "only an agent that could not join had copied it",
     /// A data folder was restored, cloned or damaged, or its last snapshot had failed.
     OLD_FOLDER = "old_folder" for "drop" in "keys.md": "an old copy of a data folder was restored",
     /// A process has started without a snapshot, and has founded a second cluster.

@@ -320,7 +320,7 @@ impl Observer for Checks {
             self.note(host, Happening::GaveUp);
         } else if let Notice::WriteDropped { key, writer } = notice {
             self.note(host, Happening::Dropped(*key));
-            let needless = self.oracle.dropped(at, key.as_bytes(), *writer, &mut self.judgements);
+            let needless = self.oracle.dropped(at, host, key.as_bytes(), *writer, &mut self.judgements);
             self.report(Check::Replicas, at, host, needless);
         }
     }

@@ -69,9 +69,8 @@ impl Accidents {
         if is_founder && self.has_cluster && !self.restored.contains(&host) {
             self.founders.insert(host);
         }
-        let id = node.me().id;
-        if up == 0 && self.names.iter().any(|(other, name)| *other != host && *name == id) {
-            self.replaced.insert(id);
+        if up == 0 && self.has_namesake(host) {
+            self.replaced.insert(node.me().id);
         }
         self.has_cluster |= up > 0;
         let boots = node.members().filter(|member| member.state.is_up()).map(|member| member.boot.as_u64());
@@ -134,14 +133,24 @@ impl Accidents {
         self.was_short_of_room |= used.iter().any(|(used, limit)| u64::from(*used) * 4 >= u64::from(*limit) * 3);
     }
 
-    /// Returns the accident because of which a write of `writer` may be dropped now, or the reason why none may.
-    pub fn excuse_for_drop(&mut self, at: Instant, writer: Option<NodeId>) -> Result<Excuse, &'static str> {
+    /// Returns the accident because of which a host may drop a write of `writer` now, or the reason why it may not.
+    pub fn excuse_for_drop(
+        &mut self,
+        at: Instant,
+        host: HostId,
+        writer: Option<NodeId>,
+    ) -> Result<Excuse, &'static str> {
         self.compare_members(at);
         if !self.was_short_of_room {
             return Err("no store was short of room");
         }
         let replaced = writer.filter(|id| self.replaced.contains(id)).map(|_| Excuse::REPLACED_MEMBER);
-        self.accident().or(replaced).ok_or("no member was away for down_retention, and there was no other accident")
+        let is_refused = self.up_at.get(&host) == Some(&0) && self.has_namesake(host);
+        let refused = is_refused.then_some(Excuse::COPY_OF_REFUSED_JOINER);
+        self.accident()
+            .or(replaced)
+            .or(refused)
+            .ok_or("no member was away for down_retention, and there was no other accident")
     }
 
     /// Returns whether an accident has happened, and a store was short of room.
@@ -151,6 +160,11 @@ impl Accidents {
 
     pub fn accident(&self) -> Option<Excuse> {
         self.first.or((!self.founders.is_empty()).then_some(Excuse::FOUNDED_APART))
+    }
+
+    fn has_namesake(&self, host: HostId) -> bool {
+        let own = self.names.get(&host);
+        self.names.iter().any(|(other, name)| *other != host && Some(name) == own)
     }
 
     fn note(&mut self, accident: Excuse, has_happened: bool) {

@@ -267,6 +267,7 @@ impl Oracle {
     pub fn dropped(
         &mut self,
         at: Instant,
+        host: HostId,
         name: &[u8],
         writer: Option<NodeId>,
         judgements: &mut Judgements,
@@ -274,7 +275,7 @@ impl Oracle {
         if let Some(key) = self.keys.get_mut(name) {
             key.ledger.note_report(writer);
         }
-        let excuse = self.accidents.excuse_for_drop(at, writer);
+        let excuse = self.accidents.excuse_for_drop(at, host, writer);
         let what =
             format!("has dropped a write of {}, although {}", name.escape_ascii(), excuse.err().unwrap_or_default());
         judgements.judge("drop", Some(what), excuse.ok())
