@@ -336,8 +336,8 @@ impl ExactlyOnce {
         ]);
         let is_early = is_early_by(1) && node.params().rumor_start == RumorStart::Now;
         let early = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
-        let mut wrong = judgements.unless(early, excuse);
-        let mut needless = None;
+        let early = judgements.unless(early, excuse);
+        let (mut needless, mut repeated) = (None, None);
         for n in from..=to {
             if self.undisturbed && subscriber.is_older_than_membership(&all[n as usize - 1], node) {
                 needless.get_or_insert_with(|| {
@@ -352,8 +352,12 @@ impl ExactlyOnce {
             } else {
                 continue;
             };
-            wrong = wrong.or_else(|| Some(format!("received a report that {} is lost, {why}", what(n))));
+            repeated.get_or_insert_with(|| format!("received a report that {} is lost, {why}", what(n)));
         }
+        let may_be_forgotten =
+            !self.members.contains(&publisher) && self.published.len() > 2 * node.params().limits().origins as usize;
+        let wrong =
+            early.or(judgements.judge("one_outcome", repeated, may_be_forgotten.then_some(Excuse::END_FORGOTTEN)));
         // If the origin seems dead, a node believes the members that cannot supply a rumor. A newcomer is one of them.
         let is_misled = has_newcomer && seems_dead && needless.is_none();
         if retained && self.members.contains(&publisher) {

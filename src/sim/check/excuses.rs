@@ -144,6 +144,8 @@ excuses! {
     SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "guide.md": "A rumor that was evicted is reported as lost, although `rumor_retention` has not passed",
     /// A fault makes the origin seem dead, and a newcomer lacks the rumor too.
     ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md": "One of the four must come from the origin, unless it has gone",
+    /// The origin has gone, and more than twice `limits.origins` processes have published.
+    END_FORGOTTEN = "end_forgotten" for "one_outcome" in "guide.md": "it may report rumors as lost that it has received from it",
     /// The process lacks the rumor before this one, which is judged by itself.
     HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md": "`Order::Origin` delivers the",
     /// The limits for rumors are small, so that members evict rumors early.
