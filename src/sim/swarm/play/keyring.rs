@@ -69,8 +69,8 @@ impl Player<'_> {
     }
 
     /// Repeats `use` at a member if all agents that had followed it have restarted without the old key, or if both sides
-    /// have restarted during a partition or have never met. Nobody else can tell the members of the change. A single member follows by
-    /// itself, if it knows one of them.
+    /// have restarted during a partition, have never met, or have no room to remember each other. Nobody else can tell the
+    /// members of the change. A single member follows by itself, if it knows one of them.
     pub(super) fn repeat_lost_use(&mut self) -> Option<()> {
         let (keys, world) = (self.keys.as_ref()?, &self.stage.world);
         let node = |number: &u32| self.host_if(*number, &[ProcessState::Up]).and_then(|host| world.node(host));
@@ -87,8 +87,10 @@ impl Player<'_> {
         let has_missed = |a: &u32, b: &u32| keys.out_of_reach.get(a).is_some_and(|hosts| hosts.contains(b));
         let has_met_nobody =
             |number: &u32| node(number).is_some_and(|node| node.members().count() == 1 && node.counters().probes == 0);
-        let is_stranger =
-            |other: &u32| has_missed(by, other) && has_missed(other, by) || has_met_nobody(other) && !knows(by, other);
+        let may_forget = node(by).is_some_and(|node| (node.params().limits().book as usize) < self.hosts.len() - 1);
+        let is_stranger = |other: &u32| {
+            has_missed(by, other) && has_missed(other, by) || (may_forget || has_met_nobody(other)) && !knows(by, other)
+        };
         let have_never_met = in_phase(Phase::Joined).any(has_only_newest)
             && in_phase(Phase::Joined).filter(|other| has_only_newest(other)).all(is_stranger);
         let is_lost = (have_restarted || have_never_met) && !in_phase(Phase::Joined).any(can_tell);
