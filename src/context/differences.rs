@@ -150,7 +150,15 @@ impl Differences {
         pause: Span,
     ) {
         let at = self.find(kind, peer);
-        let fruitless = at.map_or(0, |at| self.0[at].fruitless).saturating_add(1);
+        // After a change, the wait goes on doubling from its bound. Otherwise one lost comparison could cost an hour.
+        let counted = |last: &mut Comparison| {
+            if last.fingerprints.merge(&fingerprints) {
+                last.fruitless
+            } else {
+                last.fruitless.min(DOUBLINGS_AFTER_CHANGE)
+            }
+        };
+        let fruitless = at.map_or(0, |at| counted(&mut self.0[at])).saturating_add(1);
         let comparison = Comparison {
             kind,
             peer: (peer.0, peer.1.tag()),
@@ -236,6 +244,8 @@ mod tests {
         let unchanged = waits(14, |nth| FingerprintPair::from_16_bits(5, [8, 9][nth % 2], nth as u32));
         assert_eq!(unchanged[..9], [1, 2, 4, 8, 16, 32, 64, 128, 256], "each header shows one half");
         assert_eq!(unchanged[13], 3_600);
+        let after_changes = waits(20, |nth| FingerprintPair::from_32_bits(nth.min(16) as u64, 0));
+        assert_eq!(after_changes[15..], [64, 64, 128, 256, 512]);
     }
 
     #[test]
