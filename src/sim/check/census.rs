@@ -110,7 +110,7 @@ impl Census {
                 state_root: node.state_root(),
                 state_full: is_store_full(node),
                 origins_full: (node.params().limits.origins as usize) < world.hosts.len()
-                    && node.counters().origins_refused > 0,
+                    && world.event_loops(host).any(|event_loop| event_loop.counters().origins_refused > 0),
                 members: node.members().map(record).collect(),
             });
         }
