@@ -201,7 +201,8 @@ impl States {
         let is_obsolete = overdue_at.is_some()
             || self.reader().has_only_outdated_copies(&held, |other| self.reader().is_at_all_members(cx, other))
             || entry.born.age(now) >= cx.params.tombstone_retention && self.reader().is_removal(now, members, slot);
-        if !is_obsolete || self.reader().keeps_elements_out(cx, &held) {
+        let keys = self.reader();
+        if !is_obsolete || keys.has_removals_unset_by_writer(&held) || keys.keeps_elements_out(cx, &held) {
             return false;
         }
         if overwritten.is_some_and(|born| may_be_cut_off(cx, members, born.age(now))) {

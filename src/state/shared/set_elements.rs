@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Mention, Shape, Stamp};
+use crate::state::store::{FEW, LogId, LogKind, Mention, Shape, Stamp};
 use crate::types::NodeId;
 use crate::wire::shared_hash;
 
@@ -240,6 +240,16 @@ impl<'a> Reader<'a> {
                 && (self.is_unseen(&added) || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it))
         };
         is_set(held) && Removals::of(held.content).any(would_count)
+    }
+
+    /// Whether an entry has removals, and only its own process has overwritten it. Nothing shows that another member has
+    /// that unset. If it ended with the process, the elements would return without these removals.
+    pub(super) fn has_removals_unset_by_writer(self, held: &Held<'a>) -> bool {
+        let process = |held: &Held<'_>| self.store.writer_of(held.stamp.log()).map(|writer| writer.boot);
+        is_set(held)
+            && Removals::of(held.content).next().is_some()
+            && process(held).is_some()
+            && self.superseders_of(held).take(FEW).all(|by| process(&by) == process(held))
     }
 
     /// Whether an entry of a set is *spent*: all its elements were removed, a checkpoint covers its log, and it keeps no
