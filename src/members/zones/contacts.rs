@@ -60,10 +60,10 @@ impl Topology<'_> {
         let (ring, groups) = (self.zones.ring(), self.zones.groups_at(at).alive());
         let last = Some(self.zones.all()[at].last_alive).filter(|slot| ring.is_in(*slot, groups));
         let alive = ring.members(self.table, groups).take(COMPARED_MAX).chain(last);
-        // A member that has just joined or refuted is alive, even if it has sent nothing to this node.
+        // A member was alive when it joined or refuted, even if it has sent nothing to this node.
         let alive_at = |slot: &MemberSlot| {
             let member = self.table.get(*slot);
-            member.heard_at.max(member.settles_at())
+            member.heard_at.max(member.settles_or_down_at)
         };
         if let Some(slot) = alive.max_by_key(alive_at) {
             self.table.ping_without_probe(cx, slot);
