@@ -309,6 +309,7 @@ impl ExactlyOnce {
         let retention = node.params().rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
         let retained = at.since(all[to as usize - 1].at) < retention;
         let has_newcomer = self.subscribers.values().any(|other| other.joined_at > Some(all[from as usize - 1].at));
+        let are_too_many = self.subscribers.len() > node.params().limits().members as usize;
         let subscriber = self.subscribers.get_mut(&host)?;
         subscriber.last_loss_at = at;
         // A node allows for clocks that are one thousandth apart, and rather reports too much.
@@ -324,14 +325,14 @@ impl ExactlyOnce {
         let seems_dead = !is_held_up && self.disturbance.lasts_at(at);
         let is_predecessor = publisher.0 == node.me().id && !self.shared_names.contains(&publisher.0);
         let has_asked_in_vain = at.since(subscriber.started_at) >= node.settle_time() * u32::from(u8::MAX)
-            && node.counters().late_answers > 0;
+            && (are_too_many || node.counters().late_answers > 0 && self.disturbance.lasts_at(at));
         let has_earlier = subscriber.received.get(&publisher).is_some_and(|it| it.delivered.iter().any(|n| *n < from));
         let excuse = first_of([
             (Excuse::EARLY_LOSS_WITH_DRIFT, !is_early_by(2 * self.drift_permille + 1)),
             (Excuse::EARLY_LOSS_OF_GONE_ORIGIN, !is_predecessor && !self.members.contains(&publisher)),
             (Excuse::EARLY_LOSS_OF_CUT_OFF_ORIGIN, !is_predecessor && seems_dead),
             (Excuse::EARLY_LOSS_WITH_OLDER_MEMBER, self.has_older),
-            (Excuse::EARLY_LOSS_WITHOUT_ANSWER, has_asked_in_vain && self.disturbance.lasts_at(at)),
+            (Excuse::EARLY_LOSS_WITHOUT_ANSWER, has_asked_in_vain),
             (Excuse::EARLY_LOSS_AFTER_STALE_RUMOR, has_earlier && self.disturbance.lasts_at(at)),
         ]);
         let is_early = is_early_by(1) && node.params().rumor_start == RumorStart::Now;
