@@ -111,6 +111,8 @@ excuses! {
     WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md": "The value stays if all members that saw the change fail in these seconds",
     /// A write has expired that had replaced a durable one of an earlier generation.
     EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",
+    /// Two processes have had one name. The one that wrote the durable value was a member after the other had removed it.
+    REMOVAL_BY_NAMESAKE = "removal_by_namesake" for "attribute" in "keys.md": "can bring back a durable value that the other one has unset or replaced",
     /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value. Or all have missed it, and its owner has gone.
     REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
     /// The small store of an owner was full, and the owner has gone since.

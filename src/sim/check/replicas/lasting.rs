@@ -64,6 +64,11 @@ impl Lasting {
         }
     }
 
+    /// Whether a process has still been a member after a time.
+    pub fn was_member_after(&self, process: BootId, time: Instant) -> bool {
+        self.members.get(&process).is_some_and(|member| member.at > time)
+    }
+
     /// Whether each process that has been a member since the last write of an attribute has held a value of it.
     pub fn was_held_by_all(&self, owner: NodeId, key: &[u8]) -> bool {
         self.keys.get(&(owner, key.to_vec())).is_some_and(|series| {

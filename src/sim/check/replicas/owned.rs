@@ -14,7 +14,8 @@ use crate::state::Write;
 use crate::types::{BootId, Instant, NodeId, Span};
 
 /// The excuses that only let a durable value come back.
-const REVIVALS: [Excuse; 5] = [
+const REVIVALS: [Excuse; 6] = [
+    Excuse::REMOVAL_BY_NAMESAKE,
     Excuse::EXPIRY_MISSED,
     Excuse::WITNESSES_GONE,
     Excuse::REMOVAL_FORGOTTEN_EARLY,
@@ -218,7 +219,12 @@ impl OwnKeys {
                 let is_lost = |write: &OwnWrite| write.key == key.key && !received.contains(*later, write.version);
                 later.generation > log.generation && all.iter().any(is_lost)
             };
+            let has_outlasted = |other: &OwnWrite| {
+                other.key == key.key && other.by != write.by && self.lasting.was_member_after(other.by, write.at)
+            };
+            let mut earlier = self.logs.range(log_of(0)..*log).flat_map(|(_, all)| all);
             excuses.extend(all_of([
+                (Excuse::REMOVAL_BY_NAMESAKE, is_gone && (is_removal || !write.durable) && earlier.any(has_outlasted)),
                 (Excuse::EXPIRY_MISSED, is_uncovered),
                 (
                     Excuse::WITNESSES_GONE,
