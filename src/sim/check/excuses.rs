@@ -164,7 +164,7 @@ excuses! {
     EARLY_LOSS_OF_CUT_OFF_ORIGIN = "early_loss_of_cut_off_origin" for "no_early_loss" in "protocol.md": "once the origin has not been up for eight spreading times",
     /// A member of an older protocol version has run.
     EARLY_LOSS_WITH_OLDER_MEMBER = "early_loss_with_older_member" for "no_early_loss" in "protocol.md": "a report about such an origin can begin before the join",
-    /// The process has had the time for all its questions. A fault still lasts and answers have come too late, or more processes run than the origin has slots.
+    /// The process has had the time for all its questions. A fault still lasts and answers have come too late, or more hosts have run than the origin has slots.
     EARLY_LOSS_WITHOUT_ANSWER = "early_loss_without_answer" for "no_early_loss" in "protocol.md": "or all of them after 255 questions",
     /// A fault such as a pause has held up an even earlier rumor of that origin, which the process has then received as a new one.
     EARLY_LOSS_AFTER_STALE_RUMOR = "early_loss_after_stale_rumor" for "no_early_loss" in "protocol.md": "leaves out the time for which it has waited in a socket",

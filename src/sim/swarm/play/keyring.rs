@@ -60,11 +60,16 @@ impl Player<'_> {
         self.edit_files(&stuck, |file| file.sort_by_key(|key| *key != first))
     }
 
-    /// Remembers the hosts that a host cannot reach while it restarts.
+    /// Remembers the hosts that a host cannot reach while it restarts, or whose key it lacks.
     pub(super) fn note_out_of_reach(&mut self, number: u32) -> Option<()> {
         let (network, own) = (&self.stage.world.network, self.hosts.get(&number)?.id);
-        let cut_off = self.hosts.iter().filter(|(_, host)| !network.connects(own, host.id));
-        self.keys.as_mut()?.out_of_reach.insert(number, cut_off.map(|(other, _)| *other).collect());
+        let keys = self.keys.as_mut()?;
+        let lacks_key = |other| {
+            keys.files.get(&number).zip(keys.files.get(other)).is_some_and(|(own, theirs)| !own.contains(&theirs[0]))
+        };
+        let cut_off = self.hosts.iter().filter(|(other, host)| !network.connects(own, host.id) || lacks_key(*other));
+        let cut_off = cut_off.map(|(other, _)| *other).collect();
+        keys.out_of_reach.insert(number, cut_off);
         Some(())
     }
 
