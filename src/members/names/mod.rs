@@ -129,7 +129,7 @@ impl Names {
         self.note_held(cx, held.incarnation);
         if held.boot != Held::NO_BOOT {
             self.predecessors.note(cx, held.boot.short());
-            self.seniority.replace_gone(cx.now(), held.boot.short(), held.incarnation.generation());
+            self.seniority.replace_gone(held.boot.short(), held.incarnation.generation());
         }
         let is_other_instance = held.state.is_up() && held.boot != cx.me.boot;
         if let Some(addr) = held.addr.filter(|addr| is_other_instance && *addr != table.addr(LOCAL_SLOT)) {
@@ -189,7 +189,7 @@ impl Names {
     ) -> Next {
         let now = cx.now();
         if !claim.state.is_up() || instance.is_some_and(|(_, addr)| addr == table.addr(LOCAL_SLOT)) {
-            self.seniority.replace_gone(now, claim.boot, claim.incarnation.generation());
+            self.seniority.replace_gone(claim.boot, claim.incarnation.generation());
             return Next::Refute(*claim);
         }
         let contest = self.contest.get_or_insert(Contest { claim: *claim, until: now + cx.params.conflict_wait });

@@ -24,8 +24,8 @@ struct Replaced {
     boot: u16,
     /// Its last generation. If two instances have replaced each other, the later replacement has the higher one.
     generation: u32,
-    /// The time from which it counts as replaced.
-    from: Instant,
+    /// If it was only silent, the time until which it may take the name back.
+    grace_until: Option<Instant>,
 }
 
 /// The data from which this node's rank in a name conflict follows.
@@ -58,19 +58,22 @@ impl Seniority {
     pub(crate) fn note_heard(&mut self, now: Instant) {
         if self.is_out_of_touch(now) {
             (self.in_touch_since, self.was_out_of_touch) = (now, true);
+            // No rival could claim the name during the silence.
+            let graces = self.replaced.iter_mut().filter_map(|replaced| replaced.grace_until.as_mut());
+            graces.filter(|until| **until > self.heard_at).for_each(|until| *until = now + self.grace);
         }
         self.heard_at = now;
     }
 
     /// Notes that this node takes its name from an instance that is dead or has left.
-    pub(crate) fn replace_gone(&mut self, now: Instant, boot: u16, generation: u32) {
-        self.replace(Replaced { boot, generation, from: now });
+    pub(crate) fn replace_gone(&mut self, boot: u16, generation: u32) {
+        self.replace(Replaced { boot, generation, grace_until: None });
     }
 
     /// Notes that this node takes its name from an instance that others hold as up, but that has not answered. Only the
     /// link between the two may have failed. The rival then takes the name back before it counts as replaced.
     pub(crate) fn replace_silent(&mut self, now: Instant, boot: u16, generation: u32) {
-        self.replace(Replaced { boot, generation, from: now + self.grace });
+        self.replace(Replaced { boot, generation, grace_until: Some(now + self.grace) });
     }
 
     fn replace(&mut self, new: Replaced) {
@@ -88,7 +91,9 @@ impl Seniority {
 
     /// Returns this node's rank against the instance with this short boot id.
     pub(crate) fn rank(&self, now: Instant, rival: u16) -> u64 {
-        match self.replaced.iter().find(|replaced| replaced.boot == rival && replaced.from <= now) {
+        let in_touch_until = if self.is_out_of_touch(now) { self.heard_at } else { now };
+        let counts = |replaced: &&Replaced| replaced.grace_until.is_none_or(|until| until <= in_touch_until);
+        match self.replaced.iter().filter(counts).find(|replaced| replaced.boot == rival) {
             Some(replaced) => SUCCESSOR_RANK + u64::from(replaced.generation),
             None if self.is_out_of_touch(now) => 0,
             None if self.was_out_of_touch => {
@@ -129,11 +134,20 @@ mod tests {
     fn a_successor_outranks_only_the_instances_that_it_has_replaced() {
         let mut own = seniority();
         [2_000, 4_000].into_iter().for_each(|ms| own.note_heard(at(ms)));
-        own.replace_gone(at(0), 1, 7);
+        own.replace_gone(1, 7);
         own.replace_silent(at(0), 2, 8);
         assert_eq!([1, 2, 3].map(|rival| own.rank(at(4_999), rival)), [SUCCESSOR_RANK + 7, 4_999, 4_999]);
         assert_eq!(own.rank(at(5_000), 2), SUCCESSOR_RANK + 8);
         own.resign();
         assert_eq!(own.rank(at(5_000), 1), 5_000);
+    }
+
+    #[test]
+    fn a_silent_rival_gets_its_time_again_after_a_partition() {
+        let mut own = seniority();
+        own.replace_silent(at(0), 2, 8);
+        assert_eq!(own.rank(at(9_000), 2), 0);
+        [10_000, 12_000, 14_000].into_iter().for_each(|ms| own.note_heard(at(ms)));
+        assert_eq!([14_999, 15_000].map(|ms| own.rank(at(ms), 2)), [2_999, SUCCESSOR_RANK + 8]);
     }
 }
