@@ -17,6 +17,9 @@ use crate::wire::{Kind, RawStateSpan, RawSurveyed, State, StatePoint, Writer};
 use bootstrap::{Arrival, Copied, FirstCopy, Walk};
 use peer_check::{Finding, Scope};
 
+/// The repeated questions of a [check](peer_check) take at most the budget for datagrams divided by this number.
+const QUESTIONS_PART: u64 = 16;
+
 impl States {
     /// Begins to copy all entries that a member holds.
     pub(crate) fn begin_state_walk(&mut self, cx: &mut Context, peer: (BootId, SocketAddr), cookie: u64) {
@@ -106,9 +109,10 @@ impl States {
     pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, scope: Scope) {
         let nonce =
             self.peer_check.begin(cx.now(), &mut cx.rng, (&self.store, cx.me.id), members.table.peer_at(slot), scope);
-        if self.peer_check.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some()) {
-            // The member is fetching pages, so it is alive. A question and the resulting repair would only take budget
-            // from these pages.
+        let is_fetching = self.peer_check.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some());
+        if is_fetching || self.peer_check.is_paused(cx.now()) {
+            // The member is fetching pages or has just answered, so it is alive. A question would only take budget from
+            // the repair.
             self.peer_check.note_alive(cx.now());
         } else {
             if scope == Scope::AlsoYoung {
@@ -152,6 +156,9 @@ impl States {
         let now = cx.now();
         let finding = self.peer_check.on_answer(now, (&self.store, cx.me.id), sender, raw);
         let (Some(finding), Some(slot)) = (finding, sender.slot) else { return false };
+        if matches!(finding, Finding::Lacks(_) | Finding::Differs) {
+            self.peer_check.pause(now + Span::secs(QUESTIONS_PART) / cx.params.datagrams_per_second);
+        }
         match finding {
             Finding::Lacks(want) => answer(cx, sender, Message::StateReply { want }),
             Finding::HoldsLog { nonce } => cx.push(members.table.outgoing(slot, Message::Survey { nonce })),

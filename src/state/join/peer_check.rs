@@ -44,6 +44,8 @@ struct Check {
     began_at: Instant,
     /// The time of the member's last sign of life: an answer, or an open request for pages during a handover.
     answered_at: Option<Instant>,
+    /// No question is repeated before this time.
+    paused_until: Instant,
     /// The member's latest listings cover all owners below this id, and show nothing that this node lacks or, in a
     /// handover, that the member lacks.
     listed_below: u64,
@@ -97,6 +99,7 @@ impl PeerCheck {
                 step,
                 began_at: now,
                 answered_at: None,
+                paused_until: now,
                 listed_below: 0,
                 was_listed: false,
             }
@@ -109,6 +112,18 @@ impl PeerCheck {
         if let Some(check) = &mut self.0 {
             check.answered_at = Some(now);
         }
+    }
+
+    /// Leaves the budgets to a repair for a while, because the member has answered that it differs.
+    pub(super) const fn pause(&mut self, until: Instant) {
+        if let Some(check) = &mut self.0 {
+            check.paused_until = until;
+        }
+    }
+
+    /// Whether the next question has to wait.
+    pub(super) fn is_paused(&self, now: Instant) -> bool {
+        self.0.is_some_and(|check| now < check.paused_until)
     }
 
     /// Returns the slot of the member with which a check is in progress.
