@@ -315,7 +315,7 @@ mod tests {
         }
         let values = [Some("durable"), Some("ephemeral"), None, Some("never written")];
         let covered = |excuse| values.map(|got| own.covers(excuse, &key, got.map(str::as_bytes)));
-        assert_eq!(REVIVALS.map(covered), [[true, false, false, false]; 5]);
+        assert_eq!(REVIVALS.map(covered), [[true, false, false, false]; REVIVALS.len()]);
         assert_eq!(covered(Excuse::REUSED_GENERATION), [true, true, true, false]);
     }
 
