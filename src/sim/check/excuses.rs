@@ -51,6 +51,8 @@ excuses! {
     TRUE_AGE_TOO_LATE = "true_age_too_late" for "shared_value" in "data-folder.md": "The others wait `down_retention` for a member that may know better",
     /// An overwrite has expired, and its writer is gone. No survivor has replaced the value, and that with the lowest id has missed it.
     OVERWRITE_EXPIRED = "overwrite_expired" for "shared_value" in "reference/keys.md": "If the writer is lost before that, the former value stays",
+    /// A write had no room to list all concurrent values, and its writer crashed before it had settled. No survivor has replaced the value.
+    OVERWRITE_CUT_SHORT = "overwrite_cut_short" for "shared_value" in "reference/keys.md": "some elements, additions or values can remain",
     /// The key was written with several rules.
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
     /// A member of an older protocol version has been up since the first write of the key.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use super::shown::{Shown, Value, text};
 use crate::sim::inserted::Inserted;
 use crate::state::SharedOp;
-use crate::state::encoding::greater;
+use crate::state::encoding::{ContributionWriter, greater};
 use crate::types::{BootId, Instant, MergeRule, NodeId, Span};
 
 /// Some operations on a key, by their positions in its [`Ledger`].
@@ -118,6 +118,8 @@ pub(super) struct Ledger {
     pub reported: Knowledge,
     /// The writes that were at risk when they were read from a folder with a clock that was ahead.
     pub aged_at_risk: Ops,
+    /// The writes whose successor travelled in parts, and had not settled when its writer crashed.
+    pub cut_short: Ops,
 }
 
 impl Ledger {
@@ -181,6 +183,17 @@ impl Ledger {
         let held = matches!(op.change, Change::Put(_) | Change::Add(_)).then_some(self.ops.len());
         self.ops.push(op);
         Knowledge { held: held.into_iter().inserted(), replaced: gone.clone(), gone, aged: Ops::new() }
+    }
+
+    /// Notes that a process has crashed, whose operations from `unsettled_since` on may not have spread. Its entries had values
+    /// of at most `value_max` bytes.
+    pub fn note_crash(&mut self, process: BootId, unsettled_since: Instant, value_max: usize) {
+        let is_in_parts = |op: &&Op| {
+            let room = ContributionWriter::content_len_max(value_max, op.saw.maybe.len());
+            matches!(&op.change, Change::Put(value) if value.len() > room)
+        };
+        let unsettled = self.ops.iter().filter(|op| op.by == process && op.at >= unsettled_since);
+        self.cut_short.extend(unsettled.filter(is_in_parts).flat_map(|op| &op.saw.maybe));
     }
 
     /// Notes that a part of a divided cluster knows no more than this.

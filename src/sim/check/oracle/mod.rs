@@ -100,6 +100,8 @@ impl Oracle {
     pub fn crashed(&mut self, at: Instant, host: HostId, node: &Node) {
         self.older.entry(node.me().boot).and_modify(|runs| *runs = false);
         self.accidents.ended(at, host);
+        let (since, value_max) = (at - node.settle_time(), node.params().limits().state_value as usize);
+        self.keys.values_mut().for_each(|key| key.ledger.note_crash(node.me().boot, since, value_max));
         self.processes.entry(host).and_modify(|process| process.root = None);
     }
 
@@ -310,8 +312,11 @@ impl Oracle {
                         wrong.is_some() && self.accidents.accident().is_some() && verdict.lacks_only_aged(&shown);
                     let is_unseen =
                         wrong.is_some() && verdict.has_only_outlasted(&shown, &self.witnessed(name, members));
-                    let timed =
-                        first_of([(Excuse::TRUE_AGE_TOO_LATE, is_aged), (Excuse::OVERWRITE_EXPIRED, is_unseen)]);
+                    let timed = first_of([
+                        (Excuse::TRUE_AGE_TOO_LATE, is_aged),
+                        (Excuse::OVERWRITE_EXPIRED, is_unseen),
+                        (Excuse::OVERWRITE_CUT_SHORT, wrong.is_some() && verdict.keeps_only_cut_short(&shown)),
+                    ]);
                     (wrong, excuse.or(unmodelled).or(full).or(timed))
                 } else {
                     (Some(format!("another member holds {agreed:?}")), full)

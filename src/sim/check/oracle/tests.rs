@@ -224,3 +224,27 @@ fn only_an_expired_successor_can_be_outlasted() {
         assert_eq!(verdict.has_only_outlasted(&shown(bytes("a")), &witnessed.into_iter().inserted()), is_excused);
     }
 }
+
+#[test]
+fn only_a_large_overwrite_can_be_cut_short() {
+    let conflict = |values: [&str; 2]| Value::Conflict(values.map(|value| value.as_bytes().to_vec()).into());
+    let (early, late) = (Instant::ZERO, Instant::ZERO + Span::secs(1));
+    let cases = [
+        (3, early, 40, false, true, "it had room for one of two values"),
+        (3, early, 64, false, false, "it had room for both"),
+        (3, late, 40, false, false, "it had settled"),
+        (2, early, 40, false, false, "another process has crashed"),
+        (3, early, 40, true, false, "a survivor has replaced the value"),
+    ];
+    for (crashed, unsettled_since, value_max, has_replaced, is_excused, why) in cases {
+        let concurrent = Story::of(MergeRule::Conflict).op(1, Absent, put("a")).op(2, Absent, put("b"));
+        let mut story = concurrent.op(3, conflict(["a", "b"]), put("c")).survivor_shows(conflict(["a", "c"]));
+        if has_replaced {
+            story = story.survivor_shows(bytes("c"));
+        }
+        story.ledger.note_crash(BootId::from_u64(crashed), unsettled_since, value_max);
+        let (verdict, shown) = (Verdict::new(&story.ledger, &story.survivor, late), shown(conflict(["a", "c"])));
+        assert!(verdict.judge(&shown).0.is_some());
+        assert_eq!(verdict.keeps_only_cut_short(&shown), is_excused, "{why}");
+    }
+}

@@ -62,6 +62,15 @@ impl<'a> Verdict<'a> {
         Verdict { survivors: &survivors, ..self }.wrong(shown).is_none()
     }
 
+    /// Returns whether the value is right if a write may stay of whose successor the survivors have only a part.
+    pub fn keeps_only_cut_short(self, shown: &Shown) -> bool {
+        let mut survivors = self.survivors.clone();
+        survivors
+            .gone
+            .retain(|write| self.survivors.replaced.contains(write) || !self.ledger.cut_short.contains(write));
+        Verdict { survivors: &survivors, ..self }.wrong(shown).is_none()
+    }
+
     /// Returns an error message if a write is lost, or if one is there that was removed.
     fn wrong(&self, shown: &Shown) -> Option<String> {
         let reading = match self.ledger.read(shown) {
