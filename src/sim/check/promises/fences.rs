@@ -83,7 +83,12 @@ impl Fences {
     }
 
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
-        let Some(fence) = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref()) else { return };
+        let Some(fence) = conditions.members(world).find_map(|(_, node)| node.params().fence.as_ref()) else {
+            // Voters without fences have seats too, on which folds depend.
+            let all_miss_leavers = conditions.members(world).all(|(_, node)| misses_leavers(world, conditions, node));
+            self.lack_of_seats = all_miss_leavers.then_some(Excuse::FOLD_AFTER_MISSED_LEAVE);
+            return;
+        };
         self.seats.look(world, conditions, fence.ttl);
         self.note_second_cluster(world, conditions, fence.ttl);
         let excuses = [
