@@ -208,6 +208,11 @@ impl Probes {
         self.busy.count_ones()
     }
 
+    /// Returns the targets of the probes in flight.
+    pub fn targets(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        (0..self.probes.len() as u32).filter_map(|index| self.get(index)).map(|probe| probe.target)
+    }
+
     /// Begins a probe and returns its index, or `None` if the maximum number of probes is in flight already.
     pub fn begin(&mut self, target: MemberSlot, boot: BootId, now: Instant, timeout: Span) -> Option<u32> {
         let index = self.busy.trailing_ones();

@@ -321,16 +321,23 @@ impl Members {
     fn begin_last_probe(&mut self, cx: &mut Context, record: NonZeroU16, slot: MemberSlot) {
         let now = cx.now();
         cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
-        // The last probe repeats while no helper responds, so keep one of the `limits.probes` entries free for regular
+        // The last probe repeats while no helper responds, so leave one of the `limits.probes` entries to regular
         // probes. Members that have forgotten this node ignore its ping requests until a regular ping introduces it.
+        // A regular probe may be in flight at each attempt, since both have the same interval.
         let is_repeated = self.suspicion(slot).evidence == Evidence::LastProbe;
-        if is_repeated && self.probes.len() + 1 >= cx.params.limits.probes {
+        if is_repeated && self.probes_of_suspects() + 1 >= cx.params.limits.probes {
             return;
         }
         cx.counters.last_questions += 1;
         self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.evidence = Evidence::LastProbe);
         self.probe(cx, slot);
         self.check_silent_zone(cx, slot);
+    }
+
+    /// Returns the number of probes in flight whose targets are suspects.
+    fn probes_of_suspects(&self) -> u32 {
+        let is_suspect = |slot: &MemberSlot| self.table.at(*slot).is_some_and(|member| member.state == State::Suspect);
+        self.probes.targets().filter(is_suspect).count() as u32
     }
 
     /// Declares a member dead. Announces this to the others, unless this node cannot reach the member's zone itself.
