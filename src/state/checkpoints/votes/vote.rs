@@ -83,9 +83,10 @@ impl Votes {
         self.pledges.find(proposal).map(|pledge| pledge.is_checked = false).is_some()
     }
 
-    /// Whether a leader still asks for a vote, and this process has not had the logs of any proposal.
+    /// Whether a leader still asks for a vote, and this process has not had the logs of the proposal that it has pledged
+    /// last. Earlier ones prove nothing: they may be from the other side of a partition.
     pub fn lacks_input(&self, now: Instant, settle_time: Span) -> bool {
         let is_asked = self.asked_at.is_some_and(|at| now.since(at) < settle_time * SILENCE);
-        is_asked && !self.pledges().iter().any(|pledge| pledge.is_checked)
+        is_asked && !self.pledges().last().is_some_and(|pledge| pledge.is_checked)
     }
 }
