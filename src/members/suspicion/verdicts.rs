@@ -325,19 +325,14 @@ impl Members {
         // probes. Members that have forgotten this node ignore its ping requests until a regular ping introduces it.
         // A regular probe may be in flight at each attempt, since both have the same interval.
         let is_repeated = self.suspicion(slot).evidence == Evidence::LastProbe;
-        if is_repeated && self.probes_of_suspects() + 1 >= cx.params.limits.probes {
+        let is_suspect = |slot: &MemberSlot| self.table.at(*slot).is_some_and(|member| member.state == State::Suspect);
+        if is_repeated && self.probes.targets().filter(is_suspect).count() as u32 + 1 >= cx.params.limits.probes {
             return;
         }
         cx.counters.last_questions += 1;
         self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.evidence = Evidence::LastProbe);
         self.probe(cx, slot);
         self.check_silent_zone(cx, slot);
-    }
-
-    /// Returns the number of probes in flight whose targets are suspects.
-    fn probes_of_suspects(&self) -> u32 {
-        let is_suspect = |slot: &MemberSlot| self.table.at(*slot).is_some_and(|member| member.state == State::Suspect);
-        self.probes.targets().filter(is_suspect).count() as u32
     }
 
     /// Declares a member dead. Announces this to the others, unless this node cannot reach the member's zone itself.
