@@ -175,6 +175,12 @@ impl Node {
         !self.has_nothing_to_send()
     }
 
+    /// Whether messages wait in the outbox.
+    #[cfg(feature = "sim")]
+    pub(crate) fn has_queued_messages(&self) -> bool {
+        !self.cx.outbox.is_empty()
+    }
+
     /// Writes the next datagram: first new rumors, then the messages in the outbox, then questions and answers.
     pub(super) fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.is_congested() {

@@ -33,7 +33,7 @@ use super::passing::{Fate, Passing};
 use super::schedule::Schedule;
 use super::spec::{Death, HostId, Spec};
 use super::tally::Tally;
-use crate::node::Input;
+use crate::node::{Input, Node};
 use crate::types::{ConfigError, Instant, Rng, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
 use host::{Cable, Clock, Host, Process};
@@ -316,6 +316,10 @@ impl<O: Observer> World<O> {
                 self.erased().read_socket(host);
                 self.hosts[host.index()].process = Process::Up;
                 self.erased().catch_up(host);
+                // A node works off a long queue in several ticks.
+                while self.node(host).is_some_and(Node::has_queued_messages) {
+                    self.erased().catch_up(host);
+                }
             }
             Process::Up | Process::Down => {}
         }
