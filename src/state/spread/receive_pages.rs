@@ -107,6 +107,12 @@ impl States {
             self.commit(cx, members, Class::Normal);
             return PageResult::Done;
         }
+        // Another process may have used the same generations. Its writes must not replace the attributes that this node
+        // has yet to write again. A later comparison brings the page again.
+        if head.owner == cx.me.id && self.chores.is_renewing() {
+            self.first_copy.note_refusal();
+            return PageResult::Done;
+        }
         self.retract_before_page(cx, members, page);
         // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to
         // the leader what these logs contain.
