@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "72cb6c14c384110c";
+const RECORDED: &str = "7fbdffbce5f534fa";
 
 #[test]
 fn recorded_trace_is_reproduced() {

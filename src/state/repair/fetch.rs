@@ -286,6 +286,7 @@ impl Fetching {
             }
         };
         let request = self.next_request(now, &mut cx.rng, gaps, last);
+        gaps.note_request(request.supplier);
         cx.counters.state_fetches += 1;
         cx.push(members.table.outgoing(request.supplier, MissingState.into()));
         let wait = request.timeout(cx, members).max(members.zones.far_timeout(request.supplier));

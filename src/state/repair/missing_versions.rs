@@ -87,8 +87,10 @@ struct Gap {
 pub(in crate::state) struct Gaps {
     logs: Vec<IncompleteLog>,
     gaps: Vec<Gap>,
-    /// Increases each time that a part of a gap is filled, or a chunk of a long entry arrives. So if the number has
-    /// changed since a request, the request was useful.
+    /// The supplier that has got the last request.
+    asked: MemberSlot,
+    /// Increases each time that a part of a gap is filled, or a chunk of a long entry arrives, in a log that `asked`
+    /// is to supply. So if the number has changed since a request, the request was useful.
     fills: u32,
     /// The time until which received pages do not lead to requests.
     paused_until: Instant,
@@ -96,7 +98,8 @@ pub(in crate::state) struct Gaps {
 
 impl Gaps {
     pub fn new(now: Instant) -> Self {
-        Self { logs: Vec::with_capacity(LOGS_MAX), gaps: Vec::with_capacity(GAPS_MAX), fills: 0, paused_until: now }
+        let (logs, gaps) = (Vec::with_capacity(LOGS_MAX), Vec::with_capacity(GAPS_MAX));
+        Self { logs, gaps, asked: MemberSlot::NONE, fills: 0, paused_until: now }
     }
 
     pub const fn memory_bytes() -> usize {
@@ -229,12 +232,25 @@ impl Gaps {
         }
     }
 
-    /// Notes that a new chunk of a long entry has arrived.
-    pub const fn note_chunk(&mut self) {
-        self.fills = self.fills.wrapping_add(1);
+    /// Notes that a member is asked for the logs that it is to supply.
+    pub(super) const fn note_request(&mut self, supplier: MemberSlot) {
+        self.asked = supplier;
     }
 
-    /// Returns a number that changes whenever something missing arrives.
+    /// Notes that something missing of a log has arrived. Other logs than the requested ones are no progress. A
+    /// supplier that sends only those would otherwise be asked for ever, and no other supplier would get its turn.
+    fn note_arrival(&mut self, index: usize) {
+        self.fills = self.fills.wrapping_add(u32::from(self.logs[index].supplier == self.asked));
+    }
+
+    /// Notes that a new chunk of a long entry has arrived.
+    pub fn note_chunk(&mut self, log: LogId) {
+        if let Some(index) = self.find(log.owner, log.generation) {
+            self.note_arrival(index);
+        }
+    }
+
+    /// Returns a number that changes whenever something arrives that was requested.
     pub(super) const fn fills(&self) -> u32 {
         self.fills
     }
@@ -279,7 +295,7 @@ impl Gaps {
     }
 
     /// Like [`Self::fill`], for a page of `sender`. In a comparison of a whole log of attributes, only the supplier's pages
-    /// count: see [`Self::comes_whole_from`].
+    /// count: see [`Self::comes_whole_from`]. `log` is as it was before the page.
     pub fn fill_from(
         &mut self,
         index: usize,
@@ -312,7 +328,7 @@ impl Gaps {
             if gap.log != index || upto <= gap.after || base >= gap.upto {
                 continue;
             }
-            self.fills = self.fills.wrapping_add(1);
+            self.note_arrival(index);
             match (gap.after < base, upto < gap.upto) {
                 (false, false) => _ = self.gaps.swap_remove(at),
                 (true, false) => self.gaps[at].upto = base,
@@ -560,5 +576,19 @@ mod tests {
         assert_eq!(gaps.find(id, generation + 1), None);
         let index = gaps.find(id, generation).expect("it is this one");
         assert_eq!((gaps.get(index).owner, gaps.get(index).generation), (id, generation));
+    }
+
+    #[test]
+    fn only_the_logs_of_the_asked_supplier_are_progress() {
+        let (mut gaps, suppliers) = (Gaps::new(Instant::ZERO), [MemberSlot::new(1), MemberSlot::new(2)]);
+        for (n, supplier) in (1..).zip(suppliers) {
+            assert!(gaps.add_missing((owner(n), 1), (0, 9), supplier));
+        }
+        gaps.note_request(suppliers[0]);
+        for (index, n, fills) in [(1, 2, 0), (0, 1, 2)] {
+            gaps.fill(index, (0, 1), 0);
+            gaps.note_chunk(LogId { owner: owner(n), generation: 1 });
+            assert_eq!(gaps.fills(), fills, "log {n}");
+        }
     }
 }

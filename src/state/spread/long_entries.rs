@@ -156,7 +156,7 @@ impl States {
             return PageResult::Done;
         }
         if self.assembly.add(now, piece) {
-            self.gaps.note_chunk();
+            self.gaps.note_chunk(LogId { owner, generation });
         }
         if !self.assembly.is_complete() {
             self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));

@@ -236,8 +236,8 @@ impl States {
         needed: u64,
     ) -> PageResult {
         let now = cx.now();
-        let (head, owner_is_up) = (page.head(), self.store.log(log).owner_is_up);
-        if head.partial && owner_is_up {
+        let (head, before) = (page.head(), *self.store.log(log));
+        if head.partial && before.owner_is_up {
             // The sender may have dropped ephemeral entries. So ignore its page: members that have dropped none can
             // supply everything.
             self.first_copy.note_refusal();
@@ -264,7 +264,7 @@ impl States {
             if page.len() == 0 {
                 self.fetching.note_empty_page(sender.slot);
             }
-            self.gaps.fill_from(index, (sender.slot, self.store.log(log)), (head.base, head.upto), floor);
+            self.gaps.fill_from(index, (sender.slot, &before), (head.base, head.upto), floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);
             }
