@@ -98,10 +98,12 @@ impl Members {
         let zone = &self.zones.all()[at];
         let is_there = |slot: &MemberSlot| self.zones.takes_part(*slot) && self.zones.position(*slot) == Some(at);
         let mut preferred = zone.awaited_newcomer(now).map(|(slot, _)| slot).filter(is_there);
+        let mut is_seed = false;
         if preferred.is_none() && zone.reach.unreachable_since().is_some() {
             // A restarted seed may found a cluster, and must be found before it reports ready. Two members ping it.
             let seed = self.join.targets.seed_members(&self.table, &self.roster).find(is_there);
             preferred = seed.filter(|slot| self.topology().is_in_charge_of(cx, *slot));
+            is_seed = preferred.is_some();
         }
         if preferred.is_none() && !zone.reach.is_settled() {
             preferred = self.topology().random_in(&mut cx.rng, self.zones.groups_at(at), is_responsive);
@@ -110,6 +112,11 @@ impl Members {
             preferred.or_else(|| self.topology().random_in(&mut cx.rng, self.zones.groups_at(at), |_| true))
         {
             self.contact(cx, at, slot);
+            if is_seed {
+                // A founder waits for 1.5 `revive_interval`s, however long the interval of the zones is.
+                let pause = cx.params.revive_interval.permille(1_250).max(self.zones.pause_between_pings(at));
+                self.contact_by(cx, at, now + pause);
+            }
             if self.zones.all()[at].reach.unreachable_since().is_some() {
                 if let Some(sealer) = &mut self.sealer {
                     sealer.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
