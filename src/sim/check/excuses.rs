@@ -233,6 +233,9 @@ excuses! {
     /// A process ran on behind a partition while its successor was restarted or replaced in turn.
     NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md":
         "A seed remembers only the last process of a name",
+    /// The process had been replaced before, by an earlier process on the other host, which has a data folder.
+    SUCCESSOR_BACK_WITH_FOLDER = "successor_back_with_folder" for "successor_stays" in "operations.md":
+        "can lose it again when the new one returns with its data folder",
     /// The two processes were cut off from each other, while the replaced one reached a member that knew its successor.
     SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md": "is out of reach when the old one comes back",
     /// The cable of the replaced process was throttled.

@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::conditions::{Conditions, SMOOTH_LOSS_PERMILLE};
+use super::conditions::{Conditions, Instance, SMOOTH_LOSS_PERMILLE};
 use super::{CheckedWorld, Promise, Verdicts};
 use crate::events::MemberRef;
 use crate::node::Node;
@@ -99,7 +99,11 @@ impl Names {
             if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_outranked) {
                 let may_be_forgotten =
                     !world.is_paused(other) && self.dead.len() > node.params().limits().book as usize;
+                let has_followed =
+                    |it: &Instance| (it.host, it.id) == (other, id) && it.boot != boot && it.joined_at > Some(asked_at);
+                let is_back = world.build(other).has_folder() && conditions.instances.iter().any(has_followed);
                 let excuse = first_of([
+                    (Excuse::SUCCESSOR_BACK_WITH_FOLDER, is_back),
                     (Excuse::NAME_CHANGED_HANDS_TWICE, is_indirect),
                     (Excuse::PREDECESSOR_FORGOTTEN, may_be_forgotten),
                     (Excuse::SUCCESSOR_STARTED_EARLY, is_early && !is_paused_and_dead),
