@@ -5,7 +5,7 @@ use bruit::sim::swarm::{Setup, Size, run};
 
 /// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
 /// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "7fbdffbce5f534fa";
+const RECORDED: &str = "7c22d2065105323c";
 
 #[test]
 fn recorded_trace_is_reproduced() {

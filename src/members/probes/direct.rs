@@ -293,6 +293,10 @@ impl Members {
         cx.counters.probes_answered += 1;
         self.health.improve();
         self.end_probe(cx, index);
+        if self.probes.is_random_due && self.room_for_random_probes(cx) > 0 {
+            self.probes.is_random_due = false;
+            self.probe_random(cx, 1);
+        }
     }
 
     /// Notes that a member has acked a ping of this node, and thus knows this node. `rtt` is `None` if the round-trip

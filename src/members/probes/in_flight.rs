@@ -185,6 +185,8 @@ pub struct Probes {
     /// One bit for each index of `probes`. It is set while a probe is in flight there.
     busy: u64,
     sequence: u32,
+    /// Whether the random probe of this interval has found no room, and waits for the next ack.
+    pub is_random_due: bool,
 }
 
 impl Probes {
@@ -193,7 +195,7 @@ impl Probes {
     #[must_use]
     pub fn new(probes: usize, first_sequence: u32) -> Self {
         assert!(probes <= u64::BITS as usize, "`busy` has a bit for each probe");
-        Self { probes: boxed_slice(probes, Probe::NONE), busy: 0, sequence: first_sequence }
+        Self { probes: boxed_slice(probes, Probe::NONE), busy: 0, sequence: first_sequence, is_random_due: false }
     }
 
     /// Returns the number of bytes that [`Probes::new`] allocates.

@@ -98,8 +98,11 @@ impl Members {
             let near = self.roster.near().len() as u32 + 1;
             let has_many = suspects > near / MANY_ONE_IN && suspects > RANDOM_MAX_IF_MANY;
             let most = if has_many { RANDOM_MAX_IF_MANY } else { RANDOM_MAX };
+            let wanted = regular.max(u32::from(lacks_data)).max(suspects.min(most));
             let room = self.room_for_random_probes(cx);
-            regular.max(u32::from(lacks_data)).max(suspects.min(most)).min(room)
+            // The probes of the neighbours may take all room in each interval.
+            self.probes.is_random_due = wanted > 0 && room == 0;
+            wanted.min(room)
         } else {
             1
         };
@@ -114,7 +117,7 @@ impl Members {
         }
     }
 
-    fn probe_random(&mut self, cx: &mut Context, count: u32) {
+    pub(super) fn probe_random(&mut self, cx: &mut Context, count: u32) {
         for _ in 0..count {
             let next = self.roster.next_to_probe(&mut cx.rng);
             next.into_iter().for_each(|slot| self.probe(cx, slot));
@@ -122,7 +125,7 @@ impl Members {
     }
 
     /// Returns how many random probes this node may begin now.
-    fn room_for_random_probes(&self, cx: &Context) -> u32 {
+    pub(super) fn room_for_random_probes(&self, cx: &Context) -> u32 {
         let in_flight_max = (cx.params.limits.probes / RANDOM_PROBES_PART).max(RANDOM_MAX);
         in_flight_max.saturating_sub(self.probes.len())
     }
