@@ -30,7 +30,13 @@ impl States {
             gaps.forget(index);
             return 0;
         }
-        let versions = self.store.entries_after(log, record.complete).map(|slot| self.store.get(slot).version());
+        // Most pages leave the first gap open, and need no search for the watermark.
+        let advances = reached > record.complete;
+        if advances {
+            let _bookmarked = self.store.go_to_version(log, record.complete);
+        }
+        let entries = advances.then(|| self.store.entries_after(log, record.complete));
+        let versions = entries.into_iter().flatten().map(|slot| self.store.get(slot).version());
         let (passed, last) = (1..)
             .zip(versions.take_while(|version| *version <= reached))
             .take(entries_max + 1)

@@ -179,6 +179,8 @@ impl States {
         log: LogSlot,
         page: &WholePage<'_>,
     ) -> PageResult {
+        // Several searches for the beginning of the page follow.
+        let _bookmarked = self.store.go_to_version(log, page.head().base);
         let (whole, page) = (page.head(), &part_to_apply(&self.store, log, page));
         let (now, head, record) = (cx.now(), page.head(), self.store.log(log));
         if head.upto < whole.upto && !(head.partial && record.owner_is_up) {
