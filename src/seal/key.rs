@@ -58,7 +58,7 @@ impl<'de> serde::Deserialize<'de> for KeyId {
 /// forge all datagrams of the cluster.
 ///
 /// As text, a key is 64 hexadecimal digits. The name of the cipher and a space precede them, as in `aes-256-gcm 00ff…`,
-/// unless it is AEGIS-128L.
+/// unless it is AEGIS-128L. `parse` also accepts the contents of a key file with one key, as `bruit keygen` writes it.
 ///
 /// Clones share one copy in memory, which is wiped when the last of them is dropped. `Debug` prints only the id. A key
 /// cannot be serialized, so that it never ends up in a log or a copy of the settings.
@@ -118,13 +118,16 @@ mod text {
     use crate::seal::cipher::aes::Aes;
     use crate::seal::cipher::{Cipher, KEY_LEN, Secret};
 
+    /// The number of hexadecimal digits in a key.
+    const DIGITS: usize = 2 * KEY_LEN;
+
     /// The reason why a text is no key. The error message never contains the text, because it may be a mistyped key.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
     #[non_exhaustive]
     pub enum KeyError {
-        /// The text does not have 64 characters.
+        /// The key does not have 64 characters, or the text has no key or several.
         Length {
-            /// The number of characters.
+            /// The number of characters: 0 if there is no key, and those of all keys if there are several.
             got: usize,
         },
         /// A character is no hexadecimal digit.
@@ -142,7 +145,10 @@ mod text {
         fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             const OTHER: &str = if cfg!(feature = "aes") { " or `aes-256-gcm`" } else { "" };
             match self {
-                Self::Length { got } => write!(f, "a key has {} hexadecimal digits, not {got} characters", 2 * KEY_LEN),
+                Self::Length { got } => {
+                    let advice = if got % DIGITS == 0 { "; give exactly one key" } else { "" };
+                    write!(f, "a key has {DIGITS} hexadecimal digits, not {got} characters{advice}")
+                }
                 Self::NoDigit { at } => write!(f, "character {at} of the key is no hexadecimal digit"),
                 Self::NotRandom => f.write_str("the key consists of equal bytes; a key must be random"),
                 Self::UnknownCipher => {
@@ -225,28 +231,50 @@ mod text {
         type Err = KeyError;
 
         /// Reads 64 hexadecimal digits, after the name of the cipher if there is one. Upper and lower case are the same.
+        ///
+        /// As in a key file, a byte order mark, empty lines, blanks around the key and everything after a `#` are skipped.
         fn from_str(text: &str) -> Result<Self, KeyError> {
-            let (cipher, text) = match text.split_once(char::is_whitespace) {
-                None => (Cipher::Aegis128L, text),
-                Some((name, digits)) => {
-                    let cipher = Cipher::ALL.iter().find(|cipher| cipher.name().eq_ignore_ascii_case(name));
-                    (*cipher.ok_or(KeyError::UnknownCipher)?, digits.trim_start())
-                }
-            };
-            let got = text.chars().count();
-            if got != 2 * KEY_LEN {
-                return Err(KeyError::Length { got });
+            // Before the text is split, because a line end may separate the name of the cipher from the digits.
+            if let Ok(key) = parse_bare(text) {
+                return Ok(key);
             }
-            let mut bytes = Zeroizing::new([0; KEY_LEN]);
-            for (at, char) in text.chars().enumerate() {
-                let digit = char.to_digit(16).ok_or(KeyError::NoDigit { at: at + 1 })?;
-                bytes[at / 2] = bytes[at / 2] << 4 | digit as u8;
+            let lines = text.trim_start_matches('\u{feff}').lines();
+            let bare = lines.map(|line| line.split('#').next().unwrap_or_default().trim());
+            let (mut last, mut count) = (None, 0);
+            for line in bare.filter(|line| !line.is_empty()) {
+                last = Some(parse_bare(line)?);
+                count += 1;
             }
-            if bytes.iter().all(|byte| *byte == bytes[0]) {
-                return Err(KeyError::NotRandom);
+            match last {
+                Some(key) if count == 1 => Ok(key),
+                Some(_) | None => Err(KeyError::Length { got: count * DIGITS }),
             }
-            Self::for_cipher(cipher, &bytes)
         }
+    }
+
+    /// Reads a key that has no comment and no blanks around it.
+    fn parse_bare(text: &str) -> Result<Key, KeyError> {
+        let (cipher, text) = match text.split_once(char::is_whitespace) {
+            // Digits before a blank are a part of the key, and no name of a cipher.
+            Some((name, digits)) if !name.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+                let cipher = Cipher::ALL.iter().find(|cipher| cipher.name().eq_ignore_ascii_case(name));
+                (*cipher.ok_or(KeyError::UnknownCipher)?, digits.trim_start())
+            }
+            Some(_) | None => (Cipher::Aegis128L, text),
+        };
+        let got = text.chars().count();
+        if got != DIGITS {
+            return Err(KeyError::Length { got });
+        }
+        let mut bytes = Zeroizing::new([0; KEY_LEN]);
+        for (at, char) in text.chars().enumerate() {
+            let digit = char.to_digit(16).ok_or(KeyError::NoDigit { at: at + 1 })?;
+            bytes[at / 2] = bytes[at / 2] << 4 | digit as u8;
+        }
+        if bytes.iter().all(|byte| *byte == bytes[0]) {
+            return Err(KeyError::NotRandom);
+        }
+        Key::for_cipher(cipher, &bytes)
     }
 }
 #[cfg(feature = "seal")]

@@ -79,6 +79,39 @@ mod tests {
     }
 
     #[test]
+    fn the_library_reads_a_file_with_one_key() {
+        let bytes = std::array::from_fn(|at| at as u8);
+        for cipher in Cipher::ALL.iter() {
+            let Ok(key) = Key::for_cipher(*cipher, &bytes) else { continue };
+            let file = write(&key, &bytes).to_string();
+            for text in [file.clone(), file.replace('\n', "\r\n"), format!("\n \t{}  # new\n\n", file.trim_end())] {
+                assert_eq!(parse(&text), Ok(Keyring::new([key.clone()]).expect("one key")), "{text}");
+                assert_eq!(text.parse().as_ref(), Ok(&key), "{text}");
+                assert_eq!(format!("\u{feff}{text}").parse().as_ref(), Ok(&key), "{text}");
+            }
+        }
+        assert!(format!("aegis-128l\n{}", KEYS[0]).parse::<Key>().is_ok());
+    }
+
+    #[test]
+    fn the_library_says_why_a_file_is_not_one_key() {
+        let [new, old] = KEYS;
+        let cases = [
+            ("# nothing yet\n".to_owned(), "not 0 characters; give exactly one key"),
+            (format!("# new\n{new}\n# old\n{old}\n"), "not 128 characters; give exactly one key"),
+            (format!("# new\n{}\n", &new[1..]), "not 63 characters"),
+            (format!("{}\n{}\n", &new[..32], &new[32..]), "not 32 characters"),
+            (format!("{new} new\n"), "not 68 characters"),
+            (format!("# new\r\nx{}\r\n", &new[1..]), "character 1 of the key is no hexadecimal digit"),
+            (format!("# new\nrot13 {new}\n"), "does not know the cipher"),
+        ];
+        for (text, cause) in cases {
+            let error = text.parse::<Key>().expect_err(&text).to_string();
+            assert!(error.contains(cause), "{text}: {error}");
+        }
+    }
+
+    #[test]
     fn errors_name_the_line() {
         let [new, old] = KEYS;
         let five = (b'1'..=b'5').map(|byte| format!("# new\n{byte:02x}{}\n", &old[2..]));
