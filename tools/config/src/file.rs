@@ -110,9 +110,21 @@ fn not_toml(text: &str, line: usize, error: &Error) -> String {
         }
         "duplicate key" => format!("duplicate key `{part}`; keep one of the two"),
         message if message.starts_with("string values must be quoted") => "the value must be in quotes".to_owned(),
+        message if is_about_backslash(message, &whole) => {
+            "a backslash between double quotes begins an escape sequence; put the text in single quotes, or write each \
+             backslash twice"
+                .to_owned()
+        }
         message => format!("this line is not TOML: {message}"),
     };
     what + &hint.unwrap_or_default()
+}
+
+/// Whether a message of the TOML parser about this line is caused by a backslash in a string.
+fn is_about_backslash(message: &str, line: &str) -> bool {
+    // A backslash at the end of a path escapes the closing quote.
+    let is_unclosed = message.starts_with("invalid basic string") && line.contains("\\\"");
+    is_unclosed || ["missing escaped value", "too few unicode value digits"].iter().any(|it| message.starts_with(it))
 }
 
 fn shortened(text: &str) -> String {

@@ -322,6 +322,20 @@ mod tests {
     }
 
     #[test]
+    fn backslashes_get_advice_that_works() {
+        let read = |value: &str| with_file(&format!("data_dir = {value} # a folder\n"), &Vec::new(), &Vec::new());
+        for path in [r"C:\data", r"C:\Users", r"C:\temp\", r"\\host\share"] {
+            let cause = read(&format!("\"{path}\"")).expect_err(path).cause;
+            assert!(cause.starts_with("F:1: a backslash"), "{path}: {cause}");
+            assert!(cause.ends_with("in single quotes, or write each backslash twice"), "{path}: {cause}");
+            for value in [format!("'{path}'"), format!("\"{}\"", path.replace('\\', r"\\"))] {
+                assert_eq!(read(&value).expect(path).settings.data_dir, Some(path.into()));
+            }
+        }
+        assert!(!read("\"unclosed").expect_err("no closing quote").cause.contains("backslash"));
+    }
+
+    #[test]
     fn mistakes_name_their_variable_or_flag() {
         let failure = resolve(&Vec::new(), &env(&[("BRUIT_PROTOCOL_FANOUT", "99")]), None).expect_err("out of range");
         assert_eq!(failure.cause, "BRUIT_PROTOCOL_FANOUT: protocol.fanout is 99; it can be 1 to 16");
