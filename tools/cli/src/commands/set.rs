@@ -1,5 +1,6 @@
 //! `bruit set`: writes a key.
 
+use std::num::{IntErrorKind, ParseIntError};
 use std::time::Duration;
 
 use bruit_config::RumorClass;
@@ -30,8 +31,9 @@ pub struct Args {
     /// The new value; `-` reads standard input unchanged
     #[arg(allow_negative_numbers = true, required_unless_present_any = ["add", "insert", "remove"])]
     value: Option<String>,
-    /// Add this number to a counter; it can be negative
+    /// Add this whole number to a counter; it can be negative
     #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with_all = ["value", "mine"])]
+    #[arg(value_parser = whole_number)]
     add: Option<i64>,
     /// Insert this element into a set
     #[arg(long, value_name = "V", conflicts_with_all = ["value", "add", "mine"])]
@@ -63,6 +65,17 @@ pub struct Args {
     /// Print one JSON document
     #[arg(long)]
     json: bool,
+}
+
+/// Parses the value of `--add`.
+fn whole_number(text: &str) -> Result<i64, String> {
+    text.parse().map_err(|error: ParseIntError| {
+        if matches!(error.kind(), IntErrorKind::PosOverflow | IntErrorKind::NegOverflow) {
+            format!("give a whole number from {} to {}", i64::MIN, i64::MAX)
+        } else {
+            "counters are whole numbers; give one such as 2 or -1, and count fractions in a smaller unit".to_owned()
+        }
+    })
 }
 
 /// Sends the request and prints the result.

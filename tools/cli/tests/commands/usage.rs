@@ -27,6 +27,21 @@ fn invalid_command_lines_exit_with_2() {
 }
 
 #[test]
+fn counters_take_only_whole_numbers() {
+    let control = scratch("add-fraction").join("none.sock");
+    let cases = [
+        ("1.5", 2, "counters are whole numbers"),
+        ("-0.5", 2, "counters are whole numbers"),
+        ("9223372036854775808", 2, "a whole number from -9223372036854775808 to 9223372036854775807"),
+        ("-9223372036854775808", 3, "none.sock"),
+    ];
+    for (number, code, said) in cases {
+        let out = bruit(&["set", "hits", "--add", number, "--control", control.to_str().expect("a plain path")], "");
+        assert!(out.code == code && out.stderr.contains(said), "{number}: {out:?}");
+    }
+}
+
+#[test]
 fn suggestions_are_what_was_meant() {
     let cases = [
         ("members --state failed", Some("dead")),
