@@ -31,8 +31,8 @@ pub enum Notice {
         /// The address of the node with the other label.
         at: SocketAddr,
     },
-    /// A node of this cluster seals its datagrams with a key that this node does not have. So this node cannot join, or
-    /// is about to lose touch with the others. It needs the key in its [`Keyring`](crate::seal::Keyring).
+    /// A node of this cluster seals its datagrams with a key that this node does not have. Both nodes report this. The
+    /// one that cannot join, or is locked out, needs the cluster's key in its [`Keyring`](crate::seal::Keyring).
     UnknownKey {
         /// The address from which the datagram came.
         at: SocketAddr,

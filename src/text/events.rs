@@ -198,8 +198,8 @@ impl fmt::Display for Notice {
             }
             Self::UnknownKey { at, key } => write!(
                 f,
-                "the node at {at} seals its datagrams with the key {key}, which this node does not have; give this node the \
-                 keys of the others"
+                "the node at {at} seals its datagrams with the key {key}, which this node does not have; give the \
+                 cluster's keys to the one of the two that cannot join or is locked out"
             ),
             Self::KeyAdopted { at, key } => write!(
                 f,

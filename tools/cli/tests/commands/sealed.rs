@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use crate::support::{Agent, bruit, scratch, until};
+use crate::support::{Agent, Running, bruit, command, scratch, until};
 
 /// Returns the ids of the keys that an agent has.
 fn keys(agent: &Agent) -> Vec<String> {
@@ -129,4 +129,27 @@ fn exposed_key_files_are_refused() {
     assert!(refused.code == 5 && refused.stderr.contains(&format!("chmod 600 {path}")), "{refused:?}");
     let without = bruit(&["config", "check", "--accept-unsealed"], "");
     assert!(without.code == 5 && without.stderr.contains("needs key_file"), "{without:?}");
+}
+
+#[test]
+fn a_member_blames_the_key_of_a_newcomer() {
+    let dir = scratch("sealed-newcomer");
+    let [right, wrong] = ["right", "wrong"].map(|name| dir.join(name).to_str().expect("a plain path").to_owned());
+    assert_eq!(bruit(&["keygen", &right], "").code, 0);
+    fs::copy(&right, &wrong).expect("our own file");
+    fs::write(&wrong, bruit(&["keygen", "--beside", &right], "").stdout).expect("our own file");
+    // The JSON log has no sentences.
+    let start = |name: &str, more: &[&str]| {
+        let (control, log) = (dir.join(format!("{name}.sock")), dir.join(format!("{name}.log")));
+        let mut agent = command(&["agent", "--name", name, "--bind", "127.0.0.1:0"]);
+        agent.arg("--control").arg(control).args(more).stderr(fs::File::create(&log).expect("our own file"));
+        (Running::start(&mut agent), move || fs::read_to_string(&log).expect("a log"))
+    };
+    let (_member, log) = start("a", &["--key-file", &right]);
+    until("a has founded a cluster", || log().contains("founded"));
+    let seed = log().split([' ', ',']).find(|word| word.starts_with("127.0.0.1:")).expect("an address").to_owned();
+    let (_newcomer, its_log) = start("b", &["--key-file", &wrong, "--join", &seed]);
+    until("both report it", || [log(), its_log()].iter().all(|log| log.contains("unknown_key") && log.ends_with('\n')));
+    assert!(log().contains("has another key") && log().contains("give that node the same --key-file"), "{}", log());
+    assert!(its_log().contains("add that key to the --key-file of this node"), "{}", its_log());
 }

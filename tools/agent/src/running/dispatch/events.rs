@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::{Event, Notice};
+use bruit::{Event, Notice, Phase};
 use serde_json::Value;
 
 use crate::protocol::{event, notice};
@@ -79,6 +79,16 @@ pub fn notices(shared: &Shared, monitor: &Monitor) {
                 let error = cx.handle.storage().and_then(|storage| storage.last_error);
                 sentence =
                     error.map_or(sentence, |error| format!("the state cannot be stored in the data folder: {error}"));
+            }
+            if let Notice::UnknownKey { at, key } = notice {
+                // The keys of a member that is not locked out work, so the mistake is probably the sender's.
+                if cx.handle.phase() == Phase::Joined && cx.handle.missing_key().is_none() {
+                    sentence = format!(
+                        "the node at {at} has another key ({key}) than this member, so its datagrams are dropped; give \
+                         that node the same --key-file as this one, or none if this one has none. Add the key {key} \
+                         here only if the other members use it"
+                    );
+                }
             }
             cx.report(notice.severity(), notice.name(), fields, &sentence);
             monitor.note_notice(&notice, &cx.handle);
