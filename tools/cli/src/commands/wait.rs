@@ -52,9 +52,21 @@ pub struct Args {
 /// How often to count the members again if no event arrives. Some changes of the member table cause no event.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
+/// The part of a condition that is not met yet, and what to do about it.
+struct Missing {
+    what: String,
+    advice: &'static str,
+}
+
+impl Missing {
+    const fn new(what: String) -> Self {
+        Self { what, advice: "`bruit members` shows the members that it sees" }
+    }
+}
+
 /// Checks the condition that the arguments describe, such as a number of members. Returns what is still missing, or
 /// `None` if the condition is met.
-fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<String>, Failure> {
+fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Missing>, Failure> {
     if let Some(wanted) = args.members {
         let seen = doc
             .members
@@ -63,13 +75,13 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Str
             .count();
         if if args.exactly { seen != wanted } else { seen < wanted } {
             let (seen, state) = (output::count(seen, "member"), args.state.name());
-            return Ok(Some(format!("{} sees {seen} {state} and not {wanted}", doc.own)));
+            return Ok(Some(Missing::new(format!("{} sees {seen} {state} and not {wanted}", doc.own))));
         }
     }
     if let Some(name) = &args.released {
         let answer: FenceOfMember = client.ask_later(&LaterRequest::MayHoldFence { node: name.clone() })?;
         if answer.may_hold_fence {
-            return Ok(Some(format!("{} may still hold a fence", printable(name))));
+            return Ok(Some(Missing::new(format!("{} may still hold a fence", printable(name)))));
         }
     }
     if args.standing.is_none() && !args.fence {
@@ -82,15 +94,21 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Str
         } else {
             "{} has no fence (see --fence-ttl of `bruit agent`)"
         };
-        return Ok(Some(state.replace("{}", &doc.own)));
+        return Ok(Some(Missing::new(state.replace("{}", &doc.own))));
     }
     let Some(wanted) = args.standing else { return Ok(None) };
     let standing = info.standing.unwrap_or_else(|| "not known to this release".to_owned());
     if standing == wanted.name() {
         return Ok(None);
     }
+    if standing == Standing::Undeclared.name() {
+        return Ok(Some(Missing {
+            what: format!("{} declares no voters, so its standing is {standing} and not {}", doc.own, wanted.name()),
+            advice: "start the agents with `--voters N`, or wait for a number of members with `bruit wait --members N`",
+        }));
+    }
     let voters = info.voters.map(|seen| format!(" ({} of {} voters up)", seen.up, seen.declared)).unwrap_or_default();
-    Ok(Some(format!("the standing of {} is {standing}{voters} and not {}", doc.own, wanted.name())))
+    Ok(Some(Missing::new(format!("the standing of {} is {standing}{voters} and not {}", doc.own, wanted.name()))))
 }
 
 /// Waits until the condition is met, such as a number of members. Checks it at once, and again after every event.
@@ -115,13 +133,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     loop {
         let line = client.ask_raw(&Request::Members {})?;
         let doc: Members = bruit_agent::protocol::parse(&line)?;
-        let Some(missing) = missing(args, &doc, &mut client)? else {
+        let Some(Missing { what, advice }) = missing(args, &doc, &mut client)? else {
             return if args.json { output::print(&format!("{line}\n")) } else { Ok(()) };
         };
         let left = end.saturating_duration_since(Instant::now());
         if left.is_zero() {
-            return Err(Failure::new(Code::NotMet, format_args!("{missing} after {}", args.timeout))
-                .advise("`bruit members` shows the members that it sees"));
+            return Err(Failure::new(Code::NotMet, format_args!("{what} after {}", args.timeout)).advise(advice));
         }
         if !has_events {
             std::thread::sleep(left.min(LOOK_AGAIN));

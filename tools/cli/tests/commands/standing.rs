@@ -67,6 +67,17 @@ fn waits_count_against_the_declared_voters() {
 }
 
 #[test]
+fn a_wait_for_a_standing_says_that_voters_are_missing() {
+    let a = Agent::start(&scratch("standing-undeclared"), "a", &[]);
+    a.wait(&["--standing", "undeclared"]);
+    for standing in ["majority", "minority"] {
+        let out = a.ask(&["wait", "--standing", standing, "--timeout", "100ms"]);
+        let says = |part| out.stderr.contains(part);
+        assert!(out.code == 4 && says("a declares no voters") && says("--voters N"), "{out:?}");
+    }
+}
+
+#[test]
 fn spare_voters_confirm_nothing_in_a_minority() {
     let (dir, voters) = (scratch("standing-spare"), ["--voters", "2"]);
     let a = Agent::start_with(&dir, "a", &[], &voters);
