@@ -45,6 +45,32 @@ fn a_leave_reports_keys_that_nobody_has_confirmed() {
 }
 
 #[test]
+fn the_last_member_is_told_that_no_other_is_up() {
+    let dir = scratch("leave-last");
+    let folder = dir.join("data");
+    let with_folder = ["--data-dir", folder.to_str().expect("a plain path")];
+    for (options, advice) in [(&[][..], "run them with --data-dir"), (&with_folder, "keep the data folder")] {
+        let mut a = Agent::start_with(&dir, "a", &[], options);
+        let mut b = Agent::start(&dir, "b", &[&a.addr]);
+        b.wait(&["--members", "2"]);
+        assert_eq!(a.ask(&["set", "k", "v"]).code, 0);
+        b.signal("TERM");
+        assert_eq!(b.end(), Some(0));
+        a.wait(&["--members", "1", "--exactly"]);
+        assert_eq!(a.ask(&["leave", "--json"]).json()["unconfirmed"], true);
+        let warning = loop {
+            let line = a.log("message")["message"].to_string();
+            if line.contains("no other member") {
+                break line;
+            }
+        };
+        assert!(warning.contains("no other member is up") && warning.contains(advice), "{warning}");
+        assert!(!warning.contains("leave_timeout"), "{warning}");
+        assert_eq!(a.end(), Some(0));
+    }
+}
+
+#[test]
 fn an_agent_that_hands_over_refuses_writes_and_obeys_a_second_signal() {
     for leaves in [true, false] {
         let config =

@@ -40,6 +40,7 @@ impl Agent {
     fn hand_over(&self, timeout: Duration, leaves: bool) -> Handover {
         let handle = &self.shared.cx.handle;
         self.shared.replica.is_ending.store(true, Ordering::SeqCst);
+        let was_joining = handle.phase() == Phase::Joining;
         let mut is_interrupted = false;
         let is_done = std::thread::scope(|scope| {
             let work = || handle.hand_over(timeout);
@@ -60,11 +61,25 @@ impl Agent {
             || handle.members().len() > 1 || handle.stranded().is_some() || handle.phase() == Phase::Joining;
         let is_unconfirmed = !is_done && has_others();
         if is_unconfirmed && !timeout.is_zero() {
-            let text = "no other member has confirmed that it holds all keys and rumors; some may end with this agent. \
-                        If members are up and far away, raise leave_timeout";
-            self.log.say(Level::Warn, text);
+            self.log.say(Level::Warn, self.why_unconfirmed(was_joining));
         }
         Handover { is_unconfirmed, is_interrupted }
+    }
+
+    /// Returns the warning about a handover that no member has confirmed.
+    fn why_unconfirmed(&self, was_joining: bool) -> &'static str {
+        let is_other_up = self.shared.cx.handle.members().iter().any(|member| member.state.is_up() && !member.is_self);
+        // A joining agent does not know yet which members are up.
+        if is_other_up || was_joining {
+            "no other member has confirmed that it holds all keys and rumors; some may end with this agent. If members \
+             are up and far away, raise leave_timeout"
+        } else if self.settings.data_dir().is_some() {
+            "no other member is up to take over the keys and rumors; keep the data folder, which may have the only copy \
+             of the shared keys"
+        } else {
+            "no other member is up to take over the keys and rumors, so they may end with this agent. To keep shared \
+             keys when all agents stop, run them with --data-dir"
+        }
     }
 
     /// Ends the node, without leaving.
