@@ -84,6 +84,24 @@ fn asker_at(agent: &Agent) -> Handle {
     asker
 }
 
+#[test]
+fn members_that_do_not_answer_are_untested() {
+    let a = Agent::start(&scratch("doctor-untested"), "a", &[]);
+    let _program = asker_at(&a);
+    a.wait(&["--members", "2"]);
+    let lines = [
+        "untested network   long datagrams were not tested for 1 member; a value of 1024 bytes has reached 0 of 1",
+        "untested settings  of 1 other member, 0 answered with the same settings; 1 did not answer: asker",
+    ];
+    until("doctor says so", || {
+        let out = a.ask(&["doctor"]);
+        out.code == 0 && lines.iter().all(|line| out.stdout.contains(line))
+    });
+    assert!(a.ask(&["doctor", "--local"]).stdout.contains("untested settings  not compared"));
+    let report = until_said(&a, &[], "network", "ok: long datagrams were not tested for 1 member").json();
+    assert_eq!(report["checks"][0].as_object().expect("a check").len(), 4, "{report}");
+}
+
 /// Asks the agents for their settings, as an older agent does. The settings in the question are not those of any agent.
 fn ask(asker: &Handle, nonce: u64, sample_max: u32) {
     let question = format!(r#"{{"nonce":{nonce},"settings":0,"sample_max":{sample_max},"turn_ms":300}}"#);

@@ -82,7 +82,7 @@ pub fn has_node(status: &Status) -> bool {
 }
 
 fn failed(check: &'static str, problem: &Problem) -> Check {
-    Check { check, severity: problem.severity, text: problem.text.clone(), advice: problem.advice.clone() }
+    Check { severity: problem.severity, ..Check::warning(check, problem.text.clone(), &problem.advice) }
 }
 
 /// Describes the lookups of the seeds, if none has failed. Returns `None` if no seed is given by a name.

@@ -50,6 +50,9 @@ struct Check {
     severity: Severity,
     text: String,
     advice: String,
+    /// Whether the check has left out members. That is no fault, so the severity does not show it.
+    #[serde(skip)]
+    is_untested: bool,
 }
 
 #[derive(Serialize)]
@@ -62,17 +65,25 @@ struct Report {
 
 impl Check {
     fn ok(check: &'static str, text: impl Into<String>) -> Self {
-        Self { check, severity: Severity::Ok, text: text.into(), advice: String::new() }
+        Self { check, severity: Severity::Ok, text: text.into(), advice: String::new(), is_untested: false }
     }
 
     fn warning(check: &'static str, text: String, advice: impl Into<String>) -> Self {
-        Self { check, severity: Severity::Warning, text, advice: advice.into() }
+        Self { check, severity: Severity::Warning, text, advice: advice.into(), is_untested: false }
+    }
+
+    fn untested(check: &'static str, text: String, advice: impl Into<String>) -> Self {
+        Self { advice: advice.into(), is_untested: true, ..Self::ok(check, text) }
     }
 
     /// Says why a check that needs the members was not made. This is a warning if the agent has tried to ask them.
     fn skipped(check: &'static str, what: &str, found: &Examination) -> Self {
         let text = format!("{what}: {}", found.skipped.as_deref().unwrap_or_default());
-        if found.failed { Self::warning(check, text, "Run `bruit doctor` again") } else { Self::ok(check, text) }
+        if found.failed {
+            Self::warning(check, text, "Run `bruit doctor` again")
+        } else {
+            Self::untested(check, text, "")
+        }
     }
 
     fn critical(check: &'static str, text: String, advice: impl Into<String>) -> Self {
@@ -125,6 +136,7 @@ fn examine(client: &mut Client, args: &Args) -> Result<Examination, Failure> {
 
 fn line(check: &Check, paint: Paint) -> String {
     let (style, result) = match check.severity {
+        Severity::Ok if check.is_untested => (DIM, "untested"),
         Severity::Ok => (GOOD, "ok"),
         Severity::Warning => (DOUBTFUL, "warning"),
         Severity::Critical => (BAD, "critical"),

@@ -61,12 +61,14 @@ fn of_long_value(long: &LongValue, others: u32) -> Vec<Check> {
             format!("{LET_THROUGH}. If such datagrams pass, run `bruit doctor` on those members"),
         ));
     }
-    if checks.is_empty() {
-        let unknown = others.saturating_sub(*arrived);
-        let rest =
-            if unknown == 0 { String::new() } else { format!("; the test shows nothing about the other {unknown}") };
-        let others = count(others, "other member");
-        checks.push(Check::ok(CHECK, format!("a value of {bytes} bytes has reached {arrived} of {others}{rest}")));
+    let reached = format!("a value of {bytes} bytes has reached {arrived} of {}", count(others, "other member"));
+    let untested = (others as usize).saturating_sub(*arrived as usize + lost.len() + behind.len());
+    if untested > 0 {
+        let text = format!("long datagrams were not tested for {}; {reached}", count(untested, "member"));
+        let advice = "Only agents that answer can be tested. Programs that embed the library do not answer";
+        checks.push(Check::untested(CHECK, text, advice));
+    } else if checks.is_empty() {
+        checks.push(Check::ok(CHECK, reached));
     }
     checks
 }

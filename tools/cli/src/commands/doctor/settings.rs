@@ -132,7 +132,7 @@ fn of_group(group: &Group) -> Vec<Check> {
     let mut checks = Vec::new();
     for (harm, differences) in by_harm(group) {
         let text = format!("{members}: {}", differences.iter().map(describe).collect::<Vec<_>>().join("; "));
-        checks.push(Check { check: CHECK, severity: harm.severity(), text, advice: harm.advice().to_owned() });
+        checks.push(Check { severity: harm.severity(), ..Check::warning(CHECK, text, harm.advice()) });
     }
     if !group.complete {
         checks.push(Check::warning(
@@ -168,7 +168,7 @@ fn coverage(comparison: &Comparison, others: u32) -> Check {
     if *asked < others || !silent.is_empty() {
         notes.push("Not checked: earlier builds, programs that embed the library, and stopped agents".to_owned());
     }
-    Check { advice: notes.join(". "), ..Check::ok(CHECK, text) }
+    Check { advice: notes.join(". "), is_untested: !silent.is_empty(), ..Check::ok(CHECK, text) }
 }
 
 #[cfg(test)]
