@@ -10,6 +10,7 @@ mod network;
 mod played_writers;
 mod puppets;
 mod tables;
+mod takers;
 
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ pub use played_writers::{
     OwnLog, changed_rule, late_chain, longest_value, many_generations, overwritten_generation, played_writers,
 };
 pub use tables::tables;
+pub use takers::takers;
 
 /// Plays a history of a size, and returns its network.
 pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;

@@ -25,7 +25,7 @@ fn stamp(puppet: usize, life: u32, version: u64) -> Stamp {
 }
 
 /// Encodes a contribution to a shared key.
-fn contribution(rule: MergeRule, overwritten: &[Stamp], content: &[u8]) -> Vec<u8> {
+pub fn contribution(rule: MergeRule, overwritten: &[Stamp], content: &[u8]) -> Vec<u8> {
     let head = [rule as u8, 0, overwritten.len() as u8, 0].into_iter().chain([0; size_of::<u64>()]);
     head.chain(overwritten.iter().flat_map(|stamp| stamp.to_bytes())).chain(content.iter().copied()).collect()
 }
@@ -42,19 +42,29 @@ fn write_page(writer: &mut Writer<'_>, stamp: Stamp, key: &[u8], value: &[u8]) -
         && entry.write(head.base, writer)
 }
 
-/// Lets some puppets write a version of one of their logs. The first puppet forwards the pages in full datagrams, which
-/// all arrive in the next millisecond.
+/// Lets some puppets write a version of one of their logs.
 fn write(
     network: &mut Network<'_>,
-    mut puppets: Range<usize>,
+    puppets: Range<usize>,
     (life, version): (u32, u64),
+    key: &str,
+    value: &dyn Fn(usize) -> Vec<u8>,
+) {
+    send_pages(network, puppets, &|nth| stamp(nth, life, version), key, value);
+}
+
+/// Lets the first puppet forward one write of each of some puppets in full datagrams, which all arrive in the next millisecond.
+pub fn send_pages(
+    network: &mut Network<'_>,
+    mut puppets: Range<usize>,
+    stamp: &dyn Fn(usize) -> Stamp,
     key: &str,
     value: &dyn Fn(usize) -> Vec<u8>,
 ) {
     while !puppets.is_empty() {
         let mut written = 0;
         network.send_as_puppet(FIRST_PUPPET, 0, |writer| {
-            let write = |nth: &usize| write_page(writer, stamp(*nth, life, version), key.as_bytes(), &value(*nth));
+            let write = |nth: &usize| write_page(writer, stamp(*nth), key.as_bytes(), &value(*nth));
             written = puppets.clone().take_while(write).count();
         });
         assert!(written > 0, "an entry fits into a datagram");
@@ -63,7 +73,7 @@ fn write(
     network.run(1);
 }
 
-fn send_profiles(network: &mut Network<'_>) {
+pub fn send_profiles(network: &mut Network<'_>) {
     for number in FIRST_PUPPET..FIRST_PUPPET + network.puppets.len() {
         network.send_as_puppet(number, 0, |_| {});
         network.run(1);
@@ -71,7 +81,7 @@ fn send_profiles(network: &mut Network<'_>) {
 }
 
 /// Starts a node among puppets, each of which has opened a log of values and a log of totals.
-fn among_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
+pub fn among_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let limits = Limits { state_keys: 8 * size + 64, state_bytes: (size + 64) << 12, ..Limits::for_members(size + 24) };
     let mut network = Network::new(meter, 1, &Config::default(), &limits);
     network.add_puppets(FIRST_PUPPET..FIRST_PUPPET + size as usize);
@@ -84,7 +94,7 @@ fn among_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
 }
 
 /// Adds a puppet of protocol version 3. While it is up, the node writes shared keys to the log of its name.
-fn add_older_puppet(network: &mut Network<'_>) {
+pub fn add_older_puppet(network: &mut Network<'_>) {
     let number = FIRST_PUPPET + network.puppets.len();
     let mut older = Puppet::new(number);
     older.protocol = 3;

@@ -90,6 +90,16 @@ fn no_call_grows_with_the_writers_of_a_key() {
 }
 
 #[test]
+fn no_call_grows_with_the_takers_of_an_account() {
+    let [few, many] = [300, 3_000].map(|count| {
+        let calls = histories::takers(&mut Entries, count).calls;
+        let bounded = calls.into_iter().filter(|call| call.method != "remove_element");
+        bounded.max_by_key(|call| call.cost).expect("there are calls")
+    });
+    assert!(few.cost > 100 && many.cost <= few.cost + STEP, "{many:?}, and {few:?} among few");
+}
+
+#[test]
 fn no_call_drops_a_whole_chain() {
     let calls = histories::late_chain(&mut Entries, 1_000).calls;
     let longest = calls.into_iter().max_by_key(|call| call.cost).expect("there are calls");

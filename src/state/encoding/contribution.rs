@@ -146,6 +146,12 @@ impl<'a> Contribution<'a> {
         self.all_stamps().take(self.first_mark().map_or(0, |(at, _)| at))
     }
 
+    /// Whether a write is the last one in an [`AccountCopy`].
+    #[must_use]
+    pub fn has_copied(&self, write: &Stamp) -> bool {
+        self.copied_stamps().any(|copied| copied == *write)
+    }
+
     /// Whether the entry has nothing but copies of what writers have added to the key ([`AccountCopy`]). A copy may be
     /// of its own writer's additions.
     #[must_use]

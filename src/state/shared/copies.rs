@@ -2,11 +2,15 @@
 //!
 //! Such a member takes over the accounts of departed writers. Its contribution (the *holder*) then has an
 //! [`AccountCopy`] of each. Only the latest copy of an account is merged, and only once. The others are *outdated*.
+//!
+//! A copy is compared with only the first [`RIVALS_MAX`] takers that name the same log. The latest copies come first, so more
+//! takers change nothing, unless all of these first copies are outdated by the last rule of [`Held::outdates`].
 
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::state::encoding::AccountCopy;
 use crate::state::reader::Reader;
+use crate::state::store::RIVALS_MAX;
 use crate::types::MergeRule;
 
 impl Held<'_> {
@@ -21,25 +25,25 @@ impl Held<'_> {
     /// If the holder is A's own contribution, only the first case applies.
     pub(super) fn outdates(&self, holder: &Self, copy: &AccountCopy) -> bool {
         let (account, by) = (&copy.stamp, &holder.stamp);
-        let is_copied = |named| self.copied_stamps().any(|other| other == named);
         let mut covering = self.named_stamps().filter(|named| named.covers(account));
         if account.has_same_generation(by) {
-            return covering.any(|named| !is_copied(named));
+            return covering.any(|named| !self.has_copied(&named));
         }
         self.stamp.has_same_generation(account) && self.stamp.version > account.version
-            || covering.any(|named| named.version > account.version || !is_copied(named))
+            || covering.any(|named| named.version > account.version || !self.has_copied(&named))
             || self.named_stamps().any(|named| named.has_same_generation(by) && named.version >= copy.since)
                 && !self.copied_stamps().any(|other| other.has_same_generation(account))
     }
 }
 
 impl<'a> Reader<'a> {
-    /// Returns the other entries that [outdate](Held::outdates) a copy in `holder`, some of them repeatedly.
+    /// Returns the first other entries that [outdate](Held::outdates) a copy in `holder`, some of them repeatedly.
     fn outdating(self, holder: Held<'a>, copy: AccountCopy) -> impl Iterator<Item = Held<'a>> + 'a {
         let (key, since) = (holder.key, holder.stamp.log().at(copy.since));
-        let namers = self.superseders(key, copy.stamp).chain(self.superseders(key, since));
+        let namers = self.store.namers_beyond(key, copy.stamp).filter_map(move |slot| self.held_at(slot));
+        let namers = namers.chain(self.superseders(key, since));
         let all = self.contribution_in(copy.stamp.log(), key).into_iter().chain(namers);
-        all.filter(move |other| other.slot != holder.slot && other.outdates(&holder, &copy))
+        all.filter(move |other| other.slot != holder.slot && other.outdates(&holder, &copy)).take(RIVALS_MAX)
     }
 
     /// Whether an entry has nothing but outdated copies of what writers had added to a shared key. `is_evidence`
@@ -77,10 +81,12 @@ impl<'a> Reader<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bounded::SlotSet;
     use crate::config::Limits;
     use crate::state::disk::estimates::Estimates;
     use crate::state::installed::Installed;
-    use crate::state::store::{Born, LogId, Stamp, Store};
+    use crate::state::shared::values::SharedValue;
+    use crate::state::store::{Born, LogId, Stamp, Store, TAKERS_NEAR_MAX};
     use crate::types::{Class, Instant, NodeId, Rng, Span};
     use crate::wire::{Draft, Nature};
 
@@ -118,6 +124,10 @@ mod tests {
         value
     }
 
+    fn limits() -> Limits {
+        Limits { state_keys: 2_048, state_bytes: 1 << 18, ..Limits::for_members(8) }
+    }
+
     struct Writers {
         store: Store,
         estimates: Estimates,
@@ -126,7 +136,7 @@ mod tests {
 
     impl Writers {
         fn new() -> Self {
-            let limits = Limits { state_keys: 1_024, state_bytes: 1 << 16, ..Limits::for_members(8) };
+            let limits = limits();
             let estimates = Estimates::new(Store::entry_slots(&limits), Instant::ZERO);
             Self { store: Store::new(&limits), estimates, installed: Installed::default() }
         }
@@ -153,11 +163,92 @@ mod tests {
         }
 
         /// Returns the number of entries that a view touches for a new entry.
-        fn cost(&self, slot: EntrySlot) -> u64 {
+        fn cost(&mut self, slot: EntrySlot) -> u64 {
             let before = self.store.touched();
-            let _ = (self.share(slot), self.store.dependents(slot).count());
+            self.marked_for(slot);
+            let _ = self.share(slot);
             self.store.touched() - before
         }
+
+        /// Returns the slots that a view copies again because of an entry.
+        fn marked_for(&mut self, slot: EntrySlot) -> Box<SlotSet<EntrySlot>> {
+            self.store.changed = Some(Box::new(SlotSet::new(Store::entry_slots(&limits()))));
+            self.store.mark_changed(slot);
+            self.store.changed.take().expect("it was just set")
+        }
+
+        /// Writes an entry, and checks that a view learns of each share that it changes.
+        fn write_in_view(&mut self, stamp: Stamp, value: &[u8]) -> usize {
+            let slots: Vec<_> = self.store.contributions(KEY).collect();
+            let before: Vec<_> = slots.iter().map(|slot| self.share(*slot)).collect();
+            let new = self.write(stamp, value);
+            let marks = self.marked_for(new);
+            let changed = slots.iter().zip(before).filter(|(slot, share)| self.share(**slot) != *share);
+            changed.map(|(slot, _)| assert!(marks.contains(*slot), "a view misses a change by {stamp:?}")).count()
+        }
+
+        /// Compares the result for each copy with that of the specification, which looks at all entries. Returns the number
+        /// of outdated copies.
+        fn check_copies(&self) -> usize {
+            let keys = self.reader();
+            let all: Vec<_> = keys.contributions_to(KEY).collect();
+            let others = |held: &Held<'_>| {
+                let slot = held.slot;
+                all.iter().filter(move |other| other.slot != slot)
+            };
+            let is_outdated = |held: &Held<'_>, copy| others(held).any(|other| other.outdates(held, &copy));
+            let is_superseded = |held: &Held<'_>| {
+                others(held).any(|other| other.supersedes(&held.stamp))
+                    || held.has_only_copies() && held.copies(&held.stamp).all(|copy| is_outdated(held, copy))
+            };
+            let mut outdated = 0;
+            for (holder, copy) in all.iter().flat_map(|held| held.copies(&held.stamp).map(move |copy| (held, copy))) {
+                let is_first = |other: &Held<'_>| {
+                    let equal = other.copies(&other.stamp).find(|equal| equal.stamp == copy.stamp);
+                    other.stamp < holder.stamp
+                        && equal.is_some_and(|equal| !is_outdated(other, equal) && !is_superseded(other))
+                };
+                let is_own = copy.stamp.has_same_generation(&holder.stamp);
+                let counts = !is_outdated(holder, copy) && (is_own || !all.iter().any(is_first));
+                assert_eq!(keys.copy_counts(holder, &copy), counts, "{copy:?} in {:?}", holder.stamp);
+                assert_eq!(keys.is_superseded(holder), is_superseded(holder), "{:?}", holder.stamp);
+                for other in others(holder).filter(|other| other.outdates(holder, &copy)) {
+                    assert!(keys.store.takers_near(other.slot).any(|near| near == holder.slot));
+                }
+                outdated += usize::from(is_outdated(holder, copy));
+            }
+            assert_eq!(keys.each_counting(KEY, |_| true).count(), keys.counting(KEY).count());
+            outdated
+        }
+    }
+
+    /// Encodes a counter that has nothing but copies of 7 each.
+    fn taker(copied: &[Stamp], overwritten: &[Stamp]) -> Vec<u8> {
+        let only_copies = Stamp { owner: NodeId::from_u64(1), life: 0, version: 0 };
+        let all = [copied, &[only_copies], overwritten].concat();
+        let mut value = vec![MergeRule::Counter as u8, 0, all.len() as u8, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        value.extend(all.iter().flat_map(|stamp| stamp.to_bytes()));
+        value.extend((7 * copied.len() as i64).to_le_bytes());
+        value.extend(copied.iter().flat_map(|_| 7_i64.to_le_bytes()));
+        value
+    }
+
+    /// Returns the entries of a partition in which one member on each side has taken over the same account. Then each of
+    /// the first half has been taken over in turn, and the first of the second half has run on after all had done that to it.
+    fn after_partition(sides: u32) -> Vec<(Stamp, Vec<u8>)> {
+        let (account, mut logs) = (log_of(0).at(1), Vec::from_iter((1..=sides).map(|nth| log_of(2 * nth))));
+        logs.sort_unstable();
+        let (gone, left) = logs.split_at(logs.len() / 2);
+        let gone_ones = gone.iter().map(|log| (log.at(1), taker(&[account], &[])));
+        let successors = gone.iter().zip(left).map(|(gone, log)| {
+            let mut value = taker(&[account], &[gone.at(1), left[0].at(1)]);
+            // The mark after the first one says that the copy was in the version before this one already.
+            value[2] += 1;
+            let (at, age) = (12 + 2 * Stamp::LEN, Stamp { owner: NodeId::from_u64(1), life: 0, version: 0 });
+            value.splice(at..at, age.to_bytes());
+            (log.at(2), value)
+        });
+        gone_ones.chain(successors).collect()
     }
 
     #[test]
@@ -165,29 +256,14 @@ mod tests {
         const LOGS: u32 = 8;
         let (mut outdated, mut changed) = (0, 0);
         for seed in 0..400 {
-            let (mut rng, mut writers, mut slots) = (Rng::from_seed(seed), Writers::new(), Vec::new());
+            let (mut rng, mut writers) = (Rng::from_seed(seed), Writers::new());
             let rule = if seed % 2 == 0 { MergeRule::Counter } else { MergeRule::Set };
-            for log in (0..LOGS).map(log_of) {
-                let before: Vec<_> = slots.iter().map(|slot| writers.share(*slot)).collect();
+            // With more writers than logs that they name, a log has more takers than a copy is compared with.
+            for log in (0..if seed % 50 < 2 { 20 * LOGS } else { LOGS }).map(log_of) {
                 let value = draw(&mut rng, rule, log, 0..LOGS + 2);
-                let new = writers.write(log.at((1 + rng.below(VERSIONS)).into()), &value);
-                for (slot, _) in slots.iter().zip(before).filter(|(slot, share)| writers.share(**slot) != *share) {
-                    assert!(writers.store.dependents(new).any(|it| it == *slot), "seed {seed}: a view misses a change");
-                    changed += 1;
-                }
-                slots.push(new);
+                changed += writers.write_in_view(log.at((1 + rng.below(VERSIONS)).into()), &value);
             }
-            let keys = writers.reader();
-            let all: Vec<_> = keys.contributions_to(KEY).collect();
-            for (holder, copy) in all.iter().flat_map(|held| held.copies(&held.stamp).map(move |copy| (held, copy))) {
-                assert!(keys.takers_of(KEY, copy.stamp.log()).any(|taker| taker.slot == holder.slot), "seed {seed}");
-                for other in all.iter().filter(|other| other.slot != holder.slot && other.outdates(holder, &copy)) {
-                    assert!(keys.outdating(*holder, copy).any(|found| found.slot == other.slot), "seed {seed}");
-                    assert!(keys.store.takers_near(other.slot).any(|near| near == holder.slot), "seed {seed}");
-                    outdated += 1;
-                }
-            }
-            assert_eq!(keys.each_counting(KEY, |_| true).count(), keys.counting(KEY).count(), "seed {seed}");
+            outdated += writers.check_copies();
         }
         assert!(outdated > 1_000 && changed > 1_000, "{outdated} copies were outdated, and {changed} shares changed");
     }
@@ -207,17 +283,34 @@ mod tests {
     }
 
     #[test]
-    fn a_taker_takes_a_few_looks_at_each_rival() {
-        // On each side of a partition, one member has taken over the same account.
-        for sides in [10, 100] {
-            let (mut writers, marks) = (Writers::new(), Stamp { owner: NodeId::from_u64(1), life: 0, version: 0 });
-            let mut value = vec![MergeRule::Counter as u8, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-            value.extend([log_of(0).at(1), marks, marks].iter().flat_map(|stamp| stamp.to_bytes()));
-            value.extend([7_i64, 7].map(i64::to_le_bytes).as_flattened());
-            let slots: Vec<_> = (1..=sides).map(|nth| writers.write(log_of(2 * nth).at(1), &value)).collect();
-            assert_eq!(slots.iter().filter_map(|slot| writers.share(*slot)).map(|it| it.0).sum::<i128>(), 7);
-            let looks = slots.iter().map(|slot| writers.cost(*slot)).max().unwrap_or(0);
-            assert!(looks <= 7 * u64::from(sides), "an entry takes {looks} looks among {sides}");
+    fn one_of_many_rivals_counts_in_any_order() {
+        for seed in 0..4 {
+            let (mut rng, mut writers, mut entries) = (Rng::from_seed(seed), Writers::new(), after_partition(100));
+            while !entries.is_empty() {
+                let (stamp, value) = entries.swap_remove(rng.below(entries.len() as u32) as usize);
+                writers.write_in_view(stamp, &value);
+                assert_eq!(writers.reader().shared(KEY), Some((MergeRule::Counter, SharedValue::Number(7))));
+            }
+            writers.check_copies();
         }
+    }
+
+    #[test]
+    fn a_view_begins_again_if_many_copies_are_outdated_at_once() {
+        let (mut writers, sides) = (Writers::new(), 2 * TAKERS_NEAR_MAX as u32);
+        for nth in 1..=sides {
+            writers.write(log_of(2 * nth).at(1), &taker(&[log_of(0).at(1)], &[]));
+        }
+        assert_eq!(writers.write_in_view(log_of(1).at(1), &taker(&[log_of(0).at(2)], &[])), sides as usize);
+    }
+
+    #[test]
+    fn a_taker_costs_the_same_among_many_rivals() {
+        let [small, large] = [300, 3_000].map(|sides| {
+            let mut writers = Writers::new();
+            let slots: Vec<_> = after_partition(sides).iter().map(|(stamp, it)| writers.write(*stamp, it)).collect();
+            slots.iter().map(|slot| writers.cost(*slot)).max().unwrap_or(0)
+        });
+        assert!(large <= small && small <= 4 * TAKERS_NEAR_MAX as u64, "an entry takes {small} and {large} looks");
     }
 }

@@ -15,7 +15,7 @@ use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
-use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp};
+use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp, TAKERS_NEAR_MAX};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::{Nature, State};
 
@@ -133,9 +133,10 @@ impl<'a> Reader<'a> {
         };
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
         let has_outdated_copy = |held: Held<'_>| held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
+        let may_need_it = |(nth, taker)| nth == TAKERS_NEAR_MAX || self.held_at(taker).is_some_and(has_outdated_copy);
         !unset.named_stamps().any(may_return)
             && self.targets_of(unset).next().is_none()
-            && !self.store.takers_near(slot).filter_map(|taker| self.held_at(taker)).any(has_outdated_copy)
+            && !self.store.takers_near(slot).enumerate().any(may_need_it)
             && !self.decides_by_time(&unset)
     }
 
@@ -174,7 +175,8 @@ impl States {
         });
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
-        let copiers = store.takers_near(settled).filter(has_copies);
+        // Each of these that is dropped leads to a check of the next ones.
+        let copiers = store.takers_near(settled).take(TAKERS_NEAR_MAX).filter(has_copies);
         for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }
@@ -225,9 +227,19 @@ impl States {
         } else if is_own {
             return self.remove_own_contribution(cx, members, slot);
         } else {
+            self.check_next_rivals(now, slot);
             self.drop_obsolete(cx, slot);
         }
         true
+    }
+
+    /// Schedules a check of the first entries whose copies are no later than those in `going`. So outdated copies go one
+    /// after the other, however many they are. The periodic check for memory errors finds any that this leaves.
+    fn check_next_rivals(&mut self, now: Instant, going: EntrySlot) {
+        let (key, value) = self.store.key_value(going);
+        for copied in Contribution::read(value).into_iter().flat_map(|taker| taker.copied_stamps()) {
+            self.store.takers_upto(key, copied).for_each(|rival| self.deadlines.set(now, rival, now));
+        }
     }
 
     fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {

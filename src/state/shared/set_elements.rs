@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
-use crate::state::store::{FEW, LogId, LogKind, Mention, Shape, Stamp};
+use crate::state::store::{FEW, LogId, LogKind, Mention, RIVALS_MAX, Shape, Stamp};
 use crate::types::NodeId;
 use crate::wire::shared_hash;
 
@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
         removed
     }
 
-    /// Returns the entries of a set that may have additions of a log: its own, and those that have taken some over.
+    /// Returns the entries of a set that may have additions of a log: its own, and the first that have taken some over.
     fn holders_of(self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         let has_taken_over = move |held: &Held<'_>| {
             is_set(held)
@@ -127,6 +127,11 @@ impl<'a> Reader<'a> {
                 && elements_of(held.stamp.owner, held.content).any(|(dot, _)| dot.log() == log)
         };
         self.contribution_in(log, key).into_iter().chain(self.takers_of(key, log).filter(has_taken_over))
+    }
+
+    /// Whether [`Self::holders_of`] may leave out some entries.
+    fn has_more_holders(self, log: LogId, key: &[u8]) -> bool {
+        self.store.all_takers_of(key, log).nth(RIVALS_MAX).is_some()
     }
 
     /// Encodes the content of the set contribution with the stamp `next`, which removes `additions` unless another
@@ -159,7 +164,7 @@ impl<'a> Reader<'a> {
         let holders = |dot: Dot| self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot));
         let is_left = |dot: &Dot| {
             // The new entry lacks the log's own addition, so only a copy of that needs a removal.
-            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]);
+            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]) && !self.has_more_holders(log, key);
             let mut removers = self.mentioning(key, Mention::Removal(*dot)).filter(is_set);
             !is_own && !removers.any(|by| Removals::of(by.content).any(|gone| gone == *dot))
         };
@@ -206,7 +211,8 @@ impl<'a> Reader<'a> {
         stays: impl Fn(&Held<'_>) -> bool,
     ) -> bool {
         let added = dot.log().at(dot.tag.into());
-        if self.is_unseen(&added) || self.holders_of(dot.log(), key).any(|held| stays(&held) && has_dot(&held, dot)) {
+        let is_held = || self.holders_of(dot.log(), key).any(|held| stays(&held) && has_dot(&held, dot));
+        if self.is_unseen(&added) || is_held() || self.has_more_holders(dot.log(), key) {
             return true;
         }
         match self.contribution_in(dot.log(), key).filter(&stays) {
@@ -237,7 +243,9 @@ impl<'a> Reader<'a> {
                 has_dot(&other, dot) || other.stamp.log() == dot.log() && !self.is_at_all_members(cx, other.slot)
             };
             !unset.covers(&added)
-                && (self.is_unseen(&added) || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it))
+                && (self.is_unseen(&added)
+                    || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it)
+                    || self.has_more_holders(dot.log(), held.key))
         };
         is_set(held) && Removals::of(held.content).any(would_count)
     }

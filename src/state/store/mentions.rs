@@ -1,15 +1,13 @@
-//! Finds the entries of a shared key that have an element, that remove an addition, or that have taken over what another
-//! log has added.
+//! Finds the entries of a shared key that have an element, or that remove an addition.
 //!
 //! A large set takes many entries. So the store indexes all that its entries *mention*, among its [names](super::names).
 
-use arrayvec::ArrayVec;
-
-use super::names::{ListId, Names};
+use super::names::{ListId, Naming};
 use super::siblings::Shape;
+use super::takers;
 use super::{LogId, LogKind, Store};
 use crate::bounded::EntrySlot;
-use crate::state::encoding::{Contribution, Dot, Elements, Removals, elements_of};
+use crate::state::encoding::{Contribution, Dot, Elements, Removals};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::{Draft, shared_hash};
 
@@ -20,8 +18,6 @@ pub enum Mention<'a> {
     Element(&'a [u8]),
     /// An addition that the entry removes.
     Removal(Dot),
-    /// A log whose account the entry has [copied](crate::state::shared), or whose elements it has taken over.
-    TakenFrom(LogId),
     /// The owner of the entry, if that is of a set and has taken elements over.
     TakenBy(NodeId),
 }
@@ -31,7 +27,6 @@ impl Mention<'_> {
         let own = match self {
             Self::Element(element) => shared_hash(element).as_u64(),
             Self::Removal(dot) => !dot.owner.as_u64() ^ (u64::from(dot.generation) << 32 | u64::from(dot.tag)),
-            Self::TakenFrom(log) => log.owner.as_u64().rotate_left(32) ^ u64::from(log.generation),
             Self::TakenBy(owner) => owner.as_u64().rotate_left(16),
         };
         ListId::of_mention(own.wrapping_add(key_hash.as_u64()).wrapping_mul(0x9e37_79b9_7f4a_7c15))
@@ -39,38 +34,27 @@ impl Mention<'_> {
 }
 
 /// Returns the elements and removals of a contribution, which are none unless it is one to a set.
-fn set_in<'a>(contribution: &Contribution<'a>) -> &'a [u8] {
+pub(super) fn set_in<'a>(contribution: &Contribution<'a>) -> &'a [u8] {
     if contribution.head.rule == MergeRule::Set { contribution.content } else { &[] }
 }
 
-/// Returns the logs from which a contribution in `log` has taken something over, some of them repeatedly. Only members of
-/// protocol versions below 4 do that.
-fn sources<'a>(contribution: &Contribution<'a>, log: LogId) -> impl Iterator<Item = LogId> + use<'a> {
-    let set = if log.kind() == LogKind::Named { set_in(contribution) } else { &[] };
-    let adders = elements_of(log.owner, set).map(|(dot, _)| dot.log()).filter(move |adder| *adder != log);
-    contribution.copied_stamps().map(|stamp| stamp.log()).chain(adders)
-}
-
-/// Indexes all that the contribution in `slot` names or mentions. Returns whether it has taken anything over.
-fn add_names(names: &mut Names, key_hash: NodeId, (new, log): (&Contribution<'_>, LogId), slot: EntrySlot) -> bool {
+/// Calls `add` with each list to which a contribution in `log` belongs. Returns whether it has taken anything over.
+fn each_list(key_hash: NodeId, (new, log): (&Contribution<'_>, LogId), mut add: impl FnMut(ListId)) -> bool {
     let set = set_in(new);
     if set.is_empty() && !new.has_stamps() {
         return false;
     }
-    new.named_stamps().for_each(|named| names.insert(ListId::of_write(key_hash, named), slot));
-    Elements::of(set).for_each(|(.., element)| names.insert(Mention::Element(element).list(key_hash), slot));
-    Removals::of(set).for_each(|dot| names.insert(Mention::Removal(dot).list(key_hash), slot));
-    // An entry has at most 255 stamps and as many elements.
-    let mut known = ArrayVec::<LogId, 510>::new();
-    for source in sources(new, log) {
-        if !known.contains(&source) && known.try_push(source).is_ok() {
-            names.insert(Mention::TakenFrom(source).list(key_hash), slot);
-        }
+    let copies = new.copied_stamps().count();
+    let naming = if copies == 0 { Naming::Plain } else { Naming::BesideCopies };
+    let overwritten = new.named_stamps().skip(copies).filter(|named| copies == 0 || !new.has_copied(named));
+    overwritten.for_each(|named| add(ListId::of_write(key_hash, named, naming)));
+    Elements::of(set).for_each(|(.., element)| add(Mention::Element(element).list(key_hash)));
+    Removals::of(set).for_each(|dot| add(Mention::Removal(dot).list(key_hash)));
+    let is_taker = takers::each_taken(new, log, |last| add(ListId::of_write(key_hash, last, Naming::Taken)));
+    if is_taker && !set.is_empty() {
+        add(Mention::TakenBy(log.owner).list(key_hash));
     }
-    if !known.is_empty() && !set.is_empty() {
-        names.insert(Mention::TakenBy(log.owner).list(key_hash), slot);
-    }
-    !known.is_empty()
+    is_taker
 }
 
 impl Store {
@@ -106,30 +90,8 @@ impl Store {
         })
     }
 
-    /// Returns the entries of a shared key that may have taken over what a log has added, each of them once.
-    pub fn takers_of<'a>(&'a self, key: &'a [u8], log: LogId) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.mentioning(key, Mention::TakenFrom(log))
-    }
-
-    /// Returns the entries with a copy or an element of another log that the entry in `slot` may outdate or remove, some of
-    /// them repeatedly. They are in a log to which it refers, or have taken something from such a log or from its own.
-    pub fn takers_near(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
-        let (key, own) = (self.key(slot), self.stamp_of(slot).log());
-        let logs = self.has_shape(key, Shape::is_taker).then(|| self.logs_named_by(slot).chain([own]));
-        let is_taker = move |other: &EntrySlot| *other != slot && self.shape_of(*other).is_some_and(Shape::is_taker);
-        let near = move |log: LogId| self.takers_of(key, log).chain(self.contributions_by(log, key));
-        logs.into_iter().flat_map(move |logs| logs.flat_map(near).chain(self.holders_named_by(slot))).filter(is_taker)
-    }
-
-    /// Returns the takers whose owner an [inexact removal](Removals::inexact_of) in `slot` may name. Such a removal does not
-    /// say which generation holds the element.
-    fn holders_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
-        let set = Contribution::read(self.value(slot)).map_or(&[][..], |contribution| set_in(&contribution));
-        Removals::inexact_of(set).flat_map(move |dot| self.mentioning(self.key(slot), Mention::TakenBy(dot.owner)))
-    }
-
     /// Returns the logs of the writes that the entry in `slot` names, and of the additions that it removes.
-    fn logs_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = LogId> {
+    pub(super) fn logs_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = LogId> {
         Contribution::read(self.value(slot)).into_iter().flat_map(|contribution| {
             let removed = Removals::of(set_in(&contribution)).map(|dot| dot.log());
             contribution.named_stamps().map(|stamp| stamp.log()).chain(removed)
@@ -142,10 +104,9 @@ impl Store {
         entry.map(|_| self.key(slot)).into_iter().flat_map(move |key| {
             // Of equal copies only one counts. So if a taker is overwritten, another one may count in its place.
             let with_rivals = move |named: EntrySlot| {
-                let is_taker = self.shape_of(named).is_some_and(Shape::is_taker);
-                let taker = is_taker.then(|| Contribution::read(self.value(named))).flatten();
+                let taker = self.is_taker(named).then(|| Contribution::read(self.value(named))).flatten();
                 let copied = taker.into_iter().flat_map(|taker| taker.copied_stamps());
-                copied.flat_map(move |stamp| self.takers_of(key, stamp.log())).chain([named])
+                copied.flat_map(move |stamp| self.all_takers_of(key, stamp.log())).chain([named])
             };
             let named = self.logs_named_by(slot).flat_map(move |log| self.contributions_by(log, key));
             named.flat_map(with_rivals).chain(self.takers_near(slot))
@@ -156,7 +117,8 @@ impl Store {
     pub(super) fn index_contribution(&mut self, slot: EntrySlot, draft: &Draft<'_>, key_hash: NodeId) {
         let contribution = if draft.nature.removed { None } else { Contribution::read(draft.value) };
         let log = self.log(self.get(slot).log()).id();
-        let is_taker = contribution.is_some_and(|new| add_names(&mut self.names, key_hash, (&new, log), slot));
+        let add = |list| self.names.insert(list, slot, &|other| self.records.rank(other));
+        let is_taker = contribution.is_some_and(|new| each_list(key_hash, (&new, log), add));
         if log.kind() != LogKind::Totals && contribution.is_some_and(|new| new.head.absent) {
             self.removals.insert(slot);
         }

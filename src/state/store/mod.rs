@@ -38,6 +38,7 @@ mod siblings;
 mod sizes;
 mod slots;
 mod sums;
+mod takers;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -62,6 +63,7 @@ pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};
 pub(crate) use siblings::{Aside, FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
+pub(crate) use takers::{RIVALS_MAX, TAKERS_NEAR_MAX};
 pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;

@@ -4,12 +4,15 @@
 //! write first, and an index has one name of each tree. The names of one write are a *list* in that tree, in the order of
 //! their arrival. Most trees have one name, and then take neither time nor physical memory.
 //!
-//! The [mentions](super::mentions) of sets are in the same table.
+//! The [mentions](super::mentions) of sets are in the same table. The names of [takers](super::takers) have trees of their own.
 //!
 //! The names of entries that are set [aside](super::aside) are on another [`Shelf`], so a search need not skip them.
 
+use core::cmp::Ordering;
+
 use super::siblings::writer_hash;
 use super::sizes::arena_capacity;
+use super::takers::{RIVALS_MAX, Rank};
 use super::{Stamp, Store};
 use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
@@ -25,6 +28,27 @@ const BYTES_PER_NAME_MIN: usize = 4;
 /// The number of random positions at which [`Names::any_position`] looks.
 const TRIES: u32 = 64;
 
+/// How an entry names a write. The lowest two bits of the hash of a list say so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Naming {
+    /// The entry has overwritten the write, and has no copies.
+    Plain,
+    /// The entry has overwritten the write, and has copies of other accounts.
+    BesideCopies,
+    /// The entry has taken over what the log had added up to that write. The version is 0 if it has only the elements.
+    Taken,
+}
+
+impl Naming {
+    const BITS: u32 = 3;
+    const ALL: &[Self] = &[Self::Plain, Self::BesideCopies, Self::Taken];
+
+    /// Whether the lists with this hash are in the order of [`Rank`], and not of arrival.
+    const fn is_ranked(hash: u32) -> bool {
+        hash & Self::BITS != Self::Plain as u32
+    }
+}
+
 /// Identifies a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ListId {
@@ -34,13 +58,14 @@ pub(super) struct ListId {
 
 impl ListId {
     /// Returns the list of the entries that name a write to the key with this hash.
-    pub const fn of_write(key_hash: NodeId, write: Stamp) -> Self {
-        Self { hash: (writer_hash(key_hash, write.log()).as_u64() >> 32) as u32, version: write.version }
+    pub const fn of_write(key_hash: NodeId, write: Stamp, naming: Naming) -> Self {
+        let hash = (writer_hash(key_hash, write.log()).as_u64() >> 32) as u32;
+        Self { hash: hash & !Naming::BITS | naming as u32, version: write.version }
     }
 
     /// Returns the list for the hash of a mention.
     pub const fn of_mention(hash: u64) -> Self {
-        Self { hash: (hash >> 32) as u32, version: hash & u32::MAX as u64 }
+        Self { hash: (hash >> 32) as u32 & !Naming::BITS, version: hash & u32::MAX as u64 }
     }
 }
 
@@ -89,6 +114,8 @@ pub(super) struct Names {
     of_entry: Box<[u32]>,
     free: u32,
     len: usize,
+    /// The number of names in the trees of takers.
+    ranked: usize,
     /// The length up to which there is room for the names of one more entry.
     len_max: usize,
     /// Whether searches look at [`Shelf::Doomed`].
@@ -107,7 +134,17 @@ impl Names {
     pub fn new(limits: &Limits) -> Self {
         let (capacity, of_entry) = (capacity(limits), boxed_slice(Store::entry_slots(limits), 0));
         let (all, anchors, trees) = (Vec::with_capacity(capacity), Index::dense(capacity), Forest::new(capacity));
-        Self { all, anchors, trees, of_entry, free: 0, len: 0, len_max: len_max(limits), shows_doomed: false }
+        Self {
+            all,
+            anchors,
+            trees,
+            of_entry,
+            free: 0,
+            len: 0,
+            ranked: 0,
+            len_max: len_max(limits),
+            shows_doomed: false,
+        }
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
@@ -131,8 +168,9 @@ impl Names {
         self.len <= self.len_max
     }
 
-    /// Adds the entry in `slot` to the end of a list. The caller has checked the room.
-    pub fn insert(&mut self, list: ListId, slot: EntrySlot) {
+    /// Adds the entry in `slot` to a list: by its `rank` if that is a list of takers, or else to the end. The caller has
+    /// checked the room.
+    pub fn insert(&mut self, list: ListId, slot: EntrySlot, rank: &dyn Fn(EntrySlot) -> Rank) {
         let at = self.free.checked_sub(1).unwrap_or(self.all.len() as u32);
         let new = Name {
             hash: list.hash,
@@ -146,8 +184,9 @@ impl Names {
             Some(unused) => self.free = core::mem::replace(unused, new).link,
             None => self.all.push(new),
         }
-        self.put_on_shelf(at, Shelf::Usual);
+        self.put_on_shelf(at, Shelf::Usual, rank);
         self.len += 1;
+        self.ranked += usize::from(Naming::is_ranked(list.hash));
     }
 
     /// Removes all names of an entry.
@@ -158,28 +197,45 @@ impl Names {
             let free = core::mem::replace(&mut self.free, link);
             link = core::mem::replace(&mut self.all[at as usize].link, free);
             self.len -= 1;
+            self.ranked -= usize::from(Naming::is_ranked(self.all[at as usize].hash));
         }
     }
 
     /// Moves all names of an entry to a shelf.
-    pub fn shelve(&mut self, slot: EntrySlot, shelf: Shelf) {
+    pub fn shelve(&mut self, slot: EntrySlot, shelf: Shelf, rank: &dyn Fn(EntrySlot) -> Rank) {
         let mut link = self.of_entry[slot.index()];
         while let Some(at) = link.checked_sub(1) {
             self.take_off_shelf(at);
             if shelf != Shelf::None {
-                self.put_on_shelf(at, shelf);
+                self.put_on_shelf(at, shelf, rank);
             }
             link = self.all[at as usize].link;
         }
     }
 
-    fn put_on_shelf(&mut self, at: u32, shelf: Shelf) {
+    /// Moves the names of a taker to their places, after its rank has changed.
+    pub fn reorder(&mut self, slot: EntrySlot, rank: &dyn Fn(EntrySlot) -> Rank) {
+        let mut link = self.of_entry[slot.index()];
+        while let Some(at) = link.checked_sub(1) {
+            let name = self.all[at as usize];
+            if Naming::is_ranked(name.hash) && name.shelf != Shelf::None {
+                self.take_off_shelf(at);
+                self.put_on_shelf(at, name.shelf, rank);
+            }
+            link = name.link;
+        }
+    }
+
+    fn put_on_shelf(&mut self, at: u32, shelf: Shelf, rank: &dyn Fn(EntrySlot) -> Rank) {
         let new = self.all[at as usize];
         let (anchor, all) = (self.anchor_of(new.hash, shelf), &mut self.all);
+        let own_rank = Naming::is_ranked(new.hash).then(|| rank(new.slot));
+        let is_before = |other: &Name| match other.version.get().cmp(&new.version.get()) {
+            Ordering::Equal => own_rank.is_none_or(|own| rank(other.slot) <= own),
+            order => order.is_gt(),
+        };
         match anchor {
-            Some(anchor) => {
-                self.trees.insert(at, anchor, |other| all[other as usize].version.get() >= new.version.get())
-            }
+            Some(anchor) => self.trees.insert(at, anchor, |other| is_before(&all[other as usize])),
             None => self.anchors.insert(new.hash(), at),
         }
         all[at as usize] = Name { is_anchor: anchor.is_none(), shelf, ..new };
@@ -242,24 +298,40 @@ impl Names {
 }
 
 impl Store {
-    /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log, each with the version
-    /// that it names. There is one sequence for each shelf, with the latest write first.
-    pub fn namers<'a>(
+    /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log in one of these ways, each
+    /// with the version that it names. There is one sequence for each naming and shelf, with the latest write first. A sequence
+    /// of takers ends after `takers_max` of them.
+    pub(super) fn namers_by<'a>(
         &'a self,
-        key: &'a [u8],
-        last: Stamp,
+        namings: &'static [Naming],
+        (key, last): (&'a [u8], Stamp),
+        takers_max: usize,
     ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
         let is_of_key = move |(_, slot): &(u64, EntrySlot)| {
             self.touch(1);
             self.key(*slot) == key && !self.is_in_hidden_log(*slot)
         };
-        let list = (!self.names.is_empty()).then(|| ListId::of_write(shared_hash(key), last));
-        let firsts = [Shelf::Usual, Shelf::Doomed].map(|shelf| self.names.first_from(list?, shelf));
-        let names = move |first| self.names.rest_from(Some(first)).map(|(_, name)| (name.version.get(), name.slot));
-        firsts.into_iter().flatten().map(move |first| names(first).filter(is_of_key))
+        let has_any = |naming: &Naming| if *naming == Naming::Plain { self.names.len } else { self.names.ranked } > 0;
+        namings.iter().copied().take_while(has_any).flat_map(move |naming| {
+            let list = ListId::of_write(shared_hash(key), last, naming);
+            let firsts = [Shelf::Usual, Shelf::Doomed].map(|shelf| self.names.first_from(list, shelf));
+            let names = move |first| self.names.rest_from(Some(first)).map(|(_, name)| (name.version.get(), name.slot));
+            let len = if naming == Naming::Plain { usize::MAX } else { takers_max };
+            firsts.into_iter().flatten().map(move |first| names(first).filter(is_of_key).take(len))
+        })
     }
 
-    /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back.
+    /// Like [`Store::namers_by`], for all namings and the first [`RIVALS_MAX`] takers.
+    pub fn namers<'a>(
+        &'a self,
+        key: &'a [u8],
+        last: Stamp,
+    ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
+        self.namers_by(Naming::ALL, (key, last), RIVALS_MAX)
+    }
+
+    /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back. Of the takers
+    /// among them, it returns only the first.
     pub fn superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
         let shelves = self.namers(key, write.log().at(u64::MAX));
         let namers = shelves.flat_map(move |namers| namers.take_while(move |(version, _)| *version >= write.version));
@@ -278,7 +350,7 @@ mod tests {
     fn they_match_a_list_in_the_order_of_arrival() {
         let (mut rng, mut names) = (Rng::from_seed(1), Names::new(&Limits::default()));
         let (key, mut model) = (shared_hash(b"key"), Vec::<(Stamp, EntrySlot, Shelf)>::new());
-        let mut longest = 0;
+        let (mut longest, no_rank) = (0, |_| unreachable!("only takers have a rank"));
         for _ in 0..5_000 {
             let mut draw = || {
                 let (owner, life) = (NodeId::from_u64(rng.below(3).into()), 8 * rng.below(2));
@@ -290,11 +362,11 @@ mod tests {
             model.retain(|name| name.1 != slot);
             if its_own.is_empty() {
                 for write in others {
-                    names.insert(ListId::of_write(key, write), slot);
+                    names.insert(ListId::of_write(key, write, Naming::Plain), slot, &no_rank);
                     its_own.push((write, slot, Shelf::Usual));
                 }
             } else if let Some(&shelf) = [Shelf::Usual, Shelf::Doomed, Shelf::None].get(rng.below(4) as usize) {
-                names.shelve(slot, shelf);
+                names.shelve(slot, shelf, &no_rank);
                 its_own.iter_mut().for_each(|name| name.2 = shelf);
             } else {
                 names.remove(slot);
@@ -309,7 +381,7 @@ mod tests {
             if names.shows_doomed {
                 expected.extend(on(Shelf::Doomed));
             }
-            let (list, from) = (ListId::of_write(key, write), rng.below(50));
+            let (list, from) = (ListId::of_write(key, write, Naming::Plain), rng.below(50));
             let whole: Vec<_> = names.list_from(list, None).collect();
             assert!(whole.iter().map(|(_, slot)| slot).eq(&expected));
             if let Some(skipped) = whole.iter().position(|(at, _)| *at == from) {

@@ -112,7 +112,7 @@ impl Shape {
         self.flags & Self::REMOVALS != 0
     }
 
-    /// Whether the entry has [taken over](super::Mention::TakenFrom) what other logs have added.
+    /// Whether the entry has [taken over](super::takers) what other logs have added.
     pub const fn is_taker(self) -> bool {
         self.flags & Self::TAKER != 0
     }

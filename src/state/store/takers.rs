@@ -1,0 +1,97 @@
+//! Finds the *takers* of a shared key: the entries that have taken over what other logs have added.
+//!
+//! Only members of protocol versions below 4 write them, one on each side of a partition. If the whole network fails, each
+//! member is a side, so a log can have thousands of takers. They are *rivals*: only one of their copies counts. Searches find
+//! the latest copies first, and equal ones in the order of [`Rank`]. So the copy that counts is among the first few.
+
+use arrayvec::ArrayVec;
+
+use super::mentions::{Mention, set_in};
+use super::names::Naming;
+use super::siblings::{OVERWRITTEN, Shape};
+use super::{LogId, LogKind, Records, Stamp, Store};
+use crate::bounded::EntrySlot;
+use crate::state::encoding::{Contribution, Removals, elements_of};
+
+/// The number of rivals with which a copy is compared.
+pub const RIVALS_MAX: usize = 16;
+/// The number of takers that a call visits because one entry has come, gone or settled.
+pub const TAKERS_NEAR_MAX: usize = 256;
+
+/// Orders the takers that name the same write. The order does not depend on their arrival, so all members agree on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    is_overwritten: bool,
+    log: LogId,
+}
+
+impl Records {
+    pub(super) fn rank(&self, slot: EntrySlot) -> Rank {
+        let shape = self.siblings.get(slot.index()).and_then(|sibling| sibling.shape);
+        Rank {
+            is_overwritten: shape.is_some_and(|shape| shape.group == OVERWRITTEN),
+            log: self.logs[self.entries[slot.index()].log().index()].id(),
+        }
+    }
+}
+
+/// Calls `note` with the last copied write of each log from which a contribution in `log` has taken something over. Its version
+/// is 0 if the contribution has elements of that log, but no copy. Returns whether there is any such log.
+pub(super) fn each_taken(contribution: &Contribution<'_>, log: LogId, note: impl FnMut(Stamp)) -> bool {
+    let set = if log.kind() == LogKind::Named { set_in(contribution) } else { &[] };
+    let adders = elements_of(log.owner, set).map(|(dot, _)| dot.log()).filter(|adder| *adder != log);
+    // An entry has at most 255 stamps and as many elements.
+    let mut taken = ArrayVec::<Stamp, 510>::new();
+    for stamp in contribution.copied_stamps().chain(adders.map(|adder| adder.at(0))) {
+        match taken.iter_mut().find(|known| known.has_same_generation(&stamp)) {
+            Some(known) => *known = stamp.max(*known),
+            None => taken.push(stamp),
+        }
+    }
+    taken.iter().copied().for_each(note);
+    !taken.is_empty()
+}
+
+impl Store {
+    /// Returns the first [`RIVALS_MAX`] entries of a shared key that may have taken over what a log has added up to `last` or an
+    /// earlier write.
+    pub fn takers_upto<'a>(&'a self, key: &'a [u8], last: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.namers_by(&[Naming::Taken], (key, last), RIVALS_MAX).flatten().map(|(_, slot)| slot)
+    }
+
+    /// Returns all entries of a shared key that may have taken over what a log has added, each of them once.
+    pub fn all_takers_of<'a>(&'a self, key: &'a [u8], log: LogId) -> impl Iterator<Item = EntrySlot> + 'a {
+        self.namers_by(&[Naming::Taken], (key, log.at(u64::MAX)), usize::MAX).flatten().map(|(_, slot)| slot)
+    }
+
+    /// Like [`Store::superseders`], but spends no time on the copies of that very write, and may return further entries.
+    pub fn namers_beyond<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
+        let from = move |namings, first: u64| {
+            let lists = self.namers_by(namings, (key, write.log().at(u64::MAX)), RIVALS_MAX);
+            lists.flat_map(move |list| list.take_while(move |(version, _)| *version >= first).map(|(_, slot)| slot))
+        };
+        from(&[Naming::Plain, Naming::BesideCopies], write.version).chain(from(&[Naming::Taken], write.version + 1))
+    }
+
+    /// Returns the entries with a copy or an element of another log that the entry in `slot` may outdate or remove, some of
+    /// them repeatedly. They are in a log to which it refers, or have taken something from such a log or from its own.
+    /// A caller takes at most [`TAKERS_NEAR_MAX`].
+    pub fn takers_near(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
+        let (key, own) = (self.key(slot), self.stamp_of(slot).log());
+        let logs = self.has_shape(key, Shape::is_taker).then(|| self.logs_named_by(slot).chain([own]));
+        let is_taker = move |other: &EntrySlot| *other != slot && self.is_taker(*other);
+        let near = move |log: LogId| self.all_takers_of(key, log).chain(self.contributions_by(log, key));
+        logs.into_iter().flat_map(move |logs| logs.flat_map(near).chain(self.holders_named_by(slot))).filter(is_taker)
+    }
+
+    /// Returns the takers whose owner an [inexact removal](Removals::inexact_of) in `slot` may name. Such a removal does not
+    /// say which generation holds the element.
+    fn holders_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
+        let set = Contribution::read(self.value(slot)).map_or(&[][..], |contribution| set_in(&contribution));
+        Removals::inexact_of(set).flat_map(move |dot| self.mentioning(self.key(slot), Mention::TakenBy(dot.owner)))
+    }
+
+    pub(super) fn is_taker(&self, slot: EntrySlot) -> bool {
+        self.shape_of(slot).is_some_and(Shape::is_taker)
+    }
+}
