@@ -110,6 +110,7 @@ pub enum Event {
         max: u32,
     },
     /// This node has left the cluster: enough peers have acknowledged its departure, or the wait has timed out.
+    /// Before this event, it has reported the rumors that it still missed as lost, and delivered those held behind them.
     LeaveDone {
         /// The number of peers that have acknowledged the departure.
         told: u32,
@@ -117,8 +118,9 @@ pub enum Event {
     /// A rumor has arrived on a topic that this node subscribes to. No rumor is delivered twice. A rumor that cannot be
     /// delivered is reported in [`Event::RumorsLost`].
     Rumor(RumorRef),
-    /// These rumors will never be delivered: no member can supply them any more, or they exceed a limit of this node.
-    /// Their topics are unknown, so the event also reports rumors on topics that this node does not subscribe to.
+    /// These rumors will never be delivered: no member can supply them any more, they exceed a limit of this node, or
+    /// it has left without them. Their topics are unknown, so the event also reports rumors on topics that this node
+    /// does not subscribe to.
     RumorsLost {
         /// The node that published the lost rumors.
         origin: NodeId,

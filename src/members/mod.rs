@@ -122,7 +122,7 @@ pub(crate) struct Members {
     pub join: Joining,
     unopened: Unopened,
     pub reachability: ReachabilityChecks,
-    farewell: Farewell,
+    pub farewell: Farewell,
     /// The pings that this node sends for other members.
     pub relays: Relays,
     pub suspicions: Suspicions,

@@ -34,10 +34,10 @@ use crate::life::Life;
 use crate::members::Members;
 use crate::members::join::cookie::CookieIssuer;
 use crate::questions::Questions;
-use crate::rumors::{Order, Publication, Rumors};
+use crate::rumors::{Closing, Order, Publication, Rumors};
 use crate::seal::SealDrops;
 use crate::state::{SharedWrite, Stamp, States, Write};
-use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Phase, Refusal, Rng, Topic};
+use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Refusal, Rng, Topic};
 use snapshots::Snapshots;
 use transmit::recent::RecentReceivers;
 
@@ -143,6 +143,9 @@ pub struct Node {
     recent_receivers: RecentReceivers,
     /// Whether the last datagram written must be sent without IP fragmentation.
     stays_whole: bool,
+    /// Whether this node has left, and has emitted [`Event::LeaveDone`].
+    is_closed: bool,
+    closing: Closing,
     /// The next slot to free while this node empties its member table to join again.
     emptying: Option<MemberSlot>,
     /// The last time at which a tick has left timers to the next one. They are not late by the fault of the driver.
@@ -199,6 +202,8 @@ impl Node {
         let mut node = Self {
             recent_receivers: RecentReceivers::new(),
             stays_whole: false,
+            is_closed: false,
+            closing: Closing::default(),
             emptying: None,
             yielded_at: Instant::ZERO,
             seal_drops: SealDrops::default(),
@@ -238,9 +243,6 @@ impl Node {
         self.set_now(now);
         let result = self.on_input(input);
         self.report_changes();
-        if self.cx.phase() == Phase::Left {
-            self.rumors.continue_releases(&mut self.cx);
-        }
         debug_assert!(self.states.requests.is_empty(), "requests are carried out as soon as they are made");
         result
     }
@@ -313,9 +315,13 @@ impl Node {
     }
 
     /// Returns the next unread event.
+    ///
+    /// Once the node has left, these calls also report the rumors that it still misses as lost, and deliver those that
+    /// it has held back. [`Event::LeaveDone`] follows them.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
-        self.poll_queued_event().or_else(|| self.poll_waiting_delivery())
+        let event = self.poll_queued_event().or_else(|| self.poll_waiting_delivery());
+        if event.is_none() && self.is_closing() { self.poll_closing_event() } else { event }
     }
 
     /// Returns the next event of the queue.

@@ -54,7 +54,7 @@ impl Node {
             self.yielded_at == now || self.poll_timeout().is_none_or(|next| next > now),
             "no timer is due at once for ever"
         );
-        if has_held_rumors {
+        if has_held_rumors && self.cx.phase() != crate::Phase::Left {
             self.rumors.continue_releases(&mut self.cx);
         }
         if has_sweeps && self.cx.phase() != crate::Phase::Left {

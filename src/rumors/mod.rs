@@ -30,6 +30,7 @@ mod store;
 
 pub use delivery::subscriptions::Order;
 pub use publish::Publication;
+pub(crate) use repair::closing::Closing;
 
 use crate::bounded::{Deadlines, MemberSlot, OriginSlot, Ring, TokenBucket, TransmitQueue};
 use crate::config::{Limits, Params};

@@ -73,6 +73,8 @@ fn miss_and_fetch(
         let got = missed.iter().filter(|id| world.observer.at[id].iter().any(|(at, _)| at == host)).count();
         assert_eq!(got, missed.len(), "{host:?}, {case:?}, {} every {}", traffic.publishers.len(), traffic.period);
     }
+    // A node that leaves reports the rumors that were on their way to it.
+    world.observer.lost.retain(|(host, ..)| !matches!(case.0, Origin::Leaves) || *host != hosts[0]);
     assert_eq!(world.observer.lost, []);
 }
 

@@ -1,9 +1,11 @@
-//! Tests that the rumors of a node that leaves in good order reach the others.
+//! Tests that the rumors of a node that leaves in good order reach the others, and that it accounts for those that
+//! it misses.
 
-use bruit::sim::{HostId, Link};
-use bruit::{Class, Config, Handover, Node, Span};
+use bruit::sim::{Fate, HostId, Link};
+use bruit::wire::Section;
+use bruit::{Class, Config, Event, Handover, Limits, Node, Order, Span};
 
-use super::support::{Cluster, publish, subscribers};
+use super::support::{Cluster, publish, subscribers, subscribers_with};
 
 const BURST: usize = 600;
 
@@ -74,4 +76,79 @@ fn a_leave_without_a_handover_sends_one_more_round() {
     world.leave(hosts[0]).expect("a member");
     world.run_for(Span::secs(5));
     assert_eq!((receipts(&world), node(&world, hosts[0]).unsent_rumors()), (7, 0));
+}
+
+/// Returns the sequence numbers that a host has delivered, and those that it has reported as lost.
+fn outcomes(world: &Cluster, host: HostId) -> (Vec<u64>, Vec<u64>) {
+    let delivered = world.observer.order.get(&host).into_iter().flatten().map(|id| id.sequence);
+    let lost = world.observer.lost.iter().filter(|(at, ..)| *at == host).flat_map(|(_, from, to)| *from..=*to);
+    (delivered.collect(), lost.collect())
+}
+
+/// Drops each datagram that has a rumor with an even sequence number.
+fn drop_even_rumors(world: &mut Cluster) {
+    let is_even = |section: Section<'_>| matches!(section, Section::Rumors(rumors) if { rumors }.any(|rumor| rumor.id.sequence % 2 == 0));
+    world.meddle(Some(Box::new(move |passing| {
+        if passing.sections().into_iter().flatten().any(is_even) { Fate::Drop } else { Fate::Pass }
+    })));
+}
+
+#[test]
+fn a_leave_soon_after_a_long_partition_reports_the_losses() {
+    let (mut world, hosts) = subscribers_with(1, 6, &Config::default(), &Limits::for_members(16), 0, Order::Origin);
+    let (leaver, publisher) = (hosts[0], hosts[5]);
+    world.run_for(Span::secs(10));
+    world.network.partition(&[&hosts[..4], &hosts[4..]]);
+    (0..130).for_each(|_| _ = publish(&mut world, publisher, Class::Normal));
+    world.run_for(Span::secs(90));
+    world.network.heal();
+    world.run_until(Span::secs(60), |world| node(world, leaver).members_up() == 6).expect("the sides meet");
+    publish(&mut world, publisher, Class::Urgent);
+    world.run_for(Span::millis(300));
+    assert_eq!(outcomes(&world, leaver), (vec![], vec![]), "the gap is still open");
+    world.leave(leaver).expect("a member");
+    world.run_for(Span::secs(1));
+    assert_eq!(outcomes(&world, leaver), (vec![131], (1..=130).collect()));
+}
+
+#[test]
+fn a_leave_reports_more_gaps_than_the_queue_of_events_holds() {
+    const RUMORS: u64 = 4_001;
+    for order in [Order::Arrival, Order::Origin] {
+        let limits = Limits { rumors: 8_192, rumor_window: 8_192, ..Limits::for_members(8) };
+        let (mut world, hosts) = subscribers_with(1, 2, &Config::default(), &limits, 0, order);
+        world.run_for(Span::secs(10));
+        drop_even_rumors(&mut world);
+        for _ in 0..RUMORS {
+            publish(&mut world, hosts[0], Class::Urgent);
+            world.run_for(Span::millis(1));
+        }
+        world.leave(hosts[1]).expect("a member");
+        assert!(world.observer.lost.is_empty());
+        world.run_for(Span::secs(1));
+        let (delivered, lost) = outcomes(&world, hosts[1]);
+        assert!(order == Order::Arrival || delivered.is_sorted());
+        assert!(world.observer.lost.len() > limits.events as usize);
+        let mut all = [delivered, lost].concat();
+        all.sort_unstable();
+        assert!(all.iter().copied().eq(1..=RUMORS), "{order:?}: {} outcomes", all.len());
+        assert!(world.observer.events.iter().any(|event| matches!(event, Event::LeaveDone { .. })));
+    }
+}
+
+#[test]
+fn a_rumor_that_arrives_during_the_leave_is_not_lost() {
+    let (mut world, hosts) = subscribers_with(1, 2, &Config::default(), &Limits::for_members(8), 0, Order::Origin);
+    world.run_for(Span::secs(10));
+    // The first rumor is slow, and nobody acks the leave.
+    world.meddle(Some(Box::new(|_| Fate::Delay(Span::millis(50)))));
+    publish(&mut world, hosts[0], Class::Urgent);
+    world.meddle(None);
+    publish(&mut world, hosts[0], Class::Urgent);
+    world.run_for(Span::micros(150));
+    world.meddle(Some(Box::new(|_| Fate::Drop)));
+    world.leave(hosts[1]).expect("a member");
+    assert_eq!(outcomes(&world, hosts[1]), (vec![], vec![]));
+    world.run_for(Span::secs(1));
+    assert_eq!(outcomes(&world, hosts[1]), (vec![1, 2], vec![]));
 }

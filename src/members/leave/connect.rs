@@ -5,7 +5,6 @@ use core::net::SocketAddr;
 use super::farewell::Farewell;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender, Timer};
-use crate::events::Event;
 use crate::members::Members;
 use crate::members::sweeps::Sweep;
 use crate::members::table::LOCAL_SLOT;
@@ -82,7 +81,6 @@ impl Members {
         }
         self.set_phase(cx, Phase::Left);
         cx.disarm_all();
-        cx.emit(Event::LeaveDone { told: self.farewell.told() });
     }
 
     /// Handles the leave message of another member.

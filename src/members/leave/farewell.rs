@@ -39,7 +39,7 @@ impl Farewell {
     }
 
     /// Returns the number of peers that have acked.
-    pub(super) fn told(&self) -> u32 {
+    pub(crate) fn told(&self) -> u32 {
         self.acked.len() as u32
     }
 

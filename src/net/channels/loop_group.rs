@@ -20,8 +20,8 @@
 //! lets a node send fewer than 250,000 values of 64 bytes a second, and each takes about a microsecond.
 
 use core::net::SocketAddr;
-use core::sync::atomic::AtomicU64;
-use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+use core::sync::atomic::{AtomicU64, AtomicUsize};
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
@@ -87,6 +87,8 @@ pub(crate) struct LoopGroup {
     /// The id of a member to which the first event loop has to measure the round-trip time, or 0.
     pub unmeasured: AtomicU64,
     pub counters: PacketCounters,
+    /// The number of rumor loops that have queued their last deliveries, after the node has left.
+    closed: AtomicUsize,
 }
 
 impl LoopGroup {
@@ -98,6 +100,7 @@ impl LoopGroup {
             rumor_roots: (0..count).map(|_| AtomicU64::new(0)).collect(),
             unmeasured: AtomicU64::new(0),
             counters: PacketCounters::new(count),
+            closed: AtomicUsize::new(0),
         }
     }
 
@@ -136,6 +139,17 @@ impl LoopGroup {
     pub(crate) fn rumor_root_of_others(&self, index: usize) -> u64 {
         let others = self.rumor_roots.iter().enumerate().filter(|(other, _)| *other != index);
         others.fold(0, |sum, (_, root)| sum.wrapping_add(root.load(Relaxed)))
+    }
+
+    /// Tells the first event loop that a rumor loop has queued its last deliveries. Each calls this once.
+    pub(crate) fn note_rumor_loop_closed(&self) {
+        self.closed.fetch_add(1, SeqCst);
+        self.wake(0);
+    }
+
+    /// Whether all rumor loops have queued their last deliveries.
+    pub(crate) fn are_rumor_loops_closed(&self) -> bool {
+        self.closed.load(SeqCst) + 1 == self.inboxes.len()
     }
 
     /// Ends all event loops of the node when one has ended. The first one waits for them, so that the port is free when

@@ -124,7 +124,7 @@ impl Handle {
     }
 
     /// Ends the node at once, without telling the other members. To them, the node seems to have crashed. The event
-    /// loop ends together with the last of its nodes.
+    /// loop ends together with the last of its nodes. The rumors that the node still misses are reported as lost.
     ///
     /// Returns before the loop has closed the socket. [`Handle::wait_stopped`] waits for that, and so does a
     /// [`start`](crate::net::start) on the same port.
@@ -144,7 +144,8 @@ impl Handle {
     ///
     /// The node first [hands its keys, rumors and answers over](Handle::hand_over), for at most half of `timeout`;
     /// [`Handle::unsent_rumors`] says if that was too short. Leaving then takes about
-    /// one round trip, and at most three gossip intervals. After the time `timeout`, the node ends even if it has not
+    /// one round trip, and at most three gossip intervals. If more rumors wait than their queue holds, the program gets
+    /// up to half a second to read them. After the time `timeout`, the node ends even if it has not
     /// left. All handles of the node stay valid: they return its last members and counters. A node with a data folder then
     /// gets up to 10 s for its last snapshot.
     pub fn shutdown(&self, timeout: Duration) -> Shutdown {

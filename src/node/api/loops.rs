@@ -81,10 +81,7 @@ impl Node {
         self.members.set_phase(&mut self.cx, phase);
         match phase {
             Phase::Joined => self.rumors.begin_receiving_rumors(&mut self.cx, &self.members, None),
-            Phase::Left => {
-                self.rumors.continue_releases(&mut self.cx);
-                self.cx.disarm_all();
-            }
+            Phase::Left => self.cx.disarm_all(),
             Phase::Idle | Phase::Joining | Phase::Leaving => {}
         }
     }

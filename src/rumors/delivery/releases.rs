@@ -12,7 +12,6 @@ use crate::context::{Context, Timer};
 use crate::rumors::Rumors;
 use crate::rumors::origins::Origins;
 use crate::rumors::store::RumorStore;
-use crate::types::Phase;
 
 /// The most rumors in one step.
 const STEP_MAX: u32 = 256;
@@ -86,9 +85,7 @@ impl Releases {
             self.pending.remove(origin);
         } else {
             self.pending.insert(origin);
-            if cx.phase() != Phase::Left {
-                cx.arm_earlier(Timer::HeldRumors, cx.now());
-            }
+            cx.arm_earlier(Timer::HeldRumors, cx.now());
         }
         for index in released {
             self.end_hold(origins, store, index);
@@ -114,13 +111,13 @@ impl Rumors {
         self.releases.release(cx, (&mut self.origins, &mut self.store, &self.subscriptions), (origin, to), count);
     }
 
-    /// Takes a step of one release. A node that has left runs no more timers, so it completes them all.
+    /// Takes a step of one release.
     pub(crate) fn continue_releases(&mut self, cx: &mut Context) {
-        while let Some(origin) = self.releases.pending.pop() {
+        if let Some(origin) = self.releases.pending.pop() {
             let (to, count) = (self.origins.get(origin).window.complete(), step(cx));
             self.releases.release(cx, (&mut self.origins, &mut self.store, &self.subscriptions), (origin, to), count);
-            if cx.phase() != Phase::Left && self.releases.is_pending() {
-                return cx.arm_earlier(Timer::HeldRumors, cx.now());
+            if self.releases.is_pending() {
+                cx.arm_earlier(Timer::HeldRumors, cx.now());
             }
         }
     }

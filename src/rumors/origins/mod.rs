@@ -210,6 +210,12 @@ impl Origins {
         self.len
     }
 
+    /// Returns the index after the last slot that has ever held an origin.
+    #[must_use]
+    pub fn end(&self) -> u32 {
+        self.list.len() as u32
+    }
+
     /// Returns the slot of the origin with this node id and this lower half of the boot id.
     #[must_use]
     pub fn find(&self, id: NodeId, boot: u32) -> Option<OriginSlot> {

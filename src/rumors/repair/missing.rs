@@ -265,7 +265,7 @@ impl Rumors {
         let has_gone = members.table.find(record.id).is_some() && !record.is_up(cx, members);
         let origin_lacks_them = (sender.id, sender.boot.tag()) == (record.id, record.boot) || has_gone;
         let slot = sender.slot.unwrap_or(MemberSlot::NONE);
-        // A node that is leaving does not give up any rumors.
+        // A node that is leaving waits for the rumors until it has left.
         if cx.phase() != Phase::Joined || !missing_for_long {
             return;
         }
@@ -313,7 +313,7 @@ impl Rumors {
     }
 
     /// Keeps the rumors of a step from being reported as lost, if all rumors of their origin may predate the join.
-    fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, step: Step) {
+    pub(super) fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, step: Step) {
         if self.before_join.presume_old(cx, members, &mut self.origins, step) {
             self.note_skipped(cx, step.origin, step.end);
         }

@@ -8,9 +8,10 @@
 //! | `end_rounds` | when the last sequence numbers of departed origins are gossiped | `ends` |
 //!
 //! Each mechanism owns its data, and knows neither [`Rumors`] nor another mechanism. This file has the connections that
-//! are a single call. `missing`, `digests` and `supply` work on the table of origins and on the store.
+//! are a single call. `missing`, `closing`, `digests` and `supply` work on the table of origins and on the store.
 
 pub(super) mod before_join;
+pub(super) mod closing;
 mod digests;
 pub(super) mod end_rounds;
 mod ends;

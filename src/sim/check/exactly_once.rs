@@ -234,7 +234,39 @@ impl ExactlyOnce {
             };
             wrong = wrong.or(found);
         }
+        if node.phase() == Phase::Left {
+            wrong = wrong.or(self.missing_after_leave(at, host, node, judgements));
+        }
         wrong
+    }
+
+    /// Returns an error message if an event loop of a process that has left retains a rumor, and has neither delivered
+    /// nor reported that rumor or an earlier one.
+    fn missing_after_leave(
+        &self,
+        at: Instant,
+        host: HostId,
+        node: &Node,
+        judgements: &mut Judgements,
+    ) -> Option<String> {
+        let subscriber = self.subscribers.get(&host)?;
+        let since = subscriber.answerable_since(&self.clocks)?;
+        self.published.iter().filter(|(publisher, _)| **publisher != publisher_of(node)).find_map(|(publisher, all)| {
+            let id = |sequence| RumorId { origin: publisher.0, boot: publisher.1, sequence };
+            let last = (1..=all.len() as u64).rev().find(|n| node.retained(at, id(*n)).is_some())?;
+            let rumor = |n: u64| &all[n as usize - 1];
+            let missing = (1..=last).rev().find(|n| rumor(*n).at >= since && !subscriber.knows(*publisher, *n));
+            let excuse = missing.map(rumor).and_then(|rumor| {
+                first_of([
+                    (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
+                    (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
+                    (Excuse::ORIGIN_GONE, !self.undisturbed && subscriber.may_overlook(*publisher, rumor)),
+                    (Excuse::ORIGIN_IS_NAMESAKE, publisher.0 == node.me().id),
+                ])
+            });
+            let wrong = missing.map(|n| format!("has left with neither {} nor a report that it is lost", id(n)));
+            judgements.judge("rumor_arrival", wrong, excuse)
+        })
     }
 
     /// Notes the rumors that a node has published since the last call.
@@ -334,6 +366,7 @@ impl ExactlyOnce {
             (Excuse::EARLY_LOSS_WITH_OLDER_MEMBER, self.has_older),
             (Excuse::EARLY_LOSS_WITHOUT_ANSWER, has_asked_in_vain),
             (Excuse::EARLY_LOSS_AFTER_STALE_RUMOR, has_earlier && self.disturbance.lasts_at(at)),
+            (Excuse::EARLY_LOSS_AT_LEAVE, !is_predecessor && node.phase() == Phase::Left),
         ]);
         let is_early = is_early_by(1) && node.params().rumor_start == RumorStart::Now;
         let early = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
@@ -366,8 +399,11 @@ impl ExactlyOnce {
                 format!("received a report that {} is lost, which its origin retains", what(to))
             });
         }
-        let excuse =
-            first_of([(Excuse::SMALL_RUMOR_STORE, !has_ample_limits(node)), (Excuse::ORIGIN_SEEMS_DEAD, is_misled)]);
+        let excuse = first_of([
+            (Excuse::SMALL_RUMOR_STORE, !has_ample_limits(node)),
+            (Excuse::ORIGIN_SEEMS_DEAD, is_misled),
+            (Excuse::LOSS_AT_LEAVE, node.phase() == Phase::Left),
+        ]);
         wrong.or(judgements.judge("loss_report", needless, excuse))
     }
 

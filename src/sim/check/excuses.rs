@@ -148,6 +148,8 @@ excuses! {
     SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "guide.md": "A rumor that was evicted is reported as lost, although `rumor_retention` has not passed",
     /// A fault makes the origin seem dead, and a newcomer lacks the rumor too.
     ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md": "One of the four must come from the origin, unless it has gone",
+    /// The process was told to leave, and has left while the rumor was missing.
+    LOSS_AT_LEAVE = "loss_at_leave" for "loss_report" in "protocol.md": "It gives up all rumors that it still misses",
     /// The origin has gone, and more than twice `limits.origins` processes have published.
     END_FORGOTTEN = "end_forgotten" for "one_outcome" in "guide.md": "it may report rumors as lost that it has received from it",
     /// The process lacks the rumor before this one, which is judged by itself.
@@ -168,6 +170,8 @@ excuses! {
     EARLY_LOSS_WITH_OLDER_MEMBER = "early_loss_with_older_member" for "no_early_loss" in "protocol.md": "a report about such an origin can begin before the join",
     /// The process has had the time for all its questions. A fault still lasts and answers have come too late, or more hosts have run than the origin has slots.
     EARLY_LOSS_WITHOUT_ANSWER = "early_loss_without_answer" for "no_early_loss" in "protocol.md": "or all of them after 255 questions",
+    /// The process was told to leave, and has left before an answer came.
+    EARLY_LOSS_AT_LEAVE = "early_loss_at_leave" for "no_early_loss" in "protocol.md": "also those that may be from before its join",
     /// A fault such as a pause has held up an even earlier rumor of that origin, which the process has then received as a new one.
     EARLY_LOSS_AFTER_STALE_RUMOR = "early_loss_after_stale_rumor" for "no_early_loss" in "protocol.md": "leaves out the time for which it has waited in a socket",
 

@@ -12,7 +12,7 @@ use crate::node::{Input, Node};
 use crate::seal::Sealing;
 use crate::sim::observe::AnyObserver;
 use crate::sim::{HostId, Spec};
-use crate::types::{ConfigError, Instant, NodeId, Refusal, Rng};
+use crate::types::{ConfigError, Instant, NodeId, Phase, Refusal, Rng};
 use crate::wire::Datagram;
 
 /// All event loops of a node except the first one.
@@ -118,6 +118,10 @@ impl World<dyn AnyObserver + '_> {
             let node = nth(index, first, others);
             self.observe_call(id, || node.on_passed_datagram(local, from, bytes));
             self.take_output_of(id, index, (first, others), local);
+        }
+        // If the datagram has ended a leave, no timer will make the others report their last rumors.
+        if first.phase() == Phase::Left {
+            (1..count).for_each(|index| self.take_output_of(id, index, (first, others), local));
         }
     }
 

@@ -1,6 +1,7 @@
 //! An [`Endpoint`] is one node of an event loop: the [`Node`], its socket, and the loop's ends of the queues to its
 //! handles. This file builds it, and `round.rs` runs it.
 
+mod closing;
 mod notices;
 mod output;
 mod receiving;
@@ -101,6 +102,8 @@ pub(crate) struct Endpoint {
     pub has_output_left: bool,
     /// A handover that waits for earlier publications: the position after the last of them, and its time limit.
     pub waiting_handover: Option<(u64, Span)>,
+    /// The time until which a node that has left waits for the reader of its last rumors.
+    closes_by: Option<Instant>,
     /// Reports to subscribers of `tracing`.
     pub traces: Traces,
     /// The length of the largest datagram that the node sends, in bytes.
@@ -304,6 +307,7 @@ impl Endpoint {
             may_write: 0,
             has_output_left: false,
             waiting_handover: None,
+            closes_by: None,
             traces: Traces::new(identity.name),
             max_datagram,
             probe_interval,
@@ -336,9 +340,9 @@ impl Endpoint {
     }
 
     /// Returns the time of the next timer, of sending waiting datagrams again, of a notice, of the next part of a snapshot,
-    /// or of the arrival of a datagram that a network in memory delays.
+    /// of the end of a leave, or of the arrival of a datagram that a network in memory delays.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).min();
+        let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).chain(self.closes_by).min();
         if let Some(at) = self.refusals.due() {
             next = next.into_iter().chain([at]).min();
         }
@@ -361,12 +365,16 @@ impl Endpoint {
     /// Ends the node, and publishes its last statistics. If it has a data folder, the thread that writes there gets the
     /// node.
     pub(crate) fn end(mut self, now: Instant) {
+        let has_crashed = self.port.socket.memory().is_some_and(|socket| socket.has_crashed());
         self.give_up_backlog();
+        if !has_crashed {
+            self.close_at_once(now);
+        }
         self.report_unsent_rumors();
         self.report_last_losses(now);
         self.take_deliveries(now, usize::MAX);
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
-        if self.port.socket.memory().is_some_and(|socket| socket.has_crashed()) {
+        if has_crashed {
             return;
         }
         if let Some(snapshots) = self.snapshots {

@@ -201,6 +201,7 @@ impl Endpoint {
     /// case if a handle has told the node to leave and then to end, and the node has left.
     pub(crate) fn is_over(&self) -> bool {
         let departs = self.shared.departure.is_requested();
-        self.shared.is_stopping() || departs && self.node.phase() == Phase::Left && !self.node.is_listing_after_leave()
+        let has_left = self.node.phase() == Phase::Left && !self.node.is_closing();
+        self.shared.is_stopping() || departs && has_left && !self.node.is_listing_after_leave()
     }
 }

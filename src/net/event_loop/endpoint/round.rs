@@ -74,6 +74,7 @@ impl Endpoint {
         self.take_waiting_rumors(now);
         self.read_again(now);
         self.tick(now, buffers);
+        self.continue_closing(now);
         self.report_questions(now, buffers);
         if self.snapshots.is_some() {
             self.keep_snapshots(now, buffers);

@@ -175,7 +175,7 @@ impl BeforeJoin {
     }
 
     /// Reports the deferred losses of an origin, except for the rumors that have turned out to be from before the join.
-    pub(super) fn report_deferred(&mut self, cx: &mut Context, record: &Origin, origin: OriginSlot) {
+    pub fn report_deferred(&mut self, cx: &mut Context, record: &Origin, origin: OriginSlot) {
         self.deferred
             .take(origin, |run| report_lost(&mut cx.events, &mut cx.counters, record, *run.start(), *run.end()));
     }

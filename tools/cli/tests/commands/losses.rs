@@ -1,6 +1,7 @@
 //! Tests that commands and agents lose nothing in silence when they end, or when their reader is slow or gone.
 
 use std::io::{BufRead, Write};
+use std::net::UdpSocket;
 use std::path::Path;
 use std::time::Duration;
 
@@ -42,6 +43,64 @@ fn a_leave_reports_keys_that_nobody_has_confirmed() {
     let left = a.ask(&["leave", "--timeout", "20s"]);
     assert!(left.stdout.contains("no member has confirmed"), "{left:?}");
     assert_eq!(b.ask(&["leave"]).code, 3, "an agent that hangs is not awaited for ever");
+}
+
+/// Starts two agents that reach each other only through a relay. It drops each datagram that contains `dropped`.
+fn pair_behind_relay(dir: &Path, config: &str, dropped: &'static [u8]) -> [Agent; 2] {
+    let config = file_in(dir, "bruit.toml", config);
+    let fronts = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").expect("a free port"));
+    let [at_a, at_b] = fronts.each_ref().map(|front| front.local_addr().expect("it is bound").to_string());
+    let agents = [
+        Agent::start_with(dir, "a", &[], &["--config", &config, "--advertise", &at_a]),
+        Agent::start_with(dir, "b", &[&at_a], &["--config", &config, "--advertise", &at_b]),
+    ];
+    for (nth, agent) in agents.iter().enumerate() {
+        let bind = agent.ask(&["info", "--json"]).json()["bind"].as_str().expect("an address").to_owned();
+        let [front, other] = [nth, 1 - nth].map(|nth| fronts[nth].try_clone().expect("a second end"));
+        front.set_read_timeout(Some(Duration::from_secs(30))).expect("it is not zero");
+        std::thread::spawn(move || {
+            let mut buf = [0; 9_000];
+            while let Ok(len) = front.recv(&mut buf) {
+                if !buf[..len].windows(dropped.len()).any(|bytes| bytes == dropped) {
+                    let _ = other.send_to(&buf[..len], &bind);
+                }
+            }
+        });
+    }
+    agents.iter().for_each(|agent| agent.wait(&["--members", "2"]));
+    agents
+}
+
+#[test]
+fn an_agent_that_leaves_reports_missing_rumors_and_delivers_those_behind_them() {
+    // They are more than the queue between the event loop and the agent holds.
+    const HELD: u64 = 2_000;
+    for loops in if cfg!(target_os = "linux") { &[1, 8][..] } else { &[1] } {
+        let config = format!("loops = {loops}\n[protocol]\nmax_datagram = 1200\nrumor_retention = \"10m\"\n");
+        let [a, mut b] = pair_behind_relay(&scratch(&format!("leave-gap-{loops}")), &config, b"missing!");
+        let mut subscription = Subscription::start("subscribe", &b, &["t", "--order", "origin"]);
+        until("a rumor arrives", || {
+            assert_eq!(a.ask(&["publish", "other", "x", "--class", "urgent"]).code, 0);
+            b.ask(&["stat", "--json"]).json()["counters"]["rumors_new"] != 0
+        });
+        let count = |agent: &Agent, name: &str| agent.ask(&["stat", "--json"]).json()["counters"][name].as_u64();
+        let missing = count(&a, "rumors_published").expect("it is counted") + 1;
+        // The first rumor is too long to share a datagram with another one.
+        let publish = |lines: &str| assert_eq!(shell(&a, "$0 publish t --class urgent --lines", lines).code, 0);
+        publish(&"missing!".repeat(125));
+        // Short bursts fit into the relay's socket. Losses far behind an open gap would not be repaired.
+        for published in (100..=HELD).step_by(100) {
+            publish(&format!("{:0300}\n", 0).repeat(100));
+            until("all others arrive", || count(&b, "rumors_new") == Some(missing - 1 + published));
+        }
+        let is_passed_on = b.ask(&["stat", "--json"]).json()["io"]["passed_on"] != 0;
+        assert_eq!(is_passed_on, *loops > 1, "a rumor loop holds them");
+        b.signal("TERM");
+        let lines: Vec<_> = (0..=HELD).map(|_| subscription.next()).collect();
+        assert!(lines[0]["event"] == "rumors_lost" && lines[0]["from"] == missing && lines[0]["to"] == missing);
+        assert_eq!(lines[1..].iter().zip(missing + 1..).find(|(line, n)| line["sequence"] != *n), None);
+        assert_eq!((subscription.end(), b.end()), (Some(0), Some(0)));
+    }
 }
 
 #[test]
