@@ -74,6 +74,11 @@ pub fn takers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     network.command(0, "remove_element", |node, now| node.write_shared(now, removal)).expect("there is room");
     network.share(0, "hosts", SharedOp::Insert(b"c"));
     network.share(0, "unset", SharedOp::Unset);
+    // No copy has these elements, so their removals must take no room.
+    for nth in 0..100 {
+        network.share(0, "hosts", SharedOp::Insert(&[0, nth]));
+        network.share(0, "hosts", SharedOp::Remove(&[0, nth]));
+    }
     network.run(10_000);
     assert_values(&network, 6, b"bc");
 

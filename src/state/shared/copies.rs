@@ -43,7 +43,7 @@ impl<'a> Reader<'a> {
         let namers = self.store.namers_beyond(key, copy.stamp).filter_map(move |slot| self.held_at(slot));
         let namers = namers.chain(self.superseders(key, since));
         let all = self.contribution_in(copy.stamp.log(), key).into_iter().chain(namers);
-        all.filter(move |other| other.slot != holder.slot && other.outdates(&holder, &copy)).take(RIVALS_MAX)
+        all.filter(move |other| other.slot != holder.slot && other.outdates(&holder, &copy)).take(RIVALS_MAX as usize)
     }
 
     /// Whether an entry has nothing but outdated copies of what writers had added to a shared key. `is_evidence`

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
-use crate::state::store::{FEW, LogId, LogKind, Mention, RIVALS_MAX, Shape, Stamp};
+use crate::state::store::{FEW, LogId, LogKind, Mention, Shape, Stamp};
 use crate::types::NodeId;
 use crate::wire::shared_hash;
 
@@ -129,9 +129,9 @@ impl<'a> Reader<'a> {
         self.contribution_in(log, key).into_iter().chain(self.takers_of(key, log).filter(has_taken_over))
     }
 
-    /// Whether [`Self::holders_of`] may leave out some entries.
-    fn has_more_holders(self, log: LogId, key: &[u8]) -> bool {
-        self.store.all_takers_of(key, log).nth(RIVALS_MAX).is_some()
+    /// Whether [`Self::holders_of`] may leave out an entry that has this addition.
+    fn has_more_holders(self, dot: Dot, key: &[u8]) -> bool {
+        self.store.has_more_takers(key, dot.log().at(dot.tag.into()))
     }
 
     /// Encodes the content of the set contribution with the stamp `next`, which removes `additions` unless another
@@ -164,7 +164,7 @@ impl<'a> Reader<'a> {
         let holders = |dot: Dot| self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot));
         let is_left = |dot: &Dot| {
             // The new entry lacks the log's own addition, so only a copy of that needs a removal.
-            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]) && !self.has_more_holders(log, key);
+            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]) && !self.has_more_holders(*dot, key);
             let mut removers = self.mentioning(key, Mention::Removal(*dot)).filter(is_set);
             !is_own && !removers.any(|by| Removals::of(by.content).any(|gone| gone == *dot))
         };
@@ -212,7 +212,7 @@ impl<'a> Reader<'a> {
     ) -> bool {
         let added = dot.log().at(dot.tag.into());
         let is_held = || self.holders_of(dot.log(), key).any(|held| stays(&held) && has_dot(&held, dot));
-        if self.is_unseen(&added) || is_held() || self.has_more_holders(dot.log(), key) {
+        if self.is_unseen(&added) || is_held() || self.has_more_holders(dot, key) {
             return true;
         }
         match self.contribution_in(dot.log(), key).filter(&stays) {
@@ -245,7 +245,7 @@ impl<'a> Reader<'a> {
             !unset.covers(&added)
                 && (self.is_unseen(&added)
                     || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it)
-                    || self.has_more_holders(dot.log(), held.key))
+                    || self.has_more_holders(dot, held.key))
         };
         is_set(held) && Removals::of(held.content).any(would_count)
     }

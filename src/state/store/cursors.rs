@@ -16,7 +16,7 @@ impl Budget {
     /// Decoding this many bytes of a shared key, which may list others, costs as much as a look.
     const BYTES_PER_LOOK: usize = 8;
     /// The further cost of a [taker](super::takers), which is compared with its rivals and with the takers of its own log.
-    const TAKER: usize = 2 * RIVALS_MAX;
+    const TAKER: u32 = 2 * RIVALS_MAX;
 
     pub const fn new(looks: u32) -> Self {
         Self(looks)
@@ -44,7 +44,7 @@ impl Budget {
         self.spend(Self::CHANGE);
         if store.get(slot).is_shared() {
             let compared = if store.is_taker(slot) { Self::TAKER } else { 0 };
-            self.spend((store.stored_len(slot) / Self::BYTES_PER_LOOK + compared) as u32);
+            self.spend((store.stored_len(slot) / Self::BYTES_PER_LOOK) as u32 + compared);
         }
     }
 }

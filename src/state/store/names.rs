@@ -9,11 +9,12 @@
 //! The names of entries that are set [aside](super::aside) are on another [`Shelf`], so a search need not skip them.
 
 use core::cmp::Ordering;
+use core::ops::RangeInclusive;
 
 use super::siblings::writer_hash;
 use super::sizes::arena_capacity;
 use super::takers::{RIVALS_MAX, Rank};
-use super::{Stamp, Store};
+use super::{LogId, Stamp, Store};
 use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
 use crate::state::encoding::Contribution;
@@ -41,7 +42,6 @@ pub(super) enum Naming {
 
 impl Naming {
     const BITS: u32 = 3;
-    const ALL: &[Self] = &[Self::Plain, Self::BesideCopies, Self::Taken];
 
     /// Whether the lists with this hash are in the order of [`Rank`], and not of arrival.
     const fn is_ranked(hash: u32) -> bool {
@@ -78,6 +78,20 @@ pub(super) enum Shelf {
     /// The name is in no tree: its entry is held back, or it is free.
     None,
 }
+
+/// Selects one of the trees with the names of a log.
+pub(super) type TreeKind = (Naming, Shelf);
+
+const ALL_TREES: &[TreeKind] = &[
+    (Naming::Plain, Shelf::Usual),
+    (Naming::Plain, Shelf::Doomed),
+    (Naming::BesideCopies, Shelf::Usual),
+    (Naming::BesideCopies, Shelf::Doomed),
+    (Naming::Taken, Shelf::Usual),
+    (Naming::Taken, Shelf::Doomed),
+];
+pub(super) const OVERWRITTEN_TREES: &[TreeKind] = ALL_TREES.split_at(4).0;
+pub(super) const TAKEN_TREES: &[TreeKind] = ALL_TREES.split_at(4).1;
 
 /// One stamp or mention in one entry.
 #[derive(Clone, Copy, Debug)]
@@ -161,6 +175,12 @@ impl Names {
 
     pub const fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    /// Whether a search may find anything in a tree of this kind.
+    fn may_have(&self, (naming, shelf): TreeKind) -> bool {
+        let len = if naming == Naming::Plain { self.len } else { self.ranked };
+        len > 0 && (shelf == Shelf::Usual || self.shows_doomed)
     }
 
     /// Whether there is room for the names of one more entry. Only malformed entries fill the table before the store.
@@ -298,43 +318,53 @@ impl Names {
 }
 
 impl Store {
-    /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log in one of these ways, each
-    /// with the version that it names. There is one sequence for each naming and shelf, with the latest write first. A sequence
-    /// of takers ends after `takers_max` of them.
-    pub(super) fn namers_by<'a>(
+    /// Returns the entries of a shared key that may name a write of `log` with one of these versions, each with the version
+    /// that it names. Goes through one tree after the other, each with the latest write first, and leaves a tree of takers
+    /// after `takers_max` of them.
+    pub(super) fn namers_in<'a>(
         &'a self,
-        namings: &'static [Naming],
-        (key, last): (&'a [u8], Stamp),
-        takers_max: usize,
-    ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
-        let is_of_key = move |(_, slot): &(u64, EntrySlot)| {
-            self.touch(1);
-            self.key(*slot) == key && !self.is_in_hidden_log(*slot)
-        };
-        let has_any = |naming: &Naming| if *naming == Naming::Plain { self.names.len } else { self.names.ranked } > 0;
-        namings.iter().copied().take_while(has_any).flat_map(move |naming| {
-            let list = ListId::of_write(shared_hash(key), last, naming);
-            let firsts = [Shelf::Usual, Shelf::Doomed].map(|shelf| self.names.first_from(list, shelf));
-            let names = move |first| self.names.rest_from(Some(first)).map(|(_, name)| (name.version.get(), name.slot));
-            let len = if naming == Naming::Plain { usize::MAX } else { takers_max };
-            firsts.into_iter().flatten().map(move |first| names(first).filter(is_of_key).take(len))
+        trees: &'static [TreeKind],
+        (key, log): (&'a [u8], LogId),
+        versions: RangeInclusive<u64>,
+        takers_max: u32,
+    ) -> impl Iterator<Item = (u64, EntrySlot)> + 'a {
+        let (names, (first, last)) = (&self.names, versions.into_inner());
+        let (mut trees, mut next, mut left) = (trees.iter(), None, 0);
+        core::iter::from_fn(move || {
+            loop {
+                let is_wanted = |at: &u32| left > 0 && names.all[*at as usize].version.get() >= first;
+                let Some(at) = next.filter(is_wanted) else {
+                    let &(naming, shelf) = trees.find(|tree| names.may_have(**tree))?;
+                    next = names.first_from(ListId::of_write(shared_hash(key), log.at(last), naming), shelf);
+                    left = if naming == Naming::Plain { u32::MAX } else { takers_max };
+                    continue;
+                };
+                let name = &names.all[at as usize];
+                next = names.trees.next(at);
+                self.touch(1);
+                if self.key(name.slot) == key && !self.is_in_hidden_log(name.slot) {
+                    left -= 1;
+                    return Some((name.version.get(), name.slot));
+                }
+            }
         })
     }
 
-    /// Like [`Store::namers_by`], for all namings and the first [`RIVALS_MAX`] takers.
+    /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log, each with the version
+    /// that it names. There is one sequence for each tree, with the latest write first. Those of takers have only the first.
     pub fn namers<'a>(
         &'a self,
         key: &'a [u8],
         last: Stamp,
     ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
-        self.namers_by(Naming::ALL, (key, last), RIVALS_MAX)
+        let trees = ALL_TREES.chunks(1).filter(|tree| self.names.may_have(tree[0]));
+        trees.map(move |tree| self.namers_in(tree, (key, last.log()), 0..=last.version, RIVALS_MAX))
     }
 
     /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back. Of the takers
     /// among them, it returns only the first.
     pub fn superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        let shelves = self.namers(key, write.log().at(u64::MAX));
-        let namers = shelves.flat_map(move |namers| namers.take_while(move |(version, _)| *version >= write.version));
+        let namers = self.namers_in(ALL_TREES, (key, write.log()), write.version..=u64::MAX, RIVALS_MAX);
         let supersedes =
             move |slot: &EntrySlot| Contribution::read(self.value(*slot)).is_some_and(|it| it.supersedes(&write));
         namers.map(|(_, slot)| slot).filter(supersedes)

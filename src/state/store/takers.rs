@@ -7,18 +7,19 @@
 use arrayvec::ArrayVec;
 
 use super::mentions::{Mention, set_in};
-use super::names::Naming;
+use super::names::{OVERWRITTEN_TREES, TAKEN_TREES};
 use super::siblings::{OVERWRITTEN, Shape};
 use super::{LogId, LogKind, Records, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals, elements_of};
 
 /// The number of rivals with which a copy is compared.
-pub const RIVALS_MAX: usize = 16;
+pub const RIVALS_MAX: u32 = 16;
 /// The number of takers that a call visits because one entry has come, gone or settled.
 pub const TAKERS_NEAR_MAX: usize = 256;
 
-/// Orders the takers that name the same write. The order does not depend on their arrival, so all members agree on it.
+/// Orders the takers that name the same write. Members with the same entries have the same order, as far as they have
+/// noticed which ones are [overwritten](super::overwritten).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     is_overwritten: bool,
@@ -56,21 +57,26 @@ impl Store {
     /// Returns the first [`RIVALS_MAX`] entries of a shared key that may have taken over what a log has added up to `last` or an
     /// earlier write.
     pub fn takers_upto<'a>(&'a self, key: &'a [u8], last: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.namers_by(&[Naming::Taken], (key, last), RIVALS_MAX).flatten().map(|(_, slot)| slot)
+        self.namers_in(TAKEN_TREES, (key, last.log()), 0..=last.version, RIVALS_MAX).map(|(_, slot)| slot)
     }
 
     /// Returns all entries of a shared key that may have taken over what a log has added, each of them once.
     pub fn all_takers_of<'a>(&'a self, key: &'a [u8], log: LogId) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.namers_by(&[Naming::Taken], (key, log.at(u64::MAX)), usize::MAX).flatten().map(|(_, slot)| slot)
+        self.namers_in(TAKEN_TREES, (key, log), 0..=u64::MAX, u32::MAX).map(|(_, slot)| slot)
+    }
+
+    /// Whether an element that this write has added may be in a taker that is not among the first [`RIVALS_MAX`] of its log.
+    /// A copy has only the elements of the writes up to its own.
+    pub fn has_more_takers(&self, key: &[u8], added: Stamp) -> bool {
+        let takers = |versions| self.namers_in(TAKEN_TREES, (key, added.log()), versions, u32::MAX);
+        let are_many = |first| takers(first..=u64::MAX).nth(RIVALS_MAX as usize).is_some();
+        are_many(added.version) || takers(0..=0).next().is_some() && are_many(0)
     }
 
     /// Like [`Store::superseders`], but spends no time on the copies of that very write, and may return further entries.
     pub fn namers_beyond<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        let from = move |namings, first: u64| {
-            let lists = self.namers_by(namings, (key, write.log().at(u64::MAX)), RIVALS_MAX);
-            lists.flat_map(move |list| list.take_while(move |(version, _)| *version >= first).map(|(_, slot)| slot))
-        };
-        from(&[Naming::Plain, Naming::BesideCopies], write.version).chain(from(&[Naming::Taken], write.version + 1))
+        let from = |trees, first| self.namers_in(trees, (key, write.log()), first..=u64::MAX, RIVALS_MAX);
+        from(OVERWRITTEN_TREES, write.version).chain(from(TAKEN_TREES, write.version + 1)).map(|(_, slot)| slot)
     }
 
     /// Returns the entries with a copy or an element of another log that the entry in `slot` may outdate or remove, some of
