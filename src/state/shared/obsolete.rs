@@ -15,7 +15,7 @@ use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
-use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp, TAKERS_NEAR_MAX};
+use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp, Store, TAKERS_NEAR_MAX};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::{Nature, State};
 
@@ -227,19 +227,10 @@ impl States {
         } else if is_own {
             return self.remove_own_contribution(cx, members, slot);
         } else {
-            self.check_next_rivals(now, slot);
+            next_rivals(&self.store, slot).for_each(|rival| self.deadlines.set(now, rival, now));
             self.drop_obsolete(cx, slot);
         }
         true
-    }
-
-    /// Schedules a check of the first entries whose copies are no later than those in `going`. So outdated copies go one
-    /// after the other, however many they are. The periodic check for memory errors finds any that this leaves.
-    fn check_next_rivals(&mut self, now: Instant, going: EntrySlot) {
-        let (key, value) = self.store.key_value(going);
-        for copied in Contribution::read(value).into_iter().flat_map(|taker| taker.copied_stamps()) {
-            self.store.takers_upto(key, copied).for_each(|rival| self.deadlines.set(now, rival, now));
-        }
     }
 
     fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {
@@ -332,6 +323,14 @@ impl States {
         cx.counters.state_refused += u64::from(written.is_err());
         written.is_ok()
     }
+}
+
+/// Returns the first entries whose copies are no later than those in `going`. They are checked next, so outdated copies go one
+/// after the other, however many they are. The periodic check for memory errors finds any that this leaves.
+fn next_rivals(store: &Store, going: EntrySlot) -> impl Iterator<Item = EntrySlot> {
+    let (key, value) = store.key_value(going);
+    let copied = Contribution::read(value).into_iter().flat_map(|taker| taker.copied_stamps());
+    copied.flat_map(move |last| store.takers_upto(key, last))
 }
 
 /// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the

@@ -2,12 +2,13 @@
 //!
 //! A large set takes many entries. So the store indexes all that its entries *mention*, among its [names](super::names).
 
+use arrayvec::ArrayVec;
+
 use super::names::{ListId, Naming};
 use super::siblings::Shape;
-use super::takers;
-use super::{LogId, LogKind, Store};
+use super::{LogId, LogKind, Stamp, Store};
 use crate::bounded::EntrySlot;
-use crate::state::encoding::{Contribution, Dot, Elements, Removals};
+use crate::state::encoding::{Contribution, Dot, Elements, Removals, elements_of};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::{Draft, shared_hash};
 
@@ -38,6 +39,23 @@ pub(super) fn set_in<'a>(contribution: &Contribution<'a>) -> &'a [u8] {
     if contribution.head.rule == MergeRule::Set { contribution.content } else { &[] }
 }
 
+/// Calls `note` with the last copied write of each log from which a contribution in `log` has taken something over. Its version
+/// is 0 if the contribution has elements of that log, but no copy. Returns whether there is any such log.
+fn each_taken(contribution: &Contribution<'_>, log: LogId, note: impl FnMut(Stamp)) -> bool {
+    let set = if log.kind() == LogKind::Named { set_in(contribution) } else { &[] };
+    let adders = elements_of(log.owner, set).map(|(dot, _)| dot.log()).filter(|adder| *adder != log);
+    // An entry has at most 255 stamps and as many elements.
+    let mut taken = ArrayVec::<Stamp, 510>::new();
+    for stamp in contribution.copied_stamps().chain(adders.map(|adder| adder.at(0))) {
+        match taken.iter_mut().find(|known| known.has_same_generation(&stamp)) {
+            Some(known) => *known = stamp.max(*known),
+            None => taken.push(stamp),
+        }
+    }
+    taken.iter().copied().for_each(note);
+    !taken.is_empty()
+}
+
 /// Calls `add` with each list to which a contribution in `log` belongs. Returns whether it has taken anything over.
 fn each_list(key_hash: NodeId, (new, log): (&Contribution<'_>, LogId), mut add: impl FnMut(ListId)) -> bool {
     let set = set_in(new);
@@ -50,7 +68,7 @@ fn each_list(key_hash: NodeId, (new, log): (&Contribution<'_>, LogId), mut add: 
     overwritten.for_each(|named| add(ListId::of_write(key_hash, named, naming)));
     Elements::of(set).for_each(|(.., element)| add(Mention::Element(element).list(key_hash)));
     Removals::of(set).for_each(|dot| add(Mention::Removal(dot).list(key_hash)));
-    let is_taker = takers::each_taken(new, log, |last| add(ListId::of_write(key_hash, last, Naming::Taken)));
+    let is_taker = each_taken(new, log, |last| add(ListId::of_write(key_hash, last, Naming::Taken)));
     if is_taker && !set.is_empty() {
         add(Mention::TakenBy(log.owner).list(key_hash));
     }

@@ -11,10 +11,9 @@
 use core::cmp::Ordering;
 use core::ops::RangeInclusive;
 
-use super::siblings::writer_hash;
+use super::siblings::{OVERWRITTEN, writer_hash};
 use super::sizes::arena_capacity;
-use super::takers::{RIVALS_MAX, Rank};
-use super::{LogId, Stamp, Store};
+use super::{LogId, Records, Stamp, Store};
 use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
 use crate::state::encoding::Contribution;
@@ -28,6 +27,8 @@ const BYTES_PER_NAME: usize = 10;
 const BYTES_PER_NAME_MIN: usize = 4;
 /// The number of random positions at which [`Names::any_position`] looks.
 const TRIES: u32 = 64;
+/// The number of [rivals](super::takers) with which a copy is compared.
+pub const RIVALS_MAX: u32 = 16;
 
 /// How an entry names a write. The lowest two bits of the hash of a list say so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +47,24 @@ impl Naming {
     /// Whether the lists with this hash are in the order of [`Rank`], and not of arrival.
     const fn is_ranked(hash: u32) -> bool {
         hash & Self::BITS != Self::Plain as u32
+    }
+}
+
+/// Orders the takers that name the same write. Members with the same entries have the same order, as far as they have
+/// noticed which ones are [overwritten](super::overwritten).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    is_overwritten: bool,
+    log: LogId,
+}
+
+impl Records {
+    pub(super) fn rank(&self, slot: EntrySlot) -> Rank {
+        let shape = self.siblings.get(slot.index()).and_then(|sibling| sibling.shape);
+        Rank {
+            is_overwritten: shape.is_some_and(|shape| shape.group == OVERWRITTEN),
+            log: self.logs[self.entries[slot.index()].log().index()].id(),
+        }
     }
 }
 

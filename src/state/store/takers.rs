@@ -2,56 +2,17 @@
 //!
 //! Only members of protocol versions below 4 write them, one on each side of a partition. If the whole network fails, each
 //! member is a side, so a log can have thousands of takers. They are *rivals*: only one of their copies counts. Searches find
-//! the latest copies first, and equal ones in the order of [`Rank`]. So the copy that counts is among the first few.
-
-use arrayvec::ArrayVec;
+//! the latest copies first, and equal ones in the order of [`Rank`](super::names::Rank). So the copy that counts is among the first few.
 
 use super::mentions::{Mention, set_in};
-use super::names::{OVERWRITTEN_TREES, TAKEN_TREES};
-use super::siblings::{OVERWRITTEN, Shape};
-use super::{LogId, LogKind, Records, Stamp, Store};
+use super::names::{OVERWRITTEN_TREES, RIVALS_MAX, TAKEN_TREES};
+use super::siblings::Shape;
+use super::{LogId, Stamp, Store};
 use crate::bounded::EntrySlot;
-use crate::state::encoding::{Contribution, Removals, elements_of};
+use crate::state::encoding::{Contribution, Removals};
 
-/// The number of rivals with which a copy is compared.
-pub const RIVALS_MAX: u32 = 16;
 /// The number of takers that a call visits because one entry has come, gone or settled.
 pub const TAKERS_NEAR_MAX: usize = 256;
-
-/// Orders the takers that name the same write. Members with the same entries have the same order, as far as they have
-/// noticed which ones are [overwritten](super::overwritten).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank {
-    is_overwritten: bool,
-    log: LogId,
-}
-
-impl Records {
-    pub(super) fn rank(&self, slot: EntrySlot) -> Rank {
-        let shape = self.siblings.get(slot.index()).and_then(|sibling| sibling.shape);
-        Rank {
-            is_overwritten: shape.is_some_and(|shape| shape.group == OVERWRITTEN),
-            log: self.logs[self.entries[slot.index()].log().index()].id(),
-        }
-    }
-}
-
-/// Calls `note` with the last copied write of each log from which a contribution in `log` has taken something over. Its version
-/// is 0 if the contribution has elements of that log, but no copy. Returns whether there is any such log.
-pub(super) fn each_taken(contribution: &Contribution<'_>, log: LogId, note: impl FnMut(Stamp)) -> bool {
-    let set = if log.kind() == LogKind::Named { set_in(contribution) } else { &[] };
-    let adders = elements_of(log.owner, set).map(|(dot, _)| dot.log()).filter(|adder| *adder != log);
-    // An entry has at most 255 stamps and as many elements.
-    let mut taken = ArrayVec::<Stamp, 510>::new();
-    for stamp in contribution.copied_stamps().chain(adders.map(|adder| adder.at(0))) {
-        match taken.iter_mut().find(|known| known.has_same_generation(&stamp)) {
-            Some(known) => *known = stamp.max(*known),
-            None => taken.push(stamp),
-        }
-    }
-    taken.iter().copied().for_each(note);
-    !taken.is_empty()
-}
 
 impl Store {
     /// Returns the first [`RIVALS_MAX`] entries of a shared key that may have taken over what a log has added up to `last` or an
