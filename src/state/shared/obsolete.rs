@@ -15,7 +15,7 @@ use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
-use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp, Store, TAKERS_NEAR_MAX};
+use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, RIVALS_MAX, Shape, Stamp, Store, TAKERS_NEAR_MAX};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::{Nature, State};
 
@@ -176,7 +176,7 @@ impl States {
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
         // Each of these that is dropped leads to a check of the next ones.
-        let copiers = store.takers_near(settled).take(TAKERS_NEAR_MAX).filter(has_copies);
+        let copiers = store.first_takers_near(settled, RIVALS_MAX).take(TAKERS_NEAR_MAX).filter(has_copies);
         for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }

@@ -11,7 +11,7 @@ use super::{LogId, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 
-/// The number of takers that a call visits because one entry has come, gone or settled.
+/// The number of takers that a call visits to learn what one entry changes.
 pub const TAKERS_NEAR_MAX: usize = 256;
 
 impl Store {
@@ -44,10 +44,16 @@ impl Store {
     /// them repeatedly. They are in a log to which it refers, or have taken something from such a log or from its own.
     /// A caller takes at most [`TAKERS_NEAR_MAX`].
     pub fn takers_near(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
+        self.first_takers_near(slot, u32::MAX)
+    }
+
+    /// Like [`Store::takers_near`], but with only the first `count` takers of each log.
+    pub fn first_takers_near(&self, slot: EntrySlot, count: u32) -> impl Iterator<Item = EntrySlot> {
         let (key, own) = (self.key(slot), self.stamp_of(slot).log());
         let logs = self.has_shape(key, Shape::is_taker).then(|| self.logs_named_by(slot).chain([own]));
         let is_taker = move |other: &EntrySlot| *other != slot && self.is_taker(*other);
-        let near = move |log: LogId| self.all_takers_of(key, log).chain(self.contributions_by(log, key));
+        let near =
+            move |log: LogId| self.all_takers_of(key, log).take(count as usize).chain(self.contributions_by(log, key));
         logs.into_iter().flat_map(move |logs| logs.flat_map(near).chain(self.holders_named_by(slot))).filter(is_taker)
     }
 
