@@ -1,6 +1,7 @@
 //! Chooses the owners of keys and shards among the members of a view.
 
 use core::fmt;
+use core::iter::repeat_n;
 
 use smallvec::SmallVec;
 
@@ -25,7 +26,7 @@ use crate::owners::{Moves, Owner, Shards, choose};
 pub struct Selection<'a> {
     view: &'a View,
     /// The positions of the selected members in [`View::members`].
-    positions: SmallVec<[u32; 128]>,
+    positions: SmallVec<u32, 128>,
 }
 
 impl View {
@@ -36,18 +37,18 @@ impl View {
     /// All members with the same [view](View::id) get the same answer. Views differ while a change spreads and during a
     /// partition, so **two members can own a key for a moment**. `docs/owners.md` says what a fence does about that.
     #[must_use]
-    pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> SmallVec<[&ViewMember; 4]> {
+    pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> SmallVec<&ViewMember, 4> {
         self.owners_among(&self.candidates().eligible, key.as_ref(), count)
     }
 
     /// Returns the members that may own keys, so that you can restrict them further.
     pub fn select(&self) -> Selection<'_> {
-        Selection { view: self, positions: SmallVec::from_slice(&self.candidates().eligible) }
+        Selection { view: self, positions: SmallVec::from_slice_copy(&self.candidates().eligible) }
     }
 
-    fn owners_among(&self, positions: &[u32], key: &[u8], count: usize) -> SmallVec<[&ViewMember; 4]> {
+    fn owners_among(&self, positions: &[u32], key: &[u8], count: usize) -> SmallVec<&ViewMember, 4> {
         let (members, all) = (self.members(), &self.candidates().all);
-        let mut room = SmallVec::<[Owner; 4]>::from_elem(Owner::default(), count.min(positions.len()));
+        let mut room = SmallVec::<Owner, 4>::from_iter(repeat_n(Owner::default(), count.min(positions.len())));
         let owners = choose(key, positions.iter().map(|at| all[*at as usize]), &mut room);
         owners.iter().map(|owner| &members[positions[owner.index()] as usize]).collect()
     }
@@ -84,7 +85,7 @@ impl<'a> Selection<'a> {
 
     /// Returns the owners of a key among the selected members, as [`View::owners`] does among all.
     #[must_use]
-    pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> SmallVec<[&'a ViewMember; 4]> {
+    pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> SmallVec<&'a ViewMember, 4> {
         self.view.owners_among(&self.positions, key.as_ref(), count)
     }
 
