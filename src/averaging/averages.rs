@@ -184,7 +184,7 @@ impl Averages {
             let Some(number) = &mut self.numbers[at] else { continue };
             number.rounds = number.rounds.saturating_add(1);
             let is_used = number.own.is_some() || Self::has_contributors(share, members);
-            number.idle = if is_used { 0 } else { number.idle + u32::from(self.rounds % slowdown == 0) };
+            number.idle = if is_used { 0 } else { number.idle + u32::from(self.rounds.is_multiple_of(slowdown)) };
             if number.idle > RESTING_ROUNDS {
                 self.numbers[at] = None;
                 self.flows[at * LINKS..(at + 1) * LINKS].fill(Flow::default());

@@ -54,8 +54,8 @@ const LINK_PART: u32 = 8;
 const REPEATS_WITHOUT_LOTS: u8 = 2;
 
 const _: () = {
-    assert!(TRIES_IN_A_ROW as u32 % TRIES_PER_ROUND == 0, "a round has one neighbour");
-    assert!(TRIES_MAX % TRIES_IN_A_ROW == 0, "a silent neighbour is dropped at the end of its turn");
+    assert!((TRIES_IN_A_ROW as u32).is_multiple_of(TRIES_PER_ROUND), "a round has one neighbour");
+    assert!(TRIES_MAX.is_multiple_of(TRIES_IN_A_ROW), "a silent neighbour is dropped at the end of its turn");
 };
 
 /// The result of an average by gossip, as far as this node knows it.

@@ -103,7 +103,7 @@ impl<S: Slot> SlotSet<S> {
     pub fn insert_below(&mut self, mut end: usize) {
         for begin in self.levels {
             self.words[begin..][..end / BITS].fill(u64::MAX);
-            if end % BITS > 0 {
+            if !end.is_multiple_of(BITS) {
                 self.words[begin + end / BITS] |= bit(end) - 1;
             }
             end = end.div_ceil(BITS);

@@ -202,7 +202,7 @@ impl Limits {
         for (field, got, min, max) in bounds {
             in_range(field, u64::from(got), min, max)?;
         }
-        if self.rumor_window % 64 != 0 {
+        if !self.rumor_window.is_multiple_of(64) {
             return Err(ConfigError::NotAMultiple {
                 field: "limits.rumor_window",
                 got: u64::from(self.rumor_window),

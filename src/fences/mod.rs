@@ -180,10 +180,10 @@ impl Fences {
             self.note_member(members, slot);
         }
         // A forgotten member may be back in another slot already.
-        if let MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) = change {
-            if let Some(slot) = members.table.find(id) {
-                self.note_member(members, slot);
-            }
+        if let MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) = change
+            && let Some(slot) = members.table.find(id)
+        {
+            self.note_member(members, slot);
         }
         if let MembershipChange::Down(id) = change {
             if let (Some(slot), Some(_)) = (members.table.find(id), self.given_votes.backed_until(now, id)) {

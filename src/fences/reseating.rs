@@ -59,11 +59,13 @@ impl Fences {
         let candidates = self.candidates(now, members);
         let is_able = self.ttl.is_none() || self.is_valid(cx) && self.given_votes.may_vote(now);
         let has_turn = is_overdue && candidates.is_urgent(wanted.as_ref()) || candidates.is_preferred_leader(cx.me.id);
-        if is_able && has_turn && candidates.is_decider(LOCAL_SLOT) {
-            if let Some(until) = self.pacing.begin_ballot(now, intervals) {
-                let replaced = self.agreement.lead(cx.rng.next_u32(), until);
-                self.note_seating(cx, members, replaced);
-            }
+        if is_able
+            && has_turn
+            && candidates.is_decider(LOCAL_SLOT)
+            && let Some(until) = self.pacing.begin_ballot(now, intervals)
+        {
+            let replaced = self.agreement.lead(cx.rng.next_u32(), until);
+            self.note_seating(cx, members, replaced);
         }
         true
     }
@@ -91,10 +93,10 @@ impl Fences {
         let reaction = self.agreement.on_seating(cx.now(), received);
         self.note_seating(cx, members, reaction.replaced);
         self.learn_departures(members, section);
-        if reaction.answers {
-            if let Err(reason) = cx.answer(sender, OwnSeating { asks: false }.into()) {
-                cx.counters.count_drop(reason);
-            }
+        if reaction.answers
+            && let Err(reason) = cx.answer(sender, OwnSeating { asks: false }.into())
+        {
+            cx.counters.count_drop(reason);
         }
         self.repeat_missed_poll(cx);
         if reaction.has_agreed {

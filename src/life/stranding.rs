@@ -47,7 +47,7 @@ impl Stranding {
             reports_begin: self.rounds % REPORTED_EVERY == REPORTED_AFTER,
             has_ended: !is_stranded && rounds_before >= REPORTED_AFTER,
             affects_folds: rounds_before > 0 && (has_changed || !is_stranded),
-            tells_member: self.calm_rounds.is_power_of_two() || self.calm_rounds % TOLD_EVERY == 0,
+            tells_member: self.calm_rounds.is_power_of_two() || self.calm_rounds.is_multiple_of(TOLD_EVERY),
         }
     }
 

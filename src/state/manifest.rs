@@ -44,7 +44,7 @@ impl Line {
     }
 
     fn nth_in(encoded: &[u8], nth: u32) -> Option<Self> {
-        encoded.chunks_exact(Self::LEN).nth(nth as usize)?.first_chunk().map(Self::from_bytes)
+        encoded.as_chunks().0.get(nth as usize).map(Self::from_bytes)
     }
 
     fn from_bytes([upto @ .., fate]: &[u8; Self::LEN]) -> Self {

@@ -35,7 +35,7 @@ fn each_thread_gets_the_answer_to_its_own_wait() {
             let key = format!("{thread}/{round}");
             a.set(&key, "value").expect("there is room");
             a.add("sum", 1).expect("there is room");
-            if (thread + round) % 2 == 0 {
+            if (thread + round).is_multiple_of(2) {
                 assert_eq!(a.wait_held(1.0, PATIENCE).expect("it runs").coverage.held, 2);
                 assert!(b.shared(key.as_bytes()).expect("it runs").is_some(), "{key} is confirmed too early");
             } else {

@@ -36,7 +36,7 @@ fn round(pair: &mut Pair) -> Instant {
 #[test]
 fn aligned_rounds_stay_on_the_grid() {
     let grid = Span::millis(250);
-    let on_grid = |at: Instant| at.as_nanos() % grid.as_nanos() == 0;
+    let on_grid = |at: Instant| at.as_nanos().is_multiple_of(grid.as_nanos());
     let mut moments = [0; 4];
     for seed in 0..64 {
         let first = round(&mut pair(seed, grid));
@@ -65,6 +65,6 @@ fn run_before(pair: &mut Pair, end: Instant) {
 
 #[test]
 fn unaligned_rounds_begin_anywhere() {
-    let beyond = (0..64).filter(|&seed| round(&mut pair(seed, Span::ZERO)).as_nanos() % 1_000_000 != 0);
+    let beyond = (0..64).filter(|&seed| !round(&mut pair(seed, Span::ZERO)).as_nanos().is_multiple_of(1_000_000));
     assert_eq!(beyond.count(), 64);
 }

@@ -116,7 +116,7 @@ fn neighbours_notice_a_thousand_crashes_within_an_interval() {
     while first_pings.len() < crashes {
         seed += 1;
         let (mut world, hosts) = formed_ring(seed, nodes);
-        let victims = hosts.chunks_exact(4).take(crashes - first_pings.len());
+        let victims = hosts.as_chunks::<4>().0.iter().take(crashes - first_pings.len());
         let expected = victims.len();
         for four in victims {
             let pause = Span::nanos(world.rng().next_u64() % (Span::secs(20) / nodes).as_nanos());

@@ -28,7 +28,7 @@ impl Nodes {
     /// Starts the nodes. Every other node has room for only five averages, fewer than the cluster has.
     fn start() -> Self {
         let start = |nth: usize| {
-            let limits = Limits { averages: if nth % 2 == 0 { 8 } else { 5 }, ..Limits::for_members(16) };
+            let limits = Limits { averages: if nth.is_multiple_of(2) { 8 } else { 5 }, ..Limits::for_members(16) };
             let params = params_with(&Config::default(), &limits);
             let name = Name::new(&format!("n{nth}")).expect("a name");
             let boot = BootId::from_u64(nth as u64 + 1);

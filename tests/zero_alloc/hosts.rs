@@ -185,7 +185,7 @@ impl Hosts {
         (h.deaf_until, h.idle_until) = (self.now, self.now);
         self.parties[host] = Party { boot, addr: h.addr, counter: 0, ..self.parties[host].clone() };
         self.give(host, Input::Join(seeds)).expect("the first join of a node");
-        let order = if host % 2 == 0 { Order::Arrival } else { Order::Origin };
+        let order = if host.is_multiple_of(2) { Order::Arrival } else { Order::Origin };
         self.give(host, Input::Subscribe { topic: None, order }).expect("whoever wants all needs no place");
         self.drain(host);
     }

@@ -33,8 +33,8 @@ impl Sketch {
         head[0] = FORMAT;
         // The sum of finite numbers may be infinite, and a value with an infinite sum would be refused.
         let sum = self.sum.value().clamp(f64::MIN, f64::MAX);
-        for (bytes, number) in head[1..].chunks_exact_mut(8).zip([sum, self.min, self.max]) {
-            bytes.copy_from_slice(&number.to_le_bytes());
+        for (bytes, number) in head[1..].as_chunks_mut().0.iter_mut().zip([sum, self.min, self.max]) {
+            *bytes = number.to_le_bytes();
         }
         let mut empty = 0;
         for count in self.counts {

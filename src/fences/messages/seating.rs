@@ -77,8 +77,8 @@ impl SeatingSection<'_> {
         let head = RawSeating::new(seating, left, asks, is_binding);
         let len = (seating.seats.len() + seating.proposal.len()) * size_of::<U64>();
         let Some(room) = writer.push_long_extension(CODE, &head, len) else { return false };
-        for (bytes, id) in room.chunks_exact_mut(size_of::<U64>()).zip(seating.seats.iter().chain(&seating.proposal)) {
-            bytes.copy_from_slice(&id.as_u64().to_le_bytes());
+        for (bytes, id) in room.as_chunks_mut().0.iter_mut().zip(seating.seats.iter().chain(&seating.proposal)) {
+            *bytes = id.as_u64().to_le_bytes();
         }
         true
     }

@@ -220,10 +220,10 @@ impl JoinTargets {
                 index
             }
         };
-        if let Some(target) = &mut self.targets[index] {
-            if target.kind != TargetKind::Seed {
-                target.kind = kind;
-            }
+        if let Some(target) = &mut self.targets[index]
+            && target.kind != TargetKind::Seed
+        {
+            target.kind = kind;
         }
         Some(index)
     }
@@ -282,12 +282,11 @@ impl JoinTargets {
 
     /// Drops a winner of a name conflict, if one more seed would leave less than half of the spare entries.
     fn limit_name_holders(&mut self) {
-        if self.iter().filter(|target| target.kind == TargetKind::Seed).count() + SPARE / 2 >= self.capacity() {
-            if let Some(holder) =
+        if self.iter().filter(|target| target.kind == TargetKind::Seed).count() + SPARE / 2 >= self.capacity()
+            && let Some(holder) =
                 self.targets.iter_mut().find(|entry| entry.is_some_and(|target| target.is_name_holder))
-            {
-                *holder = None;
-            }
+        {
+            *holder = None;
         }
     }
 

@@ -60,7 +60,7 @@ impl Members {
         let seems_full = slot.is_some_and(|slot| self.table.get(slot).introduction == Introduction::InVain);
         // Members that lack this node ignore its ping requests. That worsens its health, and so makes its pings rare.
         let one_in = (PROFILE_ONE_IN / u64::from(self.health.factor())).max(1);
-        if unknown && (!seems_full || cx.me.counter % one_in == 0) {
+        if unknown && (!seems_full || cx.me.counter.is_multiple_of(one_in)) {
             self.write_own_profile(cx, writer);
         }
     }

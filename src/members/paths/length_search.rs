@@ -215,10 +215,10 @@ impl Path {
             (self.lost, self.kernel_limit, self.fragments) = (u16::MAX, 0, Fragments::Untried);
             (self.stage, self.reported) = (SearchStage::Searching, [false; 2]);
         }
-        if self.stage == SearchStage::Searching {
-            if let Some(ping) = self.search(now, peer.max_len) {
-                return PathStep::Ping(ping);
-            }
+        if self.stage == SearchStage::Searching
+            && let Some(ping) = self.search(now, peer.max_len)
+        {
+            return PathStep::Ping(ping);
         }
         let SearchStage::Settled { at } = self.stage else { return PathStep::Wait };
         let limit = self.limit(peer.max_len);

@@ -43,7 +43,7 @@ impl ProbePhase {
             (self.predecessor, self.pings) = (slot, [None; 2]);
         }
         // The node with the lowest id never shifts the time of its probes. So every ring has a node with fixed times.
-        self.adjusts = id < own && own.as_u64() % FIXED_PHASE_ONE_IN != 0;
+        self.adjusts = id < own && !own.as_u64().is_multiple_of(FIXED_PHASE_ONE_IN);
     }
 
     /// Forgets the pings from the ring predecessor, because its next ping has not come in time.

@@ -157,10 +157,10 @@ impl ReplayGuard {
         // too old here.
         let is_for_this_loop = datagram.event_loop() == cx.division.part.index();
         let verdict = if is_for_this_loop { self.windows.accept(&arrival) } else { Verdict::New };
-        if let (Some(Section::Hello(raw)), Verdict::New | Verdict::Unknown) = (first, verdict) {
-            if let Some(challenge) = Challenge::read(raw.get().nonce) {
-                return Ok(Checked::Challenge { challenge, may_be_replay: verdict != Verdict::New });
-            }
+        if let (Some(Section::Hello(raw)), Verdict::New | Verdict::Unknown) = (first, verdict)
+            && let Some(challenge) = Challenge::read(raw.get().nonce)
+        {
+            return Ok(Checked::Challenge { challenge, may_be_replay: verdict != Verdict::New });
         }
         let reason = match verdict {
             Verdict::New if is_introduced && self.may_be_stale(cx, sender, &arrival, sections) => {

@@ -226,10 +226,10 @@ impl Table {
     /// Returns the address at which the member at a taken slot listens.
     #[must_use]
     pub fn addr(&self, slot: MemberSlot) -> SocketAddr {
-        if slot == LOCAL_SLOT {
-            if let Some(addr) = self.own_addr {
-                return addr;
-            }
+        if slot == LOCAL_SLOT
+            && let Some(addr) = self.own_addr
+        {
+            return addr;
         }
         self.contacts[slot.index()].addr.into()
     }

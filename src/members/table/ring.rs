@@ -271,7 +271,7 @@ mod tests {
                 let range = (NodeId::from_u64(of), NodeId::from_u64(rng.next_u64()));
                 let inside = members().filter(|slot| (range.0..=range.1).contains(&table.get(*slot).id));
                 assert_eq!(ring.between(&table, range, groups).count(), inside.count());
-                let wanted = |slot: MemberSlot| slot.number() % one_in == 0;
+                let wanted = |slot: MemberSlot| slot.number().is_multiple_of(one_in);
                 let find = |direction| ring.neighbour(&table, NodeId::from_u64(of), direction, groups, wanted);
                 let matching = || members().filter(|slot| wanted(*slot));
                 assert_eq!(find(Direction::Forward), matching().max_by_key(|slot| of.wrapping_sub(id(*slot))));

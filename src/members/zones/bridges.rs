@@ -122,10 +122,11 @@ impl Members {
             regrouped = if entered == Regrouped::AllMembers { entered } else { regrouped };
         }
         // A zone that was small only between `leave` and `enter` keeps its detour.
-        if let (Some((name, reach)), Some(zone)) = (detour, self.zones.get_mut(slot)) {
-            if zone.name == name && zone.is_large() {
-                zone.reach = reach;
-            }
+        if let (Some((name, reach)), Some(zone)) = (detour, self.zones.get_mut(slot))
+            && zone.name == name
+            && zone.is_large()
+        {
+            zone.reach = reach;
         }
         self.zones.update_ring(&self.table, slot);
         self.graph.note_change_in_zone(self.table.get(slot).id, was_own, is_up && self.zones.is_own(slot));

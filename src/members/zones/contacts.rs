@@ -117,10 +117,10 @@ impl Members {
                 let pause = cx.params.revive_interval.permille(1_250).max(self.zones.pause_between_pings(at));
                 self.contact_by(cx, at, now + pause);
             }
-            if self.zones.all()[at].reach.unreachable_since().is_some() {
-                if let Some(sealer) = &mut self.sealer {
-                    sealer.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
-                }
+            if self.zones.all()[at].reach.unreachable_since().is_some()
+                && let Some(sealer) = &mut self.sealer
+            {
+                sealer.ask_about_key(cx, self.table.get(slot).id, self.table.addr(slot));
             }
         }
     }

@@ -322,8 +322,8 @@ fn decode<'t>(record: &[u64], texts: &'t mut [u8; TEXT_MAX]) -> Option<MemberVie
         return None;
     }
     let lens = text_lens(packed);
-    for (bytes, word) in texts.chunks_exact_mut(8).zip(words).take(lens.iter().sum::<usize>().div_ceil(8)) {
-        bytes.copy_from_slice(&word.to_le_bytes());
+    for (bytes, word) in texts.as_chunks_mut().0.iter_mut().zip(words).take(lens.iter().sum::<usize>().div_ceil(8)) {
+        *bytes = word.to_le_bytes();
     }
     let (name, rest) = texts.split_at_checked(lens[0])?;
     let (zone, rest) = rest.split_at_checked(lens[1])?;

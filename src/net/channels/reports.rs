@@ -215,19 +215,19 @@ impl Reports {
         let mut words = self.ranges.read();
         words.resize(HISTOGRAMS.len() * RANGES_WORDS, 0);
         let bounds = || BOUNDS.iter().map(|micros| Duration::from_micros(*micros));
-        let of = |(name, words): (&&'static str, &[u64])| Ranges {
+        let of = |(name, words): (&&'static str, &[u64; RANGES_WORDS])| Ranges {
             name,
             counts: bounds().zip(words.iter().copied()).collect(),
             longer: words[BOUNDS.len()],
             sum: Duration::from_micros(words[RANGES_WORDS - 1]),
         };
-        HISTOGRAMS.iter().zip(words.chunks_exact(RANGES_WORDS)).map(of).collect()
+        HISTOGRAMS.iter().zip(words.as_chunks().0).map(of).collect()
     }
 
     /// Returns the members that the node has heard from, with the times that were published last.
     pub(crate) fn read_last_heard(&self) -> Vec<(NodeId, Instant)> {
         let words: Vec<_> = self.heard_pages.iter().flat_map(OnDemand::read).collect();
-        words.chunks_exact(2).map(|pair| (NodeId::from_u64(pair[0]), Instant::from_nanos(pair[1]))).collect()
+        words.as_chunks().0.iter().map(|[id, until]| (NodeId::from_u64(*id), Instant::from_nanos(*until))).collect()
     }
 }
 

@@ -85,7 +85,7 @@ impl Handle {
             results.push(queued.err().map(Err));
             // Wake the event loop only when it has a whole round of work. If it began earlier, it would send the first
             // rumors in half-empty datagrams.
-            if results.len() % PUBLICATIONS_PER_ROUND == 0 || results.len() == publications.len() {
+            if results.len().is_multiple_of(PUBLICATIONS_PER_ROUND) || results.len() == publications.len() {
                 self.wake_for_publications();
             }
         }

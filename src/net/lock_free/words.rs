@@ -8,24 +8,24 @@ pub(crate) const WORD: usize = size_of::<u64>();
 
 /// Copies bytes into the first of these words. There must be enough words.
 pub(crate) fn store_bytes(words: &[AtomicU64], bytes: &[u8]) {
-    let (whole, rest) = bytes.split_at(bytes.len() / WORD * WORD);
-    for (word, bytes) in words.iter().zip(whole.chunks_exact(WORD)) {
-        word.store(word_of(bytes), Relaxed);
+    let (whole, rest) = bytes.as_chunks::<WORD>();
+    for (word, bytes) in words.iter().zip(whole) {
+        word.store(u64::from_le_bytes(*bytes), Relaxed);
     }
     if !rest.is_empty() {
-        words[whole.len() / WORD].store(word_of(rest), Relaxed);
+        words[whole.len()].store(word_of(rest), Relaxed);
     }
 }
 
 /// Fills `into` with the bytes of the first of these words. There must be enough words.
 pub(crate) fn load_bytes(words: &[AtomicU64], into: &mut [u8]) {
     // Copy whole words first. Their length is known to the compiler, so each takes one instruction and no call.
-    let (whole, rest) = into.split_at_mut(into.len() / WORD * WORD);
-    for (word, bytes) in words.iter().zip(whole.chunks_exact_mut(WORD)) {
-        bytes.copy_from_slice(&word.load(Relaxed).to_le_bytes());
+    let (whole, rest) = into.as_chunks_mut::<WORD>();
+    for (word, bytes) in words.iter().zip(&mut *whole) {
+        *bytes = word.load(Relaxed).to_le_bytes();
     }
     if !rest.is_empty() {
-        rest.copy_from_slice(&words[whole.len() / WORD].load(Relaxed).to_le_bytes()[..rest.len()]);
+        rest.copy_from_slice(&words[whole.len()].load(Relaxed).to_le_bytes()[..rest.len()]);
     }
 }
 

@@ -43,7 +43,7 @@ impl View {
 
     /// Returns the members that may own keys, so that you can restrict them further.
     pub fn select(&self) -> Selection<'_> {
-        Selection { view: self, positions: SmallVec::from_slice_copy(&self.candidates().eligible) }
+        Selection { view: self, positions: SmallVec::from(&self.candidates().eligible[..]) }
     }
 
     fn owners_among(&self, positions: &[u32], key: &[u8], count: usize) -> SmallVec<&ViewMember, 4> {

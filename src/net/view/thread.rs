@@ -119,7 +119,7 @@ impl ViewThread {
         self.mirror.apply(&batch);
         if !batch.is_last {
             self.full_batches += 1;
-            let grows = batch.records.is_empty() || self.full_batches % FULL_BATCHES == 0;
+            let grows = batch.records.is_empty() || self.full_batches.is_multiple_of(FULL_BATCHES);
             return if grows { Batch::new(2 * batch.records.capacity()) } else { batch };
         }
         self.full_batches = 0;

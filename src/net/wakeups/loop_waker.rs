@@ -15,7 +15,7 @@ pub(crate) const NODES_MAX: usize = 1_024;
 
 const WORDS: usize = NODES_MAX / 64;
 
-const _: () = assert!(NODES_MAX % 64 == 0, "each node has a bit");
+const _: () = assert!(NODES_MAX.is_multiple_of(64), "each node has a bit");
 
 /// The waker of an event loop, with one bit for each node. A handle that wakes the loop sets the bit of its node.
 #[derive(Debug)]

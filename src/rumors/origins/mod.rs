@@ -183,7 +183,7 @@ impl Origins {
     /// Creates an empty table for `origins` origins. Each origin has a bitmap of `window` bits for its latest rumors.
     #[must_use]
     pub fn new(origins: usize, window: usize) -> Self {
-        assert!(window > 0 && window % 64 == 0, "a bitmap has whole words");
+        assert!(window > 0 && window.is_multiple_of(64), "a bitmap has whole words");
         let words = window / 64;
         Self {
             list: Vec::with_capacity(origins),

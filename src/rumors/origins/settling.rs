@@ -42,10 +42,10 @@ impl Rumors {
             self.settling.pop();
             // Skip an origin that has a gap or a newer rumor: another check is scheduled for it.
             let is_quiet = |record: &Origin| record.gap.is_none() && record.last_arrival <= queued_at;
-            if self.origins.at(origin).is_some_and(is_quiet) {
-                if let Some(next) = self.check_complete_origin(cx, members, origin) {
-                    self.next_checks.set(origin, next);
-                }
+            if self.origins.at(origin).is_some_and(is_quiet)
+                && let Some(next) = self.check_complete_origin(cx, members, origin)
+            {
+                self.next_checks.set(origin, next);
             }
         }
     }

@@ -241,10 +241,11 @@ impl Rumors {
         cx.counters.rumors_pushed += pushed;
         // Later peers can reuse the encoded rumors if none was left out. Copies for another zone differ, because they
         // never ask for reports of duplicates.
-        if let Some((count, records)) = writer.last_records() {
-            if usize::from(count) == handled && !receiver.is_far {
-                self.push_queue.keep_written_rumors(now, count, records);
-            }
+        if let Some((count, records)) = writer.last_records()
+            && usize::from(count) == handled
+            && !receiver.is_far
+        {
+            self.push_queue.keep_written_rumors(now, count, records);
         }
         self.push_queue.advance(handled);
     }

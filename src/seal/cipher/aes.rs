@@ -62,7 +62,7 @@ impl Aes {
         });
         self.cipher.encrypt_blocks(&mut blocks);
         let mut derived = Zeroizing::new([0; KEY_LEN]);
-        for (half, block) in derived.chunks_exact_mut(16).zip(&mut blocks) {
+        for (half, block) in derived.as_chunks_mut::<16>().0.iter_mut().zip(&mut blocks) {
             half.copy_from_slice(block);
             block.zeroize();
         }

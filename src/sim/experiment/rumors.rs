@@ -139,10 +139,10 @@ impl Observer for RumorWatch {
     }
 
     fn event(&mut self, at: Instant, _: HostId, event: &Event) {
-        if let Event::Rumor(rumor) = event {
-            if self.id == Some(rumor.id) {
-                self.receipts.push(at);
-            }
+        if let Event::Rumor(rumor) = event
+            && self.id == Some(rumor.id)
+        {
+            self.receipts.push(at);
         }
     }
 }

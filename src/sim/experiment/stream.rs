@@ -73,10 +73,10 @@ impl Observer for Watch {
     }
 
     fn event(&mut self, at: Instant, _: HostId, event: &Event) {
-        if let Event::Rumor(rumor) = event {
-            if let Some(spread) = self.spread_of(rumor.id) {
-                spread.receipts.push(at.since(spread.published_at));
-            }
+        if let Event::Rumor(rumor) = event
+            && let Some(spread) = self.spread_of(rumor.id)
+        {
+            spread.receipts.push(at.since(spread.published_at));
         }
     }
 }

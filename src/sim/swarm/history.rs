@@ -89,7 +89,7 @@ impl History {
     #[must_use]
     pub fn draw(seed: u64, size: Size) -> Self {
         let mut rng = Rng::from_seed(seed ^ SALT);
-        let is_scenes_only = seed % SCENES_ONLY_ONE_IN == 0;
+        let is_scenes_only = seed.is_multiple_of(SCENES_ONLY_ONE_IN);
         if is_scenes_only && Rng::from_seed(seed ^ SIDES_SALT << 32).below(SMALL_SIDES_ONE_IN) == 0 {
             return Self::of_small_sides(rng, seed, size);
         }
@@ -177,10 +177,11 @@ impl History {
     /// Puts a read error before some of the restarts of hosts with data folders.
     fn draw_read_errors(&mut self, rng: &mut Rng) {
         for (at, step) in core::mem::take(&mut self.steps) {
-            if let Step::Act(Act::Restart(host, _)) | Step::Roll(host, _) = step {
-                if self.features.build_of(host).has_folder() && rng.below(READ_ERROR_ONE_IN) == 0 {
-                    self.steps.push((at, Step::ReadError(host, rng.below(2) == 0)));
-                }
+            if let Step::Act(Act::Restart(host, _)) | Step::Roll(host, _) = step
+                && self.features.build_of(host).has_folder()
+                && rng.below(READ_ERROR_ONE_IN) == 0
+            {
+                self.steps.push((at, Step::ReadError(host, rng.below(2) == 0)));
             }
             self.steps.push((at, step));
         }

@@ -92,7 +92,7 @@ impl Plan {
     /// long for a datagram.
     #[must_use]
     pub fn draw(seed: u64, size: Size) -> Self {
-        if seed % PUBLISHER_PLANS_ONE_IN == 0 {
+        if seed.is_multiple_of(PUBLISHER_PLANS_ONE_IN) {
             return Self::of_publishers(seed, size);
         }
         if seed > LATER_SEEDS_ABOVE && seed % REPLACEMENT_PLANS_ONE_IN == 2 {

@@ -165,7 +165,7 @@ fn latency_option(latency: &Latency) -> String {
 /// Returns a time in the largest unit in which it is a whole number.
 pub(super) fn time(span: Span) -> String {
     let units = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us")];
-    let exact = units.into_iter().find(|(nanos, _)| span.as_nanos() % nanos == 0);
+    let exact = units.into_iter().find(|(nanos, _)| span.as_nanos().is_multiple_of(*nanos));
     let (nanos, unit) = exact.unwrap_or((1, "ns"));
     format!("{}{unit}", span.as_nanos() / nanos)
 }

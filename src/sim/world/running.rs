@@ -65,7 +65,7 @@ impl World<dyn AnyObserver + '_> {
         let gains_ppm = host.clock.gains_ppm;
         host.clock = match host.spec.clock {
             Some(showed) => Clock { at: Instant::ZERO, showed, gains_ppm },
-            None if clock_s % 2 == 0 => Clock { at: self.now, showed: Span::ZERO, gains_ppm },
+            None if clock_s.is_multiple_of(2) => Clock { at: self.now, showed: Span::ZERO, gains_ppm },
             None => Clock { at: Instant::ZERO, showed: Span::secs(clock_s.into()), gains_ppm },
         };
         let (local, loops) = (host.clock_time(self.now), host.build.loops());

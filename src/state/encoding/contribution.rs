@@ -128,7 +128,7 @@ impl<'a> Contribution<'a> {
 
     /// Returns all stamps, including the marks: stamps with version 0, which identify no write.
     fn all_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
-        self.stamps.chunks_exact(Stamp::LEN).filter_map(|stamp| stamp.first_chunk().map(Stamp::from_bytes))
+        self.stamps.as_chunks().0.iter().map(Stamp::from_bytes)
     }
 
     /// Returns one of all stamps, which may be a mark.
@@ -163,18 +163,23 @@ impl<'a> Contribution<'a> {
     pub fn copies(&self, by: &Stamp) -> impl Iterator<Item = AccountCopy> + use<'a> {
         let version = by.version;
         let content = if self.head.rule == MergeRule::Counter { self.content } else { &[] };
-        let amounts = content.get(AMOUNT..).unwrap_or(&[]).chunks_exact(AMOUNT);
-        let amounts = amounts.filter_map(|bytes| bytes.first_chunk()).map(|bytes| i64::from_le_bytes(*bytes));
+        let amounts = content.get(AMOUNT..).unwrap_or(&[]).as_chunks().0;
+        let amounts = amounts.iter().map(|bytes| i64::from_le_bytes(*bytes));
         let copies = self.copied_stamps().zip(amounts.chain(core::iter::repeat(0))).zip(self.ages());
         copies.map(move |((stamp, amount), age)| AccountCopy { stamp, amount, since: version.saturating_sub(age) })
     }
 
     /// Returns the *age* of each [`AccountCopy`]: how many versions ago the writer first included it, or 0 if unknown.
     fn ages(&self) -> impl Iterator<Item = u64> + use<'a> {
-        let marks = self.stamps.chunks_exact(Stamp::LEN).skip(self.first_mark().map_or(usize::MAX, |(at, _)| at + 1));
+        let marks = self
+            .stamps
+            .as_chunks::<{ Stamp::LEN }>()
+            .0
+            .iter()
+            .skip(self.first_mark().map_or(usize::MAX, |(at, _)| at + 1));
         let marks = marks.take_while(|mark| mark[AGES_IN_A_MARK * AGE..].iter().all(|byte| *byte == 0));
-        let ages = marks.flat_map(|mark| mark[..AGES_IN_A_MARK * AGE].chunks_exact(AGE));
-        let ages = ages.filter_map(|bytes| bytes.first_chunk()).map(|bytes| u16::from_le_bytes(*bytes).into());
+        let ages = marks.flat_map(|mark| mark[..AGES_IN_A_MARK * AGE].as_chunks().0);
+        let ages = ages.map(|bytes| u16::from_le_bytes(*bytes).into());
         ages.chain(core::iter::repeat(0))
     }
 
@@ -188,8 +193,8 @@ impl<'a> Contribution<'a> {
     /// Returns the same writes as [`Self::named_stamps`], each with its counter total if one is encoded.
     pub fn targets(&self) -> impl Iterator<Item = Target> + use<'a> {
         let mut total = None;
-        self.stamps.chunks_exact(Stamp::LEN).filter_map(move |raw| {
-            let stamp = Stamp::from_bytes(raw.first_chunk()?);
+        self.stamps.as_chunks().0.iter().filter_map(move |raw| {
+            let stamp = Stamp::from_bytes(raw);
             let marked = if stamp.version == 0 && raw[0] == TOTAL_MARK { raw[4..].first_chunk() } else { None };
             let total = core::mem::replace(&mut total, marked.map(|bytes| i64::from_le_bytes(*bytes)));
             (stamp.version > 0).then_some(Target { stamp, total })
@@ -260,12 +265,12 @@ impl<'b> ContributionWriter<'b> {
     pub fn add_stamp(&mut self, stamp: Stamp) -> Option<()> {
         debug_assert!(stamp.version > 0, "version 0 identifies a mark");
         let (begin, _) = self.content;
-        let known = self.buf[HEAD..begin].chunks_exact_mut(Stamp::LEN).find_map(|raw| {
-            let known = raw.first_chunk().map(Stamp::from_bytes).filter(|known| known.version > 0)?;
-            known.has_same_generation(&stamp).then_some((known, raw))
+        let known = self.buf[HEAD..begin].as_chunks_mut().0.iter_mut().find_map(|raw| {
+            let known = Stamp::from_bytes(raw);
+            (known.version > 0 && known.has_same_generation(&stamp)).then_some((known, raw))
         });
         if let Some((known, raw)) = known {
-            raw.copy_from_slice(&known.max(stamp).to_bytes());
+            *raw = known.max(stamp).to_bytes();
             return Some(());
         }
         self.append(stamp)
@@ -274,12 +279,8 @@ impl<'b> ContributionWriter<'b> {
     /// Like [`Self::add_stamp`], with a counter total. Returns `None` and changes nothing if there is no room.
     pub fn add_target(&mut self, Target { stamp, total }: Target) -> Option<()> {
         let Some(total) = total else { return self.add_stamp(stamp) };
-        let is_known = |raw: &[u8]| {
-            raw.first_chunk()
-                .map(Stamp::from_bytes)
-                .is_some_and(|known| known.version > 0 && known.has_same_generation(&stamp))
-        };
-        if self.buf[HEAD..self.content.0].chunks_exact(Stamp::LEN).any(is_known) {
+        let mut known = self.buf[HEAD..self.content.0].as_chunks().0.iter().map(Stamp::from_bytes);
+        if known.any(|known| known.version > 0 && known.has_same_generation(&stamp)) {
             // The caller adds the latest write of each log first.
             return Some(());
         }

@@ -63,10 +63,10 @@ impl Dot {
 pub fn elements_of(writer: NodeId, content: &[u8]) -> impl Iterator<Item = (Dot, &[u8])> {
     let mut removals = Removals::of(content);
     while removals.next().is_some() {}
-    let owners = removals.rest.chunks_exact(size_of::<u64>());
+    let owners = removals.rest.as_chunks().0;
     let elements = Elements::of(content);
     let own = usize::from(elements.left).saturating_sub(owners.len());
-    let owners = owners.filter_map(|id| id.first_chunk()).map(|id| NodeId::from_u64(u64::from_le_bytes(*id)));
+    let owners = owners.iter().map(|id| NodeId::from_u64(u64::from_le_bytes(*id)));
     let owners = core::iter::repeat_n(writer, own).chain(owners);
     elements.zip(owners).map(|((generation, tag, element), owner)| (Dot { owner, generation, tag }, element))
 }

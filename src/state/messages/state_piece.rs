@@ -117,7 +117,7 @@ impl<'a> Body<'a> for StatePiece<'a> {
     fn check(&self) -> bool {
         let end = usize::from(self.raw.first) * CHUNK + self.chunks.len();
         let (base, upto) = self.versions();
-        let is_whole = end == self.whole() || end < self.whole() && self.chunks.len() % CHUNK == 0;
+        let is_whole = end == self.whole() || end < self.whole() && self.chunks.len().is_multiple_of(CHUNK);
         is_whole && !self.chunks.is_empty() && self.raw.zero == 0 && self.raw.generation.get() > 0 && base < upto
     }
 }

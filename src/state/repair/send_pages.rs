@@ -142,12 +142,12 @@ impl States {
         while let Some(message @ (Message::StateReply { want } | Message::OwnWrites { want })) =
             next.map(|next| next.message)
         {
-            if let Some(log) = self.store.find_log(want.owner, want.life) {
-                if !self.write_reply_pages(cx, members, writer, log, want.after) {
-                    // The page needs a datagram of its own. It is queued again, after the messages that already wait.
-                    push_answer(cx, Outgoing { message, ..*outgoing });
-                    return;
-                }
+            if let Some(log) = self.store.find_log(want.owner, want.life)
+                && !self.write_reply_pages(cx, members, writer, log, want.after)
+            {
+                // The page needs a datagram of its own. It is queued again, after the messages that already wait.
+                push_answer(cx, Outgoing { message, ..*outgoing });
+                return;
             }
             next = pop_next_alike(cx, outgoing, |message| matches!(message, Message::StateReply { .. }));
         }

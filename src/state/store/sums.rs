@@ -63,10 +63,11 @@ impl Store {
         let sum = &mut self.bucket_sums[state_bucket_of(log.owner)];
         *sum = sum.wrapping_add(change);
         self.root = self.root.wrapping_add(change);
-        if let Some((last, sum)) = &mut self.checked_logs {
-            if log.id() <= *last && state_bucket_of(log.owner) == state_bucket_of(last.owner) {
-                *sum = sum.wrapping_add(change);
-            }
+        if let Some((last, sum)) = &mut self.checked_logs
+            && log.id() <= *last
+            && state_bucket_of(log.owner) == state_bucket_of(last.owner)
+        {
+            *sum = sum.wrapping_add(change);
         }
     }
 

@@ -379,10 +379,10 @@ fn only_a_full_store_refuses_writes() {
     let (value, mut full) = ([0x5a; 1_024], 0_u32);
     for version in 1..=u64::from(writes) {
         let key = dice.below(8_000).to_le_bytes();
-        if let Some(slot) = store.find(owner, &key) {
-            if store.supersede(slot) {
-                ghosts.push_back(slot);
-            }
+        if let Some(slot) = store.find(owner, &key)
+            && store.supersede(slot)
+        {
+            ghosts.push_back(slot);
         }
         // Long and short values alternate in phases, so that the free pieces of the buffer for keys and values have
         // many sizes.

@@ -46,7 +46,6 @@ fn run() -> Result<(), Failure> {
 }
 
 /// Runs the program, and returns its exit code.
-#[must_use]
 pub fn main() -> ExitCode {
     #[cfg(windows)]
     // Ignore a failure: a console that knows no colours shows their codes.

@@ -39,11 +39,11 @@ pub fn is_utf16(begin: &[u8]) -> bool {
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     if is_utf16(bytes) {
         let number = if bytes[0] == 0xff { u16::from_le_bytes } else { u16::from_be_bytes };
-        let pairs = bytes.chunks_exact(2);
-        let units = pairs.clone().map(|pair| number([pair[0], pair[1]]));
+        let (pairs, rest) = bytes.as_chunks();
+        let units = pairs.iter().copied().map(number);
         let chars = char::decode_utf16(units);
         // UTF-32 can begin with the same two bytes, and then has a zero beside each letter.
-        if !pairs.remainder().is_empty() || chars.clone().any(|c| matches!(c, Err(_) | Ok('\0'))) {
+        if !rest.is_empty() || chars.clone().any(|c| matches!(c, Err(_) | Ok('\0'))) {
             return Err(NotText::Utf16);
         }
         return Ok(plain(chars.flatten()));

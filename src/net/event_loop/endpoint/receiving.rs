@@ -76,7 +76,7 @@ impl Endpoint {
             debug_assert!(taken.is_ok(), "a datagram is dropped and counted, never refused");
             self.pass_on(from, bytes);
             self.read_before_timers += 1;
-            let ends_group = self.read_before_timers % FORWARDED_TOGETHER == 0;
+            let ends_group = self.read_before_timers.is_multiple_of(FORWARDED_TOGETHER);
             // The outbox has little room, so its messages do not wait.
             is_deferred = !ends_group && !self.node.has_messages();
             if is_deferred {

@@ -50,7 +50,7 @@ impl Inquiry {
 
     /// Whether the next request goes to the origin, and not to another member.
     pub const fn is_turn_of_origin(&self) -> bool {
-        self.questions < QUESTIONS_TO_ORIGIN_ALONE || self.questions % 2 == 0
+        self.questions < QUESTIONS_TO_ORIGIN_ALONE || self.questions.is_multiple_of(2)
     }
 
     /// Counts a retry. While the origin can answer, only a request that was sent counts.

@@ -151,7 +151,7 @@ pub fn run(setup: &Setup, progress: Progress<'_>) -> Result<Report, SetupError> 
 fn play(setup: &Setup, seed: u64) -> Result<RunResult, SetupError> {
     let nodes = setup.base.nodes as usize;
     let mut rng = Rng::from_seed(seed);
-    let contributes = |nth: usize| nth % 2 == 0 || nth >= survivors(setup);
+    let contributes = |nth: usize| nth.is_multiple_of(2) || nth >= survivors(setup);
     let number = |nth: usize, rng: &mut Rng| contributes(nth).then(|| f64::from(rng.below(1_001)) / 10.0);
     let numbers: Vec<Option<f64>> = (0..nodes).map(|nth| number(nth, &mut rng)).collect();
     let own = numbers.iter().map(|number| number.map_or([0.0; 2], |number| [number, 1.0]));

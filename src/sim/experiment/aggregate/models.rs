@@ -201,9 +201,9 @@ impl Model for FlowUpdating {
         self.own.truncate(survivors);
         self.links.truncate(survivors);
         let indices: Vec<Vec<Option<usize>>> = self.links.iter().map(|links| new_indices(links, survivors)).collect();
-        for node in 0..survivors {
-            self.links[node].retain(|link| link.to < survivors);
-            for link in &mut self.links[node] {
+        for links in &mut self.links {
+            links.retain(|link| link.to < survivors);
+            for link in links {
                 link.back = indices[link.to][link.back].unwrap_or(0);
             }
         }

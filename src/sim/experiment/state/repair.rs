@@ -136,7 +136,7 @@ fn play(setup: &Setup, seed: u64) -> Result<RunResult, SetupError> {
     let differing =
         (0..setup.differ).map(|nth| (nth * stride % setup.owners, OwnerKeys::Rewritten(nth / setup.owners)));
     // One of the two nodes also gets the keys that differ. The seed decides which node this is.
-    let (host, sender) = if seed % 2 == 0 { (a, b) } else { (b, a) };
+    let (host, sender) = if seed.is_multiple_of(2) { (a, b) } else { (b, a) };
     let (pages, sums) = (|count: &SyncTraffic| count.pages, |count: &SyncTraffic| count.sums);
     run_until_constant(&mut world, pages, Span::secs(5));
     feed(&mut world, host, sender, differing);

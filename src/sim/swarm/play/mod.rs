@@ -334,7 +334,8 @@ impl<'a> Player<'a> {
     /// Subscribes a process to all rumors. Every second process receives the rumors of each publisher in the order of
     /// publication, the others in the order of arrival. Most also watch all keys, unless their queue of events is small.
     fn subscribe(&mut self, number: u32, host: HostId) {
-        let (order, name) = if number % 2 == 0 { (Order::Arrival, "arrival") } else { (Order::Origin, "origin") };
+        let (order, name) =
+            if number.is_multiple_of(2) { (Order::Arrival, "arrival") } else { (Order::Origin, "origin") };
         self.stage.world.subscribe(host, None, order).expect("a subscription to all topics needs no room");
         self.script.push_command(&format!("subscribe n{number} {name}"));
         let has_room = |node: &Node| node.params().limits().events >= Limits::default().events;

@@ -430,7 +430,7 @@ fn read(before: u64, bytes: &[u8]) -> Option<(StateEntry<'_>, &[u8])> {
         // An entry contains its whole version only if the step from the previous version does not fit 16 bits. So there
         // is exactly one way to encode a page.
         let far = wide.get().checked_sub(before).is_some_and(|step| step > u64::from(u16::MAX));
-        (version, rest) = (Some(wide.get()).filter(|_| raw.step.get() == 0 && far)?, after);
+        (version, rest) = ((raw.step.get() == 0 && far).then_some(wide.get())?, after);
     }
     let mut number = |flag: u8| {
         if raw.flags & flag == 0 {

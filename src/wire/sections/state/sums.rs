@@ -107,7 +107,7 @@ impl Record for RawStateSums {}
 
 const _: () = {
     assert!(size_of::<RawStateSums>() == 1028 && align_of::<RawStateSums>() == 1);
-    assert!(STATE_BUCKETS.is_power_of_two() && STATE_BUCKETS % WORD == 0);
+    assert!(STATE_BUCKETS.is_power_of_two() && STATE_BUCKETS.is_multiple_of(WORD));
     assert!(state_bucket_range(STATE_BUCKETS - 1).1.as_u64() == u64::MAX, "the buckets cover all ids");
     assert!(
         crate::wire::OVERHEAD_INTRO

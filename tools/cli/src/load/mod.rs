@@ -144,7 +144,7 @@ impl Progress {
         let settled = self.settled.load(Ordering::Relaxed);
         let fits = |published: u64| ((published + more) * load.readers()).saturating_sub(settled) <= most;
         let next = |published: u64| fits(published).then(|| published + more);
-        self.published.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.published.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
     /// Waits for the publisher and returns its result. Meanwhile calls `look` now and then, and shows how many rumors

@@ -217,7 +217,7 @@ impl<'a> Fleet<'a> {
         if features.has(Feature::Encryption) {
             settings.push(("key_file", json!(self.file(seat, "key").to_string_lossy())));
         }
-        if features.has(Feature::Realtime) || features.has(Feature::SomeRealtime) && seat % 2 == 0 {
+        if features.has(Feature::Realtime) || features.has(Feature::SomeRealtime) && seat.is_multiple_of(2) {
             settings.push(("fast_suspicion", json!(true)));
         }
         if agent.is_voter {
