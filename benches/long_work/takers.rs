@@ -53,7 +53,7 @@ pub fn takers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let (mut network, all) = (among_writers(meter, size), size as usize);
     add_older_puppet(&mut network);
     let counters = ["hits", "kept", "unset"].map(|key| (key, write_alone(&mut network, key, SharedOp::Add(5))));
-    let elements = *b"ab".map(|it| (write_alone(&mut network, "hosts", SharedOp::Insert(&[it])), it));
+    let elements = b"ab".map(|it| (write_alone(&mut network, "hosts", SharedOp::Insert(&[it])), it));
 
     network.phase = "the copies arrive";
     let amounts = [5_i64, 5].map(i64::to_le_bytes);
