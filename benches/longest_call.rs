@@ -3,7 +3,7 @@
 //! ```text
 //! cargo bench -p bruit-benches --bench longest_call -- folds 4096 40960
 //! ```
-//! The first argument is `members`, `zones`, `chain`, `crowd`, `writers`, `takers`, `elements`, `tables`, a history about keys, or `keys` for all of these. The others are sizes. Each history is
+//! The first argument is `members`, `zones`, `chain`, `crowd`, `writers`, `elements`, `tables`, a history about keys, or `keys` for all of these. The others are sizes. Each history is
 //! played three times, and a call counts with its shortest time. That removes what other programs do to the machine.
 
 mod long_work;
@@ -57,14 +57,13 @@ fn main() {
         ("chain", long_work::chain),
         ("crowd", long_work::crowd),
         ("writers", long_work::played_writers),
-        ("takers", long_work::takers),
         ("elements", long_work::elements),
         ("tables", long_work::tables),
     ];
     let histories: Vec<_> = of_members.into_iter().filter(|(name, _)| wanted == *name).chain(of_keys).collect();
     assert!(
         !histories.is_empty(),
-        "there is no history {wanted:?}; take members, zones, chain, crowd, writers, takers, elements, tables, keys, or one of {:?}",
+        "there is no history {wanted:?}; take members, zones, chain, crowd, writers, elements, tables, keys, or one of {:?}",
         HISTORIES.map(|(name, _)| name)
     );
     println!("history\tsize\tphase\tlongest_us\tmethod\tall_ms\trefused");

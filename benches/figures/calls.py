@@ -27,7 +27,6 @@ ROWS: list[tuple[str, str]] = [
     ("processes set one key in turn, and the last value expires (30; 300 processes)", "chain"),
     ("all members set one key at once, again and again, or unset a counter (10; 100 members)", "crowd"),
     ("played members set one key, remove their values and leave (100; 1,000; 10,000 members)", "writers"),
-    ("played older members have all taken over a counter and a set (100; 1,000; 10,000 members)", "takers"),
     ("all members remove the same elements of a set at once, and insert them (10; 100 members)", "elements"),
     ("rumors, origins, topics, watches, relays, questions and the outbox are at their limits", "tables"),
 ]
@@ -42,10 +41,10 @@ def phases(setup: Setup, history: str, sizes: list[int]) -> list[dict[str, str]]
 def longest(setup: Setup) -> str:
     """Measures the longest call of each history."""
     sizes = {"members": MEMBERS, "zones": ZONES, "chain": CHAIN, "crowd": CROWD, "elements": CROWD}
-    sizes |= {"writers": WRITERS, "takers": WRITERS, "tables": TABLES, "keys": KEYS}
+    sizes |= {"writers": WRITERS, "tables": TABLES, "keys": KEYS}
     if setup.smoke:
         sizes = {history: [8, 16] for history in sizes}
-        sizes |= {"zones": [100, 200], "writers": [60, 120], "takers": [20, 40]}
+        sizes |= {"zones": [100, 200], "writers": [60, 120]}
         sizes |= {"tables": [1_024, 2_048], "keys": [512, 768, 1_024]}
     measured = [phase for history, its_sizes in sizes.items() for phase in phases(setup, history, its_sizes)]
     rows = []

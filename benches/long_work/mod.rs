@@ -10,7 +10,6 @@ mod network;
 mod played_writers;
 mod puppets;
 mod tables;
-mod takers;
 
 use std::time::Duration;
 
@@ -20,11 +19,8 @@ pub use large_cluster::zones;
 #[cfg(debug_assertions)]
 pub use network::Reads;
 pub use network::{Call, Meter, Network};
-pub use played_writers::{
-    OwnLog, changed_rule, late_chain, longest_value, many_generations, overwritten_generation, played_writers,
-};
+pub use played_writers::{changed_rule, late_chain, longest_value, many_generations, played_writers};
 pub use tables::tables;
-pub use takers::takers;
 
 /// Plays a history of a size, and returns its network.
 pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;

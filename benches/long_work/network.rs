@@ -127,15 +127,6 @@ impl<'a> Network<'a> {
         self.puppets = numbers.map(Puppet::new).collect();
     }
 
-    /// Adds a puppet of protocol version 3. While it is up, the nodes write shared keys to the logs of their names.
-    pub fn add_older_member(&mut self) {
-        let number = self.nodes.len();
-        self.add_puppets(number..number + 1);
-        self.puppets[0].protocol = 3;
-        (0..number).for_each(|to| self.send_as_puppet(number, to, |_| {}));
-        self.run(1_000);
-    }
-
     /// Sends a datagram from a puppet to a node.
     pub fn send_as_puppet(&mut self, from: usize, to: usize, fill: impl FnOnce(&mut Writer<'_>)) {
         let node = self.nodes[to].as_ref().expect("it runs");

@@ -93,16 +93,6 @@ pub fn among_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     network
 }
 
-/// Adds a puppet of protocol version 3. While it is up, the node writes shared keys to the log of its name.
-pub fn add_older_puppet(network: &mut Network<'_>) {
-    let number = FIRST_PUPPET + network.puppets.len();
-    let mut older = Puppet::new(number);
-    older.protocol = 3;
-    network.puppets.push(older);
-    network.send_as_puppet(number, 0, |_| {});
-    network.run(1);
-}
-
 fn plain_value(number: usize, overwritten: &[Stamp]) -> Vec<u8> {
     contribution(MergeRule::Conflict, overwritten, &number.to_le_bytes())
 }
@@ -163,38 +153,13 @@ fn link(nth: usize, len: usize) -> Vec<u8> {
     plain_value(nth, (nth + 1 < len).then(|| stamp(nth + 1, VALUES, 2)).as_slice())
 }
 
-/// The log to which the node writes its second value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OwnLog {
-    OfValues,
-    /// The log of its name, since a member speaks an older protocol.
-    Named,
-    /// Likewise, after a change of its tags.
-    OfNextGeneration,
-}
-
 /// The puppets set a key in turn. Then the node sets it, and tries to replace its value by the longest one.
-pub fn longest_value(meter: &mut dyn Meter, size: u32, log: OwnLog) -> Network<'_> {
+pub fn longest_value(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     let (mut network, all) = (among_writers(meter, size), size as usize);
-    if log != OwnLog::OfValues {
-        add_older_puppet(&mut network);
-    }
     write(&mut network, 0..all, (VALUES, 2), "leader", &|nth| link(nth, all));
     network.phase = "a value has no room to list the chain";
     network.share(0, "leader", SharedOp::Set(b"short"));
-    let mut former = Vec::new();
-    if log == OwnLog::OfNextGeneration {
-        // The next value must list the former one, and a short one lists the chain too.
-        former.push(stamp(0, VALUES, 1));
-        for version in ["1", "2"] {
-            network.command(0, "set_tags", |node, now| node.set_tags(now, [("version", version)])).expect("it fits");
-            network.run(1);
-            if version == "1" {
-                network.share(0, "leader", SharedOp::Set(b"short"));
-            }
-        }
-    }
-    let used = contribution(MergeRule::Conflict, &former, &[]).len();
+    let used = contribution(MergeRule::Conflict, &[], &[]).len();
     let longest = vec![1; Limits::default().state_value as usize - used];
     network.share(0, "leader", SharedOp::Set(&longest));
     assert!(
@@ -207,35 +172,6 @@ pub fn longest_value(meter: &mut dyn Meter, size: u32, log: OwnLog) -> Network<'
     }
     for _ in 0..60 {
         assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(bytes))) if bytes == longest));
-        network.run(1_000);
-    }
-    assert_eq!(count(&network, |it| !it.absent), 1);
-    network
-}
-
-/// Beside an older member, the puppets set a key in turn, then the node, and then one more puppet. The node changes a tag
-/// and sets the key again, with a value that leaves room for `stamps` stamps.
-pub fn overwritten_generation(meter: &mut dyn Meter, size: u32, stamps: usize) -> Network<'_> {
-    let (mut network, all) = (among_writers(meter, size + 1), size as usize);
-    add_older_puppet(&mut network);
-    // In this order of arrival, the node's next value finds the top of the chain last.
-    for end in [all - 2..all, 0..1] {
-        write(&mut network, end, (VALUES, 2), "leader", &|nth| link(nth, all));
-    }
-    network.share(0, "leader", SharedOp::Set(b"first"));
-    write(&mut network, 1..all - 2, (VALUES, 2), "leader", &|nth| link(nth, all));
-    let own = network.node(0).shared_contributions(b"leader").find(|it| !it.dominated).expect("it counts").stamp;
-    write(&mut network, all..all + 1, (VALUES, 2), "leader", &|nth| plain_value(nth, &[own]));
-    network.command(0, "set_tags", |node, now| node.set_tags(now, [("version", "2")])).expect("it fits");
-    network.run(1);
-
-    network.phase = "a value lists an overwritten one of the former generation";
-    let used = contribution(MergeRule::Conflict, &vec![own; stamps], &[]).len();
-    let value = vec![1; Limits::default().state_value as usize - used];
-    network.share(0, "leader", SharedOp::Set(&value));
-    assert_eq!(network.refused, 0);
-    for _ in 0..60 {
-        assert!(matches!(network.node(0).shared(b"leader"), Some((_, SharedValue::Bytes(bytes))) if bytes == value));
         network.run(1_000);
     }
     assert_eq!(count(&network, |it| !it.absent), 1);

@@ -31,15 +31,13 @@ pub struct Puppet {
     pub incarnation: Incarnation,
     pub state: State,
     pub is_silent: bool,
-    /// The newest protocol version that it speaks.
-    pub protocol: u8,
 }
 
 impl Puppet {
     pub fn new(number: usize) -> Self {
         let (name, boot) = (format!("n{number}"), BootId::from_u64(Rng::from_seed(number as u64).next_u64()));
         let (incarnation, state) = (Incarnation::FIRST, State::Alive);
-        Self { number, name, boot, counter: 0, incarnation, state, is_silent: false, protocol: 4 }
+        Self { number, name, boot, counter: 0, incarnation, state, is_silent: false }
     }
 
     pub fn zone(&self) -> &'static str {
@@ -66,7 +64,7 @@ impl Puppet {
 
     /// Writes the profile of this puppet. Returns whether there was room.
     pub fn write_profile(&self, writer: &mut Writer<'_>) -> bool {
-        let (claim, addr, protocol) = (self.claim(), addr_of(self.number), (1, self.protocol));
+        let (claim, addr, protocol) = (self.claim(), addr_of(self.number), bruit::wire::PROTOCOL);
         let tags = if self.number.is_power_of_two() { b"\x04role\x06sparse" } else { b"\x04role\x06worker" };
         let (name, zone) = (&self.name, self.zone());
         Profile { claim, boot: self.boot, addr, protocol, name, zone, tags }.write(writer)

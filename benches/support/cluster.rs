@@ -604,7 +604,7 @@ fn write_profile(peer: &Peer, writer: &mut Writer<'_>) -> bool {
         claim: claim_of(peer, peer.id),
         boot: peer.boot,
         addr: addr_of(peer.number),
-        protocol: (1, 4),
+        protocol: bruit::wire::PROTOCOL,
         name: &peer.name,
         zone: "",
         tags: &[],

@@ -101,12 +101,12 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         | Refusal::StillAlive
         | Refusal::TooManySeeds { .. }
         | Refusal::NotJoined
+        | Refusal::BehindFold
         | Refusal::RumorsWait { .. }
         | Refusal::TooManyOrigins { .. }
         | Refusal::TooManyTopics { .. }
         | Refusal::StateFull { .. }
         | Refusal::OtherRule { .. }
-        | Refusal::ClockBehind { .. }
         | Refusal::CounterOverflow
         | Refusal::NotANumber
         | Refusal::TooManyAverages { .. }
@@ -119,7 +119,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
 pub(crate) fn not_done(error: CommandError) -> bruit_status {
     match error {
         CommandError::Refused(refusal) => refused(refusal),
-        CommandError::QueueFull => fail(BRUIT_BUSY, error),
+        CommandError::QueueFull | CommandError::TooManyRereads | CommandError::SurveyInUse => fail(BRUIT_BUSY, error),
         CommandError::NoAnswer => fail(BRUIT_NO_ANSWER, error),
         CommandError::Stopped => fail(BRUIT_ENDED, error),
     }

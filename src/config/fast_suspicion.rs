@@ -51,7 +51,6 @@ impl Params {
     /// see them as [`Event::Suspected`](crate::Event::Suspected) and [`Event::Refuted`](crate::Event::Refuted).
     ///
     /// Give all members of a zone these settings. Members without them answer the pings, but neither watch nor forward.
-    /// Members below protocol version 4 are not watched closely.
     ///
     /// # Errors
     /// If the interval is below 1 ms or above `probe_interval`, or its pings would use more than half of

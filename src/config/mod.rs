@@ -330,7 +330,7 @@ pub struct Config {
     /// longer, and fewer owners are compared in full after a partition.
     ///
     /// A shared key has no single owner. If it was unset while a member was away for longer than this, its value may
-    /// come back. "Unsetting a key" in `docs/protocol.md` lists the cases.
+    /// come back. `docs/keys.md` lists the cases.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub tombstone_retention: Duration,
     /// Whether a node sends changes of the replicated state without being asked, requests them, or both (Demers et al.,

@@ -12,7 +12,7 @@ use super::zone_links::ZoneLinks;
 use super::{Config, RumorStart, Sends};
 use crate::seal::Sealing;
 use crate::types::{ClusterKey, ConfigError, Span, in_range};
-use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, Mode, NEWEST_PROTOCOL, OVERHEAD_SEALED, RUMOR_OVERHEAD};
+use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, Mode, OVERHEAD_SEALED, RUMOR_OVERHEAD};
 
 /// The longest permitted [`Config::tombstone_retention`] in days.
 const TOMBSTONE_DAYS_MAX: u64 = 40;
@@ -93,8 +93,6 @@ pub struct Params {
     /// The configuration from which these parameters were made, for tools that describe a running node.
     #[cfg(feature = "net")]
     pub(crate) config: Config,
-    /// The newest protocol version that the node speaks. Only the simulator lowers it, to play older members.
-    pub(crate) newest_protocol: u8,
 }
 
 /// The settings of a node's fence, see [`Params::with_fence`].
@@ -223,7 +221,6 @@ impl Params {
             starts_idle: false,
             #[cfg(feature = "net")]
             config: c.clone(),
-            newest_protocol: NEWEST_PROTOCOL,
         })
     }
 
@@ -304,8 +301,7 @@ impl Params {
     ///   [`down_retention`](Config::down_retention), or until that node restarts.
     /// - A node introduces itself only after it has copied the members and the keys. So a refused one takes itself for
     ///   a member for some seconds. It then leaves, reports [`Notice::NotAdmitted`](crate::Notice::NotAdmitted) and
-    ///   [`Event::JoinRefused`](crate::Event::JoinRefused), and keeps asking at long intervals. A node below protocol
-    ///   version 4 reports a full cluster instead, and only if the cluster is small. Version 1 never notices the refusal.
+    ///   [`Event::JoinRefused`](crate::Event::JoinRefused), and keeps asking at long intervals.
     ///
     /// A rule guards against mistakes, such as a wrong version or environment. Only [keys](Params::with_sealing) keep
     /// attackers out.

@@ -27,8 +27,6 @@ pub(crate) trait QueuedExtension: IntoBytes + TryFromBytes + Immutable {
     const MODE: SendMode;
     /// Whether the event loops that handle only rumors may send the message.
     const IS_ABOUT_RUMORS: bool = false;
-    /// Whether the message falls back to sections of older kinds if sender or receiver lacks this kind.
-    const HAS_OLDER_FORM: bool = false;
 }
 
 /// A [`QueuedExtension`] of any type.

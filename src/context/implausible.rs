@@ -8,12 +8,15 @@ use core::net::SocketAddr;
 use super::Context;
 use super::setting_reports::{LastNotice, Named};
 use crate::events::Notice;
+use crate::wire::Profile;
 
 /// The kind of implausible data in the current section, if any, and the rate limit for notices about it.
 #[derive(Debug, Default)]
 pub(crate) struct Implausible {
     found: Option<&'static str>,
     last_notice: LastNotice,
+    /// The same limit for notices about other versions of the protocol.
+    other_protocol: LastNotice,
 }
 
 impl Context {
@@ -36,6 +39,13 @@ impl Context {
     pub(crate) fn note_implausible_version(&mut self) {
         self.refused.versions_implausible += 1;
         self.implausible.found = Some("version");
+    }
+
+    /// Reports a node that is refused for its version of the protocol.
+    pub(crate) fn report_other_protocol(&mut self, profile: &Profile<'_>) {
+        if self.implausible.other_protocol.begin(self.now) {
+            self.notify(Notice::OtherProtocol { at: profile.addr, version: profile.protocol });
+        }
     }
 
     /// Emits a notice about the sender if the current section had implausible data. Event loops that handle only rumors

@@ -31,6 +31,13 @@ pub enum Notice {
         /// The address of the node with the other label.
         at: SocketAddr,
     },
+    /// A node speaks another version of the protocol, so this node refuses it. The two cannot be in one cluster.
+    OtherProtocol {
+        /// The address of that node.
+        at: SocketAddr,
+        /// Its version of the protocol.
+        version: u8,
+    },
     /// A node of this cluster seals its datagrams with a key that this node does not have. Both nodes report this. The
     /// one that cannot join, or is locked out, needs the cluster's key in its [`Keyring`](crate::seal::Keyring).
     UnknownKey {
@@ -311,6 +318,7 @@ impl Notice {
         match self {
             Self::NoSeedAnswers { .. } => "no_seed_answers",
             Self::OtherCluster { .. } => "other_cluster",
+            Self::OtherProtocol { .. } => "other_protocol",
             Self::UnknownKey { .. } => "unknown_key",
             Self::Unsealed { .. } => "unsealed",
             Self::Unreachable { .. } => "unreachable",

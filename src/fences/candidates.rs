@@ -2,7 +2,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::electorate::{Electorate, is_older};
+use super::electorate::Electorate;
 use super::poll::Poll;
 use super::seats::choice::{Fitness, choose};
 use super::seats::seating::{SEATS_MAX, Seating, Seats};
@@ -102,7 +102,7 @@ impl Candidates<'_> {
         if self.seating.is_void {
             return self.electorate.peers().take(TOLD_MAX).collect();
         }
-        let is_peer = |slot: &MemberSlot| *slot != LOCAL_SLOT && !is_older(self.members.table.get(*slot));
+        let is_peer = |slot: &MemberSlot| *slot != LOCAL_SLOT;
         let mut slots: ArrayVec<_, TOLD_MAX> =
             self.electorate.seated_up(self.members, self.seating).filter(is_peer).collect();
         slots.sort_unstable();

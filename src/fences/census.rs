@@ -13,7 +13,6 @@ pub(super) struct Entry {
     /// Whether it is up, and can be reached.
     pub is_up: bool,
     pub has_left: bool,
-    pub is_older: bool,
 }
 
 /// The facts about all members. A free slot has no bit.
@@ -24,23 +23,21 @@ pub(super) struct Census {
     pub tagged: Marks<MemberSlot>,
     pub up: Marks<MemberSlot>,
     pub left: Marks<MemberSlot>,
-    pub older: Marks<MemberSlot>,
 }
 
 impl Census {
     pub fn new(members: usize) -> Self {
-        let [taken, tagged, up, left, older] = core::array::from_fn(|_| Marks::new(members));
-        Self { ids: boxed_slice(members, NodeId::from_u64(0)), taken, tagged, up, left, older }
+        let [taken, tagged, up, left] = core::array::from_fn(|_| Marks::new(members));
+        Self { ids: boxed_slice(members, NodeId::from_u64(0)), taken, tagged, up, left }
     }
 
     pub const fn memory_bytes(members: usize) -> usize {
-        members * size_of::<NodeId>() + 5 * Marks::memory_bytes(members)
+        members * size_of::<NodeId>() + 4 * Marks::memory_bytes(members)
     }
 
     pub fn get(&self, slot: MemberSlot) -> Option<Entry> {
-        let [is_tagged, is_up, has_left, is_older] =
-            [&self.tagged, &self.up, &self.left, &self.older].map(|marks| marks.contains(slot));
-        self.id_at(slot).map(|id| Entry { id, is_tagged, is_up, has_left, is_older })
+        let [is_tagged, is_up, has_left] = [&self.tagged, &self.up, &self.left].map(|marks| marks.contains(slot));
+        self.id_at(slot).map(|id| Entry { id, is_tagged, is_up, has_left })
     }
 
     pub fn id_at(&self, slot: MemberSlot) -> Option<NodeId> {
@@ -52,7 +49,6 @@ impl Census {
         self.tagged.set(slot, entry.is_some_and(|entry| entry.is_tagged));
         self.up.set(slot, entry.is_some_and(|entry| entry.is_up));
         self.left.set(slot, entry.is_some_and(|entry| entry.has_left));
-        self.older.set(slot, entry.is_some_and(|entry| entry.is_older));
         if let Some(entry) = entry {
             self.ids[slot.index()] = entry.id;
         }

@@ -1,7 +1,7 @@
 //! Counts the voters again when the members or the seats have changed, and gives up seats that can never change.
 
 use super::Fences;
-use super::given::Margin;
+use super::given::binding_time;
 use super::messages::seating::SeatingSection;
 use super::seats::majority::majority_until;
 use super::seats::seating::Seating;
@@ -151,7 +151,7 @@ impl Fences {
 
     /// Declares no member to be without a fence until all votes given so far have expired.
     fn delay_releases(&mut self, cx: &Context) {
-        self.releases_from = cx.now() + Margin::Wide.binding_time(self.ttl.unwrap_or_default());
+        self.releases_from = cx.now() + binding_time(self.ttl.unwrap_or_default());
         self.inquiry.forget_releases();
     }
 }

@@ -7,22 +7,14 @@ use arrayvec::{ArrayString, ArrayVec};
 use super::census::{Census, Entry};
 use super::poll::Poll;
 use super::remembered::Remembered;
-use super::seats::majority::{Needed, quorum_until};
+use super::seats::majority::quorum_until;
 use super::seats::seating::{SEATS_MAX, Seating, Seats, majority_of};
 use crate::bounded::{Marks, MemberSlot, marked};
 use crate::config::{SeenVoters, Voters};
-use crate::members::table::{Member, raw_tags};
+use crate::members::table::raw_tags;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{Instant, NodeId};
 use crate::wire::State;
-
-/// The first protocol version in which the voters agree on their list by Paxos, and allow more clock drift.
-pub(super) const SEATS_VERSION: u8 = 4;
-
-/// Whether a member speaks a protocol version below [`SEATS_VERSION`].
-pub(super) const fn is_older(member: &Member) -> bool {
-    member.protocol.1 < SEATS_VERSION
-}
 
 /// The key or the value of a tag.
 type TagText = ArrayString<{ u8::MAX as usize }>;
@@ -142,7 +134,6 @@ impl Electorate {
             is_tagged: self.has_tag(members, slot),
             is_up: members.shown_state(slot).is_up(),
             has_left: member.state == State::Left,
-            is_older: is_older(member),
         })
     }
 
@@ -229,7 +220,7 @@ impl Electorate {
     /// Whether a majority of `seats` could still take part in a ballot, assuming that all dead voters come back.
     pub fn can_agree(&self, members: &Members, seats: &Seats) -> bool {
         let takes_part = |id: &&NodeId| match members.table.find(**id).map(|slot| members.table.get(slot)) {
-            Some(member) => member.state != State::Left && !is_older(member),
+            Some(member) => member.state != State::Left,
             None => !self.is_gone(members, **id),
         };
         seats.iter().filter(takes_part).count() >= majority_of(seats.len())
@@ -288,14 +279,10 @@ impl Electorate {
         known = known.max(remaining);
         (self.counted, self.reachable) = (known.max(declared), up);
 
-        let holders = seating.seats.iter().filter_map(|id| table.find(*id)).map(|slot| table.get(slot));
-        // A member of an older protocol version ignores the agreed list, so it may belong to any majority of the
-        // declared voters.
-        let has_older_seat = holders.filter(|member| member.state != State::Left).any(is_older);
         let (declared, up, known) = if seating.is_void {
             (declared, up, known)
         } else {
-            let declared = if has_older_seat { declared } else { declared.min(seats) };
+            let declared = declared.min(seats);
             let up = self.seated_up(members, seating).count();
             (declared, up, if seats > declared { seats } else { remaining })
         };
@@ -320,11 +307,9 @@ impl Electorate {
         seating.seats.iter().filter_map(|id| members.table.find(*id)).filter(|slot| self.up.contains(*slot))
     }
 
-    /// Returns those of them that support the agreement on the list of voters, without this node.
+    /// Returns those of them that are not this node.
     pub fn peers(&self) -> impl Iterator<Item = MemberSlot> + '_ {
-        const _: () = assert!(LOCAL_SLOT.number() == 0, "this node comes first");
-        let has_local = self.up.contains(LOCAL_SLOT) && !self.census.older.contains(LOCAL_SLOT);
-        self.up.combined(&self.census.older, |up, older| up & !older).skip(usize::from(has_local))
+        self.up.iter().filter(|slot| *slot != LOCAL_SLOT)
     }
 
     /// Returns the `nth` of the members that have a vote in `poll`, but are no voters or have left.
@@ -359,8 +344,7 @@ impl Electorate {
         if self.is_reading() {
             return Instant::ZERO;
         }
-        let needed = Needed { by_number: majority_of(self.counted), by_seats: self.seen.majority() as usize };
-        quorum_until(seating, &poll.votes_of_seats(&members.table, seating), needed, |count| poll.until(count))
+        quorum_until(seating, &poll.votes_of_seats(&members.table, seating), poll.until(majority_of(self.counted)))
     }
 
     /// Compares the census with the members. This node's own entry is read at each count.

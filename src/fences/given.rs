@@ -6,31 +6,12 @@ use super::UNKNOWN_RELEASES_MAX;
 use crate::bounded::{Deadlines, Index};
 use crate::types::{BootId, Instant, NodeId, Span};
 
-/// The allowance for clock drift: how much longer a voter honours a vote than the requester may use it. Votes are safe
-/// as long as the voter's clock is not faster than the requester's by more than this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Margin {
-    /// A quarter of the vote's lifetime. Linux lets a clock run 10 % and 500 ppm too fast or too slow, so one can be
-    /// 22.4 % faster than another.
-    Wide,
-    /// A 32nd of the vote's lifetime, which members of protocol versions below 4 use.
-    Narrow,
-}
-
-impl Margin {
-    /// Returns how long a voter must not give the opposite vote, after a vote with the lifetime `span`.
-    pub fn binding_time(self, span: Span) -> Span {
-        match self {
-            Self::Wide => span + span / 4,
-            Self::Narrow => span + span / 32,
-        }
-    }
-
-    /// Returns for how long a vote with the lifetime `span` may be used. If the voter has allowed for less clock drift
-    /// than [`Self::Wide`], the time is shortened to make up for that.
-    pub fn safe_time(self, span: Span) -> Span {
-        self.binding_time(span).permille(800)
-    }
+/// Returns how long a voter must not give the opposite vote, after a vote with the lifetime `span`.
+///
+/// Votes are safe as long as the voter's clock is not faster than the requester's by more than a quarter. Linux lets a
+/// clock run 10 % and 500 ppm too fast or too slow, so one can be 22.4 % faster than another.
+pub(super) fn binding_time(span: Span) -> Span {
+    span + span / 4
 }
 
 /// The two votes that a voter can give about a member.
@@ -69,16 +50,15 @@ pub(super) struct GivenVotes {
     /// No vote is given before this time. Votes are not stored on disk, so an earlier instance of this node may have
     /// given votes that are still valid.
     votes_from: Instant,
-    margin: Margin,
 }
 
 impl GivenVotes {
     /// Creates an empty list of given votes, for a node that was started at `now`. It has room for votes about `max`
     /// members. `ttl` is the time for which votes count.
-    pub fn new(max: usize, now: Instant, ttl: Span, margin: Margin) -> Self {
-        let votes_from = now + margin.binding_time(ttl);
+    pub fn new(max: usize, now: Instant, ttl: Span) -> Self {
+        let votes_from = now + binding_time(ttl);
         let (votes, index, expiries) = (Vec::with_capacity(max), Index::dense(max), Deadlines::new(max));
-        Self { votes, index, expiries, last_releases: ArrayVec::new(), max, votes_from, margin }
+        Self { votes, index, expiries, last_releases: ArrayVec::new(), max, votes_from }
     }
 
     /// Whether all votes of earlier instances of this node have expired.
@@ -129,7 +109,7 @@ impl GivenVotes {
         if !self.may_vote(now) {
             return false;
         }
-        let new = GivenVote { member, instance: None, vote, until: now + self.margin.binding_time(span) };
+        let new = GivenVote { member, instance: None, vote, until: now + binding_time(span) };
         let Some(at) = self.position(member).or_else(|| self.insert(now, new)) else { return false };
         if self.votes[at].vote != vote && now < self.votes[at].until {
             return false;
@@ -177,7 +157,7 @@ mod tests {
 
     #[test]
     fn opposite_votes_never_overlap() {
-        let mut given = GivenVotes::new(4, at(100), TTL, Margin::Wide);
+        let mut given = GivenVotes::new(4, at(100), TTL);
         let cases = [
             (3_399, Vote::Fence, false, "an earlier instance may have given the opposite vote"),
             (3_400, Vote::Fence, true, "that vote is over by now"),
@@ -195,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_repeated_release_counts_once() {
-        let mut given = GivenVotes::new(200, at(0), TTL, Margin::Wide);
+        let mut given = GivenVotes::new(200, at(0), TTL);
         let mut release = |millis, members: core::ops::Range<u64>| {
             members.for_each(|n| assert!(given.give(at(millis), member(n), Vote::Release, TTL)));
             given.releases(at(millis))
@@ -206,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_full_memory_gives_no_votes() {
-        let mut given = GivenVotes::new(2, at(0), TTL, Margin::Wide);
+        let mut given = GivenVotes::new(2, at(0), TTL);
         let now = at(10_000);
         assert_eq!([3, 1, 2].map(|n| given.give(now, member(n), Vote::Fence, TTL)), [true, true, false]);
         assert!(given.give(now, member(3), Vote::Fence, TTL), "a member that it remembers");

@@ -41,8 +41,8 @@ use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::MembershipChange;
 use crate::types::{Instant, NodeId, Phase, Span};
-use electorate::{Electorate, SEATS_VERSION};
-use given::{GivenVotes, Margin};
+use electorate::Electorate;
+use given::GivenVotes;
 use inquiry::Inquiry;
 use lost_holders::LostHolders;
 use poll::Poll;
@@ -66,8 +66,6 @@ const UNKNOWN_RELEASES_MAX: usize = 64;
 pub(crate) struct Fences {
     /// The lifetime of a vote. `None` if this node has no fence.
     ttl: Option<Span>,
-    /// Whether this node's protocol version has the Paxos agreement on the list of voters.
-    knows_seats: bool,
     /// The hashes of the present [`Seating`] and of those before it, the newest first.
     digests: [u32; DIGESTS_KEPT],
     agreement: Agreement,
@@ -112,11 +110,9 @@ impl Fences {
     /// Returns `None` if no voters are declared.
     pub(crate) fn new(params: &Params, now: Instant) -> Option<Box<Self>> {
         let (voters, ttl) = (params.voters.as_ref()?, params.fence.as_ref().map(|fence| fence.ttl));
-        let (members, knows_seats) = (Self::members_with_votes(params), params.newest_protocol >= SEATS_VERSION);
-        let margin = if knows_seats { Margin::Wide } else { Margin::Narrow };
+        let members = Self::members_with_votes(params);
         Some(Box::new(Self {
             ttl,
-            knows_seats,
             digests: [Seating::none().digest(); DIGESTS_KEPT],
             agreement: Agreement::new(),
             pacing: Pacing::default(),
@@ -126,7 +122,7 @@ impl Fences {
             former_count: None,
             releases_from: Instant::ZERO,
             electorate: Electorate::new(voters, params.limits.members as usize),
-            given_votes: GivenVotes::new(Self::room_for_given_votes(params), now, ttl.unwrap_or_default(), margin),
+            given_votes: GivenVotes::new(Self::room_for_given_votes(params), now, ttl.unwrap_or_default()),
             lost_holders: LostHolders::new(members),
             own_poll: Poll::new(members),
             valid_until: Instant::ZERO,

@@ -2,8 +2,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::electorate::is_older;
-use super::given::{Margin, Vote};
+use super::given::Vote;
 use super::messages::seating::OwnSeating;
 use super::messages::vote::RawVote;
 use super::messages::vote_request::RawVoteRequest;
@@ -46,8 +45,6 @@ impl Fences {
         let voters: ArrayVec<_, AT_ONCE> = self.electorate.up().iter().skip(turn.start).take(turn.len()).collect();
         // The wait gets jitter, so that nodes that started together do not stay in step.
         let wait = self.request_interval() * turn.len().max(1) as u32 / up.max(1) as u32;
-        let has_older = voters.iter().any(|slot| is_older(members.table.get(*slot)));
-        let wait = if has_older && self.knows_seats { Margin::Narrow.safe_time(wait) } else { wait };
         let wait = wait.permille(1_000 - u64::from(cx.rng.below(100)));
         let mut votes_itself = false;
         for slot in voters {
@@ -60,7 +57,7 @@ impl Fences {
                 self.own_poll.remove(slot);
             }
             // A voter that has just started may have no other way to learn the agreed list of voters.
-            let may_lack_seats = !is_older(members.table.get(slot)) && !self.own_poll.has_informed_vote(slot, now);
+            let may_lack_seats = !self.own_poll.has_informed_vote(slot, now);
             if vote == Vote::Fence && !self.seating().is_void && may_lack_seats {
                 cx.push(members.table.outgoing(slot, OwnSeating { asks: false }.into()));
             }
@@ -105,11 +102,8 @@ impl Fences {
                 return;
             }
         }
-        let is_older = self.knows_seats && is_older(members.table.get(slot));
-        let span = if is_older { Margin::Narrow.safe_time(vote.span()) } else { vote.span() };
-        // A voter of an older protocol version takes no part in Paxos, so it cannot have forgotten a proposal.
-        let is_informed = is_older || digest.is_some();
-        let received = ReceivedVote { voter: sender.id, until: vote.sent() + span.min(ttl), is_informed };
+        let until = vote.sent() + vote.span().min(ttl);
+        let received = ReceivedVote { voter: sender.id, until, is_informed: digest.is_some() };
         self.count_vote(cx, members, vote.subject(), (slot, received));
     }
 

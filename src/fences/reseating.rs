@@ -21,10 +21,6 @@ impl Fences {
     /// Starts a Paxos ballot if the list of voters should change and this node may lead. Otherwise requests the list
     /// from a voter if the local copy may be stale.
     pub(super) fn tend_seats(&mut self, cx: &mut Context, members: &Members) {
-        if !self.knows_seats {
-            self.pacing.cancel_retry();
-            return;
-        }
         let (now, intervals) = (cx.now(), self.intervals(cx));
         self.agreement.end_lost_ballot(now);
         let is_unsettled = self.lead_if_needed(cx, members);
@@ -79,7 +75,7 @@ impl Fences {
         section: &SeatingSection<'_>,
     ) {
         let Some(slot) = sender.slot else { return };
-        if !self.knows_seats || cx.phase() != Phase::Joined {
+        if cx.phase() != Phase::Joined {
             return;
         }
         self.refresh(cx, members);

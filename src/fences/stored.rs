@@ -65,11 +65,9 @@ impl Fences {
     /// Restores what [`Fences::store_seating`] has written. Returns `None` if it is malformed.
     pub(crate) fn restore_seating(&mut self, cx: &mut Context, members: &Members, body: &[u8]) -> Option<()> {
         let section = SeatingSection::read(1, body).filter(SeatingSection::check)?;
-        if self.knows_seats {
-            let replaced = self.agreement.restore(&section.seating());
-            self.note_seating(cx, members, replaced);
-            self.learn_departures(members, &section);
-        }
+        let replaced = self.agreement.restore(&section.seating());
+        self.note_seating(cx, members, replaced);
+        self.learn_departures(members, &section);
         Some(())
     }
 

@@ -1,6 +1,5 @@
 //! Answers the vote requests of other members.
 
-use super::electorate::is_older;
 use super::given::Vote;
 use super::messages::seating_vote::RawSeatingVote;
 use super::messages::vote_request::RawVoteRequest;
@@ -26,15 +25,8 @@ impl Fences {
         // other holds none.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = releases::is_up(members, subject);
-        let asker_is_older = sender.slot.is_some_and(|slot| is_older(members.table.get(slot)));
-        let misleads = if self.seating().is_void {
-            // The requester may not know the voters across a partition, and mistake its side for a majority.
-            self.knows_seats && self.electorate.is_outnumbered()
-        } else {
-            // A requester of an older protocol version would count the vote even if this voter is not in the agreed
-            // list yet.
-            asker_is_older && !self.seating().has(cx.me.id) && !self.seating().seats.is_full()
-        };
+        // Without seats, the requester may not know the voters across a partition, and mistake its side for a majority.
+        let misleads = self.seating().is_void && self.electorate.is_outnumbered();
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
         let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
         let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(cx, members, slot));
@@ -44,7 +36,7 @@ impl Fences {
                 self.given_votes.note_instance(subject, members.table.get(slot).boot);
             }
             cx.counters.votes_given += 1;
-            let answer = if self.knows_seats && self.agreement.is_informed() && !asker_is_older {
+            let answer = if self.agreement.is_informed() {
                 RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
             } else {
                 request.answer(ttl).into()

@@ -173,7 +173,7 @@ impl Members {
             exchange: ProfileExchange::new(),
             changes: Changes::default(),
             push: PendingPush::new(params, now),
-            zones: Zones::new(members).with_fast_ring(params.fast.is_some()),
+            zones: Zones::new(members),
             sweeps: Sweeps::NONE,
             pauses: Pauses::new(now),
             probe_grid: Span::ZERO,
@@ -241,7 +241,7 @@ impl Members {
         let members = limits.members as usize;
         Table::memory_bytes(limits)
             + Roster::memory_bytes(members)
-            + Zones::memory_bytes(members, params.fast.is_some())
+            + Zones::memory_bytes(members)
             + Suspicions::memory_bytes(limits.suspects as usize, members)
             + Probes::memory_bytes(limits.probes as usize)
             + Relays::memory_bytes(limits.relays as usize)

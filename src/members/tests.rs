@@ -43,7 +43,7 @@ pub fn cookie(nonce: u64, status: SeedStatus) -> Cookie {
 fn profile(n: u32, subject: NodeId) -> Profile<'static> {
     let (incarnation, state) = (Incarnation::new(1, 0), State::Alive);
     let claim = Claim { subject, incarnation, state, accuser: 0, boot: boot(n).short() };
-    Profile { claim, boot: boot(n), addr: addr(n), protocol: (1, 4), name: "n", zone: "", tags: &[] }
+    Profile { claim, boot: boot(n), addr: addr(n), protocol: crate::wire::PROTOCOL, name: "n", zone: "", tags: &[] }
 }
 
 /// Returns a table of live members whose ids are spread like real ones.

@@ -94,13 +94,12 @@ pub enum CommandError {
     Refused(Refusal),
     /// The queue to the event loop is full, and the loop has run no round for a second. Only
     /// [`Handle::try_publish`](crate::net::Handle::try_publish) does not wait for room.
-    ///
-    /// Two other things can be full or busy, while the loop runs well:
-    ///
-    /// - [`Handle::reread`](crate::net::Handle::reread) is already delivering the rumors of 64 origins again.
-    /// - An agent that is attached to a program makes a call about surveys, and the program has used the node's only
-    ///   survey in the last two seconds. The program itself never gets the error for this reason.
     QueueFull,
+    /// [`Handle::reread`](crate::net::Handle::reread) is already delivering the rumors of 64 origins again.
+    TooManyRereads,
+    /// An agent that is attached to a program has made a call about surveys, and the program has used the node's only
+    /// survey in the last two seconds. The program itself never gets this error.
+    SurveyInUse,
     /// The event loop has not answered in time: it hangs, or has too little processor time. The command may still be
     /// carried out.
     NoAnswer,
@@ -113,6 +112,8 @@ impl fmt::Display for CommandError {
         match self {
             Self::Refused(refusal) => refusal.fmt(f),
             Self::QueueFull => f.write_str("too many commands wait for the loop; try again later"),
+            Self::TooManyRereads => f.write_str("the rumors of 64 origins are being delivered again; try again later"),
+            Self::SurveyInUse => f.write_str("the program uses the node's only survey; try again later"),
             Self::NoAnswer => f.write_str("the loop has not answered in time; the command may still be carried out"),
             Self::Stopped => f.write_str("the node is stopped; start a new one"),
         }

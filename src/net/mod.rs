@@ -90,12 +90,3 @@ pub use view::value::ViewValue;
 pub use wakeups::readiness::Readiness;
 #[cfg(feature = "testing")]
 pub(crate) use {channels::shared::Shared, host::Host, socket::transport::MemorySocket, system::Arrived};
-
-/// Does nothing.
-///
-/// # Errors
-/// Never.
-#[deprecated(note = "remove the call: the kernel reclaims unused pages of a program by itself")]
-pub const fn forget_start() -> std::io::Result<()> {
-    Ok(())
-}

@@ -1,5 +1,4 @@
-//! Extension messages: sections of kinds above 30. A member skips the kinds that it does not know, so they can be added
-//! without breaking members of lower protocol versions.
+//! Extension messages: sections of kinds above 30. A member skips the kinds that it does not know.
 //!
 //! Each message has a file in the folder `messages` of its component, with its code, its layout and its check. To add a
 //! message, write its file, and add an entry to the table in this file. `src/fences/messages/vote_request.rs` is a
@@ -15,7 +14,7 @@ pub use crate::state::messages::{fold_notes, fold_request, fold_vote, state_fetc
 use zerocopy::{Immutable, IntoBytes};
 
 use super::Node;
-use crate::context::{Extension, QueuedExtension, Sender};
+use crate::context::{Extension, Sender};
 use crate::members::messages::departures;
 use crate::types::DropReason;
 use crate::wire::{Body, Kind, RawExtension, Sections, Writer};
@@ -66,7 +65,7 @@ macro_rules! extensions {
             pub(super) fn write_extension(&mut self, extension: &Extension, $writer: &mut Writer<'_>) {
                 let ($node, $code) = (self, extension.code);
                 $($(if let Some($content) = extension.content::<$queued>() {
-                    if $node.knows(ExtensionKind::$name) || <$queued>::HAS_OLDER_FORM { $write }
+                    $write
                 })?)*
             }
         }
@@ -83,7 +82,7 @@ extensions! {
     /// says how many datagrams the answer may have.
     StateFetch(state_fetch::StateFetch<'a>) = (state_fetch::CODE, "state_fetch")
         => node.states.on_state_fetch(&mut node.cx, &node.members, sender, &body),
-        state_fetch::MissingState => node.states.write_state_fetch(&mut node.cx, &node.members, writer);
+        state_fetch::MissingState => node.states.write_state_fetch(writer);
     /// Padding that makes a ping longer, for path MTU discovery.
     Padding(padding::Padding) = (padding::CODE, "padding")
         => ();
@@ -183,14 +182,6 @@ impl ExtensionKind {
         self as u8
     }
 
-    /// Returns the oldest protocol version whose members may know this kind.
-    const fn oldest_protocol(self) -> u8 {
-        match self.code() {
-            ..50 => 2,
-            50.. => 4,
-        }
-    }
-
     /// Whether event loops that handle only rumors process sections of this kind.
     const fn is_about_rumors(self) -> bool {
         matches!(self, Self::RumorStartRequest | Self::RumorStart | Self::RumorEnds)
@@ -230,15 +221,10 @@ pub(super) fn check_one(section: RawExtension<'_>) -> Result<(), DropReason> {
 }
 
 impl Node {
-    /// Whether this node sends and processes sections of a kind. False only if the simulator emulates an older version.
-    pub(super) fn knows(&self, kind: ExtensionKind) -> bool {
-        kind.oldest_protocol() <= self.cx.params.newest_protocol
-    }
-
     /// Processes the sections of kinds above 30 in a datagram. Those that this build does not know are only counted.
     pub(super) fn on_extensions(&mut self, sender: Sender, sections: Sections<'_>) {
         for section in sections.extensions() {
-            match ExtensionKind::from_code(section.code).filter(|kind| self.knows(*kind)) {
+            match ExtensionKind::from_code(section.code) {
                 Some(kind) if !self.cx.division.only_rumors || kind.is_about_rumors() => {
                     kind.process(section.count, section.body, self, sender);
                 }

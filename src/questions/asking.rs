@@ -11,7 +11,6 @@ use super::{EXCHANGES_PER_STEP, STEP_PAUSE};
 use crate::bounded::NONE;
 use crate::members::Members;
 use crate::types::{Span, Topic};
-use crate::wire::QUESTIONS_VERSION;
 
 /// The number of members whose first response may be outstanding at once, so that the responses fit into a socket's
 /// buffer. A long question counts as several.
@@ -108,8 +107,6 @@ impl Lane {
             self.add_asker(Exchange { peer, payload, question: nth, next: unsent, repeat_ms, ..Exchange::FREE });
         if !may_ask {
             self.enter(index, Step::Missing(Unanswered::Dead));
-        } else if members.table.get(slot).protocol.1 < QUESTIONS_VERSION {
-            self.enter(index, Step::Missing(Unanswered::TooOld));
         } else if is_over {
             self.enter(index, Step::Missing(Unanswered::Silent));
         } else {

@@ -35,7 +35,6 @@ use crate::config::{Params, QuestionLimits};
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::types::{Instant, Phase, Span, Topic};
-use crate::wire::QUESTIONS_VERSION;
 use exchange::{Peer, Step};
 use lane::{Answered, Env, Lane, Queue, index_of, lane_of};
 use messages::question_offer::RawOffer;
@@ -70,20 +69,15 @@ pub(crate) struct Questions {
     paused_until: Instant,
 }
 
-/// Returns the limits of the program's lane, unless the node has no questions.
-fn limits(params: &Params) -> Option<&QuestionLimits> {
-    if params.newest_protocol >= QUESTIONS_VERSION { params.questions.as_ref() } else { None }
-}
-
 /// Returns the number of statuses that can wait to be sent. A node without questions only says that it has no handler.
 fn statuses_max(params: &Params) -> usize {
-    if limits(params).is_some() { 256 } else { 16 }
+    if params.questions.as_ref().is_some() { 256 } else { 16 }
 }
 
 impl Questions {
     pub(crate) fn new(params: &Params) -> Self {
         let members = params.limits.members;
-        let lanes: Box<[Lane]> = match limits(params) {
+        let lanes: Box<[Lane]> = match params.questions.as_ref() {
             Some(own) => Box::new([Lane::new(0, own, members), Lane::new(1, &QuestionLimits::RESERVED, members)]),
             None => Box::new([]),
         };
@@ -101,7 +95,7 @@ impl Questions {
     pub(crate) fn memory_bytes(params: &Params) -> usize {
         let lane = |limits| size_of::<Lane>() + Lane::memory_bytes(limits, params.limits.members);
         Ring::<(Peer, RawStatus)>::memory_bytes(statuses_max(params))
-            + limits(params).map_or(0, |own| lane(own) + lane(&QuestionLimits::RESERVED))
+            + params.questions.as_ref().map_or(0, |own| lane(own) + lane(&QuestionLimits::RESERVED))
     }
 
     /// Makes the node answer a topic.

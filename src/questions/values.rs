@@ -153,7 +153,7 @@ pub enum Unanswered {
     NoHandler,
     /// The member had no room or no free handler for the question until the deadline. It has not handled the question.
     Busy,
-    /// The member speaks a version of the protocol without questions. It was not asked.
+    /// Does not occur: a node with another version of the protocol is no member.
     TooOld,
     /// No answer has come by the deadline, or the member's program has dropped the question. It may have handled it.
     Silent,

@@ -1,5 +1,5 @@
-//! The program that a host runs: how many event loops it has, which protocol versions it speaks, and whether it has a
-//! data folder and fast suspicion, and how quickly it does long work.
+//! The program that a host runs: how many event loops it has, whether it has a data folder and fast suspicion,
+//! and how quickly it does long work.
 
 use std::sync::Arc;
 
@@ -7,7 +7,6 @@ use crate::config::{FastParams, Params};
 use crate::node::Node;
 use crate::state::jobs::STEP;
 use crate::types::{LOOPS_MAX, Span};
-use crate::wire::NEWEST_PROTOCOL;
 
 /// The pause between two steps of a node that [works slowly](Build::with_step).
 const STEP_PAUSE: Span = Span::millis(1);
@@ -16,7 +15,6 @@ const STEP_PAUSE: Span = Span::millis(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Build {
     loops: u8,
-    protocol: u8,
     folder: bool,
     fast_interval: Option<Span>,
     step: Option<u32>,
@@ -25,7 +23,7 @@ pub struct Build {
 
 impl Default for Build {
     fn default() -> Self {
-        Self { loops: 1, protocol: NEWEST_PROTOCOL, folder: false, fast_interval: None, step: None, packets_sent: 0 }
+        Self { loops: 1, folder: false, fast_interval: None, step: None, packets_sent: 0 }
     }
 }
 
@@ -36,23 +34,15 @@ impl Build {
         Self { loops: loops.clamp(1, LOOPS_MAX), ..self }
     }
 
-    /// Plays a member of an older protocol version: the node names this version in its profile, and neither sends nor
-    /// processes the sections that later versions have added. In all other respects it is this build. A version that
-    /// does not exist is replaced by the nearest one.
-    #[must_use]
-    pub fn with_protocol(self, version: u8) -> Self {
-        Self { protocol: version.clamp(1, NEWEST_PROTOCOL), ..self }
-    }
-
-    /// Gives the node a data folder on a simulated disk, unless it has an older protocol version. A process that
+    /// Gives the node a data folder on a simulated disk. A process that
     /// [dies silently](super::spec::Death::Silent) takes the power from the disk.
     #[must_use]
     pub const fn with_folder(self, folder: bool) -> Self {
         Self { folder, ..self }
     }
 
-    /// Gives the node [fast suspicion](crate::FastSuspicion) with this interval and a silence of three intervals, unless
-    /// it has an older protocol version. An interval below 1 ms is replaced by that.
+    /// Gives the node [fast suspicion](crate::FastSuspicion) with this interval and a silence of three intervals.
+    /// An interval below 1 ms is replaced by that.
     #[must_use]
     pub fn with_fast_interval(self, interval: Option<Span>) -> Self {
         Self { fast_interval: interval.map(|interval| interval.max(Span::millis(1))), ..self }
@@ -96,13 +86,13 @@ impl Build {
     /// Returns the interval of fast suspicion, if this program adds it to the parameters of the node.
     #[must_use]
     pub const fn fast_interval(self) -> Option<Span> {
-        if self.protocol == NEWEST_PROTOCOL { self.fast_interval } else { None }
+        self.fast_interval
     }
 
     /// Returns whether the node has a data folder.
     #[must_use]
     pub const fn has_folder(self) -> bool {
-        self.folder && self.protocol == NEWEST_PROTOCOL
+        self.folder
     }
 
     /// Returns the number of event loops.
@@ -111,20 +101,14 @@ impl Build {
         self.loops
     }
 
-    /// Returns the newest protocol version that the node speaks.
-    #[must_use]
-    pub const fn protocol(self) -> u8 {
-        self.protocol
-    }
-
     /// Returns the parameters of the first event loop.
     pub(super) fn apply(self, params: &Arc<Params>) -> Arc<Params> {
         if self.with_folder(false).with_step(None).with_packets_sent(0) == Self::default() {
             return Arc::clone(params);
         }
-        let mut params = Params { newest_protocol: self.protocol, ..Params::clone(params) };
+        let mut params = Params::clone(params);
         let added = self.fast_interval.map(|interval| FastParams { interval, silence: interval * 3 });
-        params.fast = if self.protocol == NEWEST_PROTOCOL { added.or(params.fast) } else { None };
+        params.fast = added.or(params.fast);
         if self.loops > 1 {
             params.divide_budgets(self.loops.into());
         }

@@ -125,7 +125,7 @@ pub(crate) struct RawRemoval {
 #[repr(C)]
 pub(crate) struct RawOwn {
     pub generation: U32,
-    /// Written as 0, and ignored. Earlier builds report fewer dropped writes if it is 1.
+    /// Written as 0, and ignored.
     pub reserved: u8,
     /// The id of the encryption key that was configured for sending when the node started, or 0.
     pub configured_key: u8,

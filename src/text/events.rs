@@ -62,6 +62,7 @@ impl Notice {
             Self::UnsafeBootId { .. } | Self::WriteDropped { .. } | Self::MoreWritesDropped { .. } => Severity::Error,
             Self::NoSeedAnswers { .. }
             | Self::OtherCluster { .. }
+            | Self::OtherProtocol { .. }
             | Self::UnknownKey { .. }
             | Self::Unsealed { .. }
             | Self::KeyAdopted { .. }
@@ -225,6 +226,12 @@ impl fmt::Display for Notice {
                 }
             }
             Self::AddressChanged { from, to } => write!(f, "this node now advertises {to} instead of {from}"),
+            Self::OtherProtocol { at, version } => write!(
+                f,
+                "the node at {at} speaks version {version} of the protocol, and this one version {}, so it is refused; stop \
+                 all nodes of the older version, and start the new one in their place",
+                crate::wire::PROTOCOL
+            ),
             Self::TagsChanged => f.write_str("this node now has other tags"),
             Self::SettingTooSmall { setting, ours, needed, member, name } => write!(
                 f,

@@ -84,9 +84,11 @@ pub enum Refusal {
         /// The limit: [`Limits::seeds`](crate::Limits::seeds).
         max: u32,
     },
-    /// The node has not joined yet. Unsetting a counter, a set, a maximum or a minimum may be refused for this reason
-    /// until the node [is ready](crate::Node::is_ready).
+    /// The node has not joined yet.
     NotJoined,
+    /// The node may still lack the result or the input of a [fold](crate::Node::folding), so it cannot unset a counter, a
+    /// set, a maximum or a minimum yet.
+    BehindFold,
     /// The payload is longer than a rumor may be.
     PayloadTooLong {
         /// The length of the payload in bytes.
@@ -150,12 +152,6 @@ pub enum Refusal {
         /// The merge rule of the shared key. It decides how concurrent writes are combined.
         rule: MergeRule,
     },
-    /// This node's clock is too far behind that of the last writer of the shared key. This version of the library never
-    /// returns this variant, and keeps it for compatibility.
-    ClockBehind {
-        /// How far this node's clock is behind that of the last writer, in milliseconds.
-        behind_ms: u64,
-    },
     /// The write would make the shared counter overflow 64 bits.
     CounterOverflow,
     /// The number that this node should contribute to an average is not finite, or above 1e30 in magnitude.
@@ -182,6 +178,9 @@ impl fmt::Display for Refusal {
             ),
             Self::TooManySeeds { max } => {
                 write!(f, "the list of seeds is full: it holds {max}; give fewer addresses, or raise limits.seeds")
+            }
+            Self::BehindFold => {
+                f.write_str("the node has not caught up with a fold of the shared keys yet; try again shortly")
             }
             Self::NotJoined => f.write_str("the node has not joined the cluster yet; try again when it has"),
             Self::PayloadTooLong { got, max } => {
@@ -226,11 +225,6 @@ impl fmt::Display for Refusal {
                 "the key has the merge rule {}, and this write needs another one; unset the key first, or use a write \
                  that fits its rule",
                 rule.name()
-            ),
-            Self::ClockBehind { behind_ms } => write!(
-                f,
-                "this node's clock is {behind_ms} ms behind the clock of the last writer; set the clocks of both \
-                 hosts, or write to another key"
             ),
             Self::CounterOverflow => f.write_str("the counter would overflow 64 bits; unset it to start again from 0"),
             Self::NotANumber => {

@@ -226,13 +226,6 @@ impl Incarnation {
         (self.0 >> 32) as u32
     }
 
-    /// Another name for [`generation`](Self::generation).
-    #[deprecated(note = "use `generation`")]
-    #[must_use]
-    pub const fn life(self) -> u32 {
-        self.generation()
-    }
-
     /// Returns the number of refutations within this generation.
     #[must_use]
     pub const fn refutation(self) -> u32 {

@@ -31,7 +31,7 @@ use crate::types::{BootId, ClusterKey, DropReason, NodeId};
 
 /// The first byte of every datagram.
 pub const MAGIC: u8 = 0xb7;
-/// The version of the protocol that this build speaks.
+/// The version of the layout of headers. A [profile](crate::wire::Profile) has the version of the protocol.
 pub const VERSION: u8 = 1;
 /// Protection suite 0: datagrams are not encrypted, and a checksum (XXH3-64) shows damage. It detects accidents, not
 /// attacks: anybody who can send into the network can forge these datagrams.

@@ -25,7 +25,6 @@ mod addr;
 mod header;
 mod sealed;
 mod sections;
-mod versions;
 
 pub use addr::RawAddr;
 pub(crate) use addr::usable;
@@ -49,7 +48,7 @@ pub use sections::members::page::RawPage;
 pub use sections::members::page_request::RawPageRequest;
 pub use sections::members::ping::RawPing;
 pub use sections::members::ping_request::RawPingRequest;
-pub use sections::members::profiles::{Profile, Profiles, RawProfile};
+pub use sections::members::profiles::{PROTOCOL, Profile, Profiles, RawProfile};
 pub use sections::members::sums::{BUCKETS, RawSums, bucket_of, bucket_range};
 pub use sections::members::want::RawWant;
 pub use sections::members::whois::RawWhois;
@@ -74,10 +73,6 @@ pub use sections::state::walk::{RawStateSpan, RawStateWalk, StatePoint};
 pub use sections::state::wants::{RawStateWant, StateWant};
 pub use sections::writer::Writer;
 pub use sections::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
-pub(crate) use versions::{
-    FAST_PINGS_VERSION, FOLDS_SINCE, LONG_DATAGRAMS_VERSION, NEWEST_PROTOCOL, QUESTIONS_VERSION, RING_VERSION,
-    SHOWS_STATE_VERSION, ZONE_RINGS_VERSION, ZONES_VERSION, protocols,
-};
 
 /// The smallest permitted value of `max_datagram`, the setting that limits the length of datagrams. A datagram of this
 /// length fits every IPv6 path (1,280 bytes less the IP and UDP headers). It also has room for a [`RawSums`] or

@@ -318,12 +318,12 @@ fn member(u: &mut Unstructured<'_>) -> Result<Member> {
         (format!("x{}", text(u, 62)?), BootId::from_u64(u.arbitrary()?))
     };
     let claim = Claim { boot: boot.short(), ..claim_about(u, NodeId::from_name(&name))? };
-    let (low, high): (u8, u8) = u.arbitrary()?;
+    let (kind, version): (u8, u8) = u.arbitrary()?;
     Ok(Member {
         claim,
         boot,
         addr: address(u)?,
-        protocol: (low.min(high), low.max(high)),
+        protocol: if kind < 240 { bruit::wire::PROTOCOL } else { version },
         name,
         zone: text(u, 16)?,
         tags: tags(u)?,

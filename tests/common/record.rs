@@ -96,7 +96,7 @@ pub struct Member {
     pub claim: Claim,
     pub boot: BootId,
     pub addr: SocketAddr,
-    pub protocol: (u8, u8),
+    pub protocol: u8,
     pub name: String,
     pub zone: String,
     pub tags: Vec<u8>,

@@ -167,7 +167,7 @@ pub fn profile(actor: &Actor) -> Member {
         claim: claim(actor, State::Alive, Incarnation::new(3, 0), 0),
         boot: actor.boot,
         addr: actor.addr,
-        protocol: (1, 1),
+        protocol: bruit::wire::PROTOCOL,
         name: actor.name.into(),
         zone: "z1".into(),
         tags: b"\x04role\x02db".into(),

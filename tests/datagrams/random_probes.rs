@@ -18,7 +18,7 @@ fn member(n: u16, zone: &str) -> (Actor, Member) {
     let name = Box::leak(format!("m{n}").into_boxed_str());
     let actor =
         Actor { name, boot: BootId::from_u64((u64::from(n) + 1) << 32 | 7), addr: ([127, 0, 0, 1], 5_000 + n).into() };
-    let profile = Member { protocol: (1, 9), zone: zone.into(), ..golden::profile(&actor) };
+    let profile = Member { protocol: bruit::wire::PROTOCOL, zone: zone.into(), ..golden::profile(&actor) };
     (actor, profile)
 }
 

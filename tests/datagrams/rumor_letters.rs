@@ -169,7 +169,7 @@ fn profile(actor: Actor) -> Member {
         },
         boot: actor.boot,
         addr: actor.addr,
-        protocol: (1, 1),
+        protocol: bruit::wire::PROTOCOL,
         name: actor.name.into(),
         zone: String::new(),
         tags: vec![],

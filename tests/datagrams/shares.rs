@@ -28,7 +28,15 @@ fn member(number: u16, state: State) -> Member {
         accuser: if state == State::Suspect { CAST[1].id().tag() } else { 0 },
         boot: boot_at(addr).short(),
     };
-    Member { claim, boot: boot_at(addr), addr, protocol: (1, 1), name, zone: String::new(), tags: Vec::new() }
+    Member {
+        claim,
+        boot: boot_at(addr),
+        addr,
+        protocol: bruit::wire::PROTOCOL,
+        name,
+        zone: String::new(),
+        tags: Vec::new(),
+    }
 }
 
 fn boot_at(addr: SocketAddr) -> BootId {

@@ -18,7 +18,7 @@ mod resizing;
 
 use std::sync::Arc;
 
-use bruit::sim::{Bounds, Build, Fate, HostId, Spec};
+use bruit::sim::{Bounds, Fate, HostId, Spec};
 use bruit::{Config, Params, Phase, Profile, Rng, Span, Voters};
 
 use crate::common::params::{params_with, small_limits};
@@ -164,27 +164,6 @@ fn the_slowest_clock_ends_its_fence_before_the_release() {
         let found = isolate(|_| params(all_vote(), TTL), -SLEW_PPM, Span::millis(100) * tenths);
         assert_eq!((found.lonely, found.split, found.early, found.releases), (None, None, None, 4));
     }
-}
-
-#[test]
-fn votes_of_older_voters_keep_the_margin() {
-    let (mut world, hosts) = tagged_nodes(1, |_| params(all_vote(), TTL));
-    let mut checker = Checker::default();
-    for host in &hosts[1..] {
-        world.install(*host, Build::default().with_protocol(3));
-        restart(&mut world, &mut checker, *host);
-        world.set_clock_rate(*host, SLEW_PPM);
-    }
-    world.set_clock_rate(hosts[0], -SLEW_PPM);
-    for tenths in 200..212 {
-        world.network.heal();
-        checker.run(&mut world, TTL, Span::millis(100) * tenths);
-        assert!(all_valid(&world));
-        world.network.partition(&[&hosts[..1]]);
-        checker.run(&mut world, TTL, Span::secs(10));
-    }
-    assert_eq!((checker.split, checker.early), (None, None));
-    assert!(checker.releases >= 12, "{}", checker.releases);
 }
 
 #[test]

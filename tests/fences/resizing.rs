@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bruit::sim::{Build, Death, HostId, Spec, World};
+use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Config, Instant, NodeId, Phase, Profile, Span, Standing, Voters, VotersError};
 
 use crate::common::clusters::form;
@@ -107,13 +107,6 @@ impl Site {
         self.world.set_voters(host, &voters(count)).expect("the same tag");
         self.run(SEATED);
         self.watched.push(host);
-    }
-
-    /// Restarts a voter with the protocol version before seats.
-    fn downgrade(&mut self, host: HostId) {
-        self.world.install(host, Build::default().with_protocol(3));
-        self.restart(host, 3);
-        self.watched.retain(|other| *other != host);
     }
 
     /// Declares other voters at one running member after the other.
@@ -305,28 +298,6 @@ fn a_voter_that_restarts_completes_a_majority() {
         site.restart(hosts[1], 3);
         site.watched.extend([hosts[2], site.bystander]);
         site.expect_seats(hosts);
-    });
-}
-
-#[test]
-fn new_voters_replace_older_ones() {
-    for older in 1..=3 {
-        play(3, |site, old| {
-            old[..older].iter().for_each(|host| site.downgrade(*host));
-            replace_in_turn(site, old);
-        });
-    }
-}
-
-#[test]
-fn an_older_voter_keeps_its_seat_while_others_are_replaced() {
-    play(3, |site, old| {
-        site.downgrade(old[0]);
-        let new = site.add(3);
-        site.leave(old[1]);
-        site.expect_seats(&[old[0], old[2], new]);
-        site.crash(old[2]);
-        site.run(RETENTION);
     });
 }
 

@@ -111,7 +111,7 @@ pub fn build(words: &[&str]) -> Result<Build, String> {
     let build = build.with_step(after(words, "step").map(number).transpose()?);
     let sent = after(words, "sent").map_or(Ok(0), str::parse).map_err(|_| "`sent` needs a number")?;
     let build = build.with_packets_sent(sent);
-    Ok(build.with_loops(option("loops")?.unwrap_or(1)).with_protocol(option("protocol")?.unwrap_or(build.protocol())))
+    Ok(build.with_loops(option("loops")?.unwrap_or(1)))
 }
 
 fn voters(count: &str) -> Result<Voters, String> {

@@ -223,7 +223,7 @@ fn a_file_of_absurd_size_is_damaged() {
     assert!(has_notice(&node, |notice| *notice == Notice::FileDamaged { file: FILES[0] }));
 }
 
-/// Older versions lock only the folder. A node on another host of NFS shows only its lock of the file.
+/// A node with a read-only disk locks only the folder. One on another host of NFS shows only its lock of the file.
 #[cfg(target_os = "linux")]
 #[test]
 fn either_lock_excludes_a_second_node() {

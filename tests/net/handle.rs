@@ -347,11 +347,3 @@ fn suspicions_name_the_accusers() {
         all.iter().any(|suspicion| suspicion.suspect == c.name() && !suspicion.accusers.is_empty())
     });
 }
-
-/// The compiler can evaluate the function, so it makes no system call that could discard a page.
-#[test]
-#[allow(deprecated, reason = "released programs call it")]
-fn forgetting_the_start_does_nothing() {
-    const DONE: std::io::Result<()> = net::forget_start();
-    DONE.expect("it cannot fail");
-}

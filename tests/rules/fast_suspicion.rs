@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Observer, Passing, Spec, World};
-use bruit::wire::{Kind, State};
+use bruit::wire::State;
 use bruit::{Class, Config, Counters, Event, FastSuspicion, Params, Profile, Publication, Span, Topic};
 
 use super::support::{events, failures, run_until_all_hold};
@@ -93,17 +93,12 @@ fn death_keeps_its_timers() {
 }
 
 #[test]
-fn other_profiles_and_older_members_stay() {
+fn members_with_other_profiles_stay() {
     let (mut world, mut hosts) = joined(4, 6, &fast(params(Profile::Lan, 16)));
-    let seeds = [world.addr(hosts[0])];
     for profile in Profile::ALL {
         hosts.push(join_one(&mut world, profile.name(), &params(profile, 16)));
     }
-    for version in 1..=3 {
-        let (spec, build) = (Spec::new(&format!("v{version}"), params(Profile::Lan, 16)), Build::default());
-        hosts.push(world.start_build(&spec, build.with_protocol(version), &seeds).expect("a good spec"));
-    }
-    run_until_all_see(&mut world, 12, Span::secs(60));
+    run_until_all_see(&mut world, 9, Span::secs(60));
     world.run_for(Span::secs(5));
     for host in &hosts {
         world.pause(*host);
@@ -113,14 +108,10 @@ fn other_profiles_and_older_members_stay() {
     }
     world.run_for(Span::secs(15));
     assert!(suspicions(&world) >= 6);
-    assert!(failures(&world) == 0 && world.all_see(12));
+    assert!(failures(&world) == 0 && world.all_see(9));
     for host in &hosts[6..] {
         let node = world.node(*host).expect("it runs");
         assert_eq!((node.counters().fast_pings, node.counters().fast_pushes, node.health()), (0, 0, 0));
-    }
-    for older in &hosts[9..] {
-        let pings = world.node(*older).expect("it runs").counters().received(Kind::Ping);
-        assert!(pings < 5 * world.now().since(bruit::Instant::ZERO).as_millis() / 1_000, "{pings} pings");
     }
 }
 

@@ -111,7 +111,15 @@ fn invented_profiles_are_replaced() {
         let (id, boot, name) = (world.id(subject), boot(&world, subject), world.name(subject).to_owned());
         let claim = claim(&world, subject, Incarnation::new(generation, 3), State::Alive, liar);
         let tags = b"\x04role\x03lie";
-        let profile = WireProfile { claim, boot, addr: elsewhere, protocol: (1, 2), name: &name, zone: "lie", tags };
+        let profile = WireProfile {
+            claim,
+            boot,
+            addr: elsewhere,
+            protocol: bruit::wire::PROTOCOL,
+            name: &name,
+            zone: "lie",
+            tags,
+        };
         forge(&mut world, liar, misled, |writer| profile.write(writer));
         let is_true = |world: &World| {
             let of =

@@ -73,7 +73,7 @@ pub fn send_claims(world: &mut World, from: HostId, to: HostId, claims: &[Claim]
 pub fn send_profile(world: &mut World, from: HostId, to: HostId, claim: Claim) {
     let subject = world.hosts().find(|host| world.id(*host) == claim.subject).expect("a host of the subject");
     let (addr, boot, name) = (world.addr(subject), boot(world, subject), world.name(subject).to_owned());
-    let profile = WireProfile { claim, boot, addr, protocol: (1, 1), name: &name, zone: "", tags: &[] };
+    let profile = WireProfile { claim, boot, addr, protocol: bruit::wire::PROTOCOL, name: &name, zone: "", tags: &[] };
     forge(world, from, to, |writer| profile.write(writer));
 }
 

@@ -46,11 +46,11 @@ fn drop_answers(passing: &Passing<'_>) -> Fate {
 fn a_founder_that_meets_its_cluster_reports_nothing_from_before_its_start() {
     // Rumors before the start, the pause after each in milliseconds, and the silence after the last in seconds.
     for (count, pause_ms, silence) in [(20, 100, 10), (60, 200, 0), (1_000, 10, 10), (1_000, 20, 0)] {
-        for (rumor_start, are_older) in
+        for (rumor_start, loses_answers) in
             [(RumorStart::Now, false), (RumorStart::Retained, false), (RumorStart::Now, true)]
         {
             let (mut world, hosts) = subscribers_with(1, 3, &config(rumor_start), &limits(), 0, Order::Arrival);
-            if are_older {
+            if loses_answers {
                 world.meddle(Some(Box::new(drop_answers)));
             }
             let before = publish_many(&mut world, hosts[0], count, pause_ms);
@@ -63,7 +63,11 @@ fn a_founder_that_meets_its_cluster_reports_nothing_from_before_its_start() {
             let last = publish_many(&mut world, hosts[0], 30, 100);
             world.run_for(Span::secs(10));
             let expected = ((before + 1..=last).collect(), Vec::new());
-            assert_eq!(outcome(&world, late, before), expected, "{count}, {silence} s, {rumor_start:?}, {are_older}");
+            assert_eq!(
+                outcome(&world, late, before),
+                expected,
+                "{count}, {silence} s, {rumor_start:?}, {loses_answers}"
+            );
         }
     }
 }

@@ -157,10 +157,6 @@ fn replayed_datagrams_handle_no_question_again() {
 fn each_missing_member_has_its_reason() {
     let mut cluster = Cluster::new(5, &room_for(16));
     let seeds = [cluster.world.addr(cluster.hosts[0])];
-    cluster
-        .world
-        .start_build(&Spec::new("old", room_for(16)), Build::default().with_protocol(3), &seeds)
-        .expect("a name");
     cluster.world.start(&Spec::new("without", room_for(16).without_questions()), &seeds).expect("a name");
     cluster.world.leave(cluster.hosts[4]).expect("a member");
     cluster.run_for(3_000);
@@ -176,7 +172,7 @@ fn each_missing_member_has_its_reason() {
 
     let name =
         |(name, outcome): (String, Result<_, _>)| format!("{name} {}", outcome.map_or_else(Unanswered::name, |_| "ok"));
-    let expected = ["n0 ok", "n1 dead", "n2 dead", "n3 silent", "old too_old", "without no_handler"];
+    let expected = ["n0 ok", "n1 dead", "n2 dead", "n3 silent", "without no_handler"];
     assert_eq!(cluster.finish(question).0.into_iter().map(name).collect::<Vec<_>>(), expected);
     let question = cluster.ask(0, Question::new("t", "").to("n4"));
     assert_eq!(cluster.finish(question).0["n4"], Err(Unanswered::Dead));

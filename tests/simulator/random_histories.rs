@@ -98,9 +98,6 @@ const FEATURES: &[&str] = &[
     "encryption",
     "fences",
     "several_loops",
-    "protocol_1",
-    "protocol_2",
-    "protocol_3",
     "tiny_limits",
     "one_seed",
     "crowded_stores",
@@ -115,7 +112,7 @@ const FEATURES: &[&str] = &[
 const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk \
                       checkpoints_installed rival_checkpoint store_full";
 const FOLDERS: &str = "opened snapshot_stored snapshot_failed file_torn change_dropped damaged restored cloned";
-const QUESTIONS: &str = "answered dead no_handler too_old silent calm disturbed";
+const QUESTIONS: &str = "answered dead no_handler silent calm disturbed";
 const NOTICES: &str = "write_dropped fold_waits store_failed store_recovered file_damaged";
 
 fn explained(report: &Report) -> String {

@@ -1,20 +1,12 @@
 //! Tests surveys that count only the members that have a write on disk.
 
-use bruit::sim::{Build, Spec, World};
-use bruit::{Class, Inability, MergeRule, Node, NodeId, Params, SharedOp, Span, Write};
+use bruit::{Class, Inability, MergeRule, Node, NodeId, SharedOp, Span, Write};
 
 use super::support::{Net, Setup, attribute, durable, shared, value};
 
 fn survey(net: &mut Net, value: &str) {
     let (write, now) = (net.write(0, durable("k", value)), net.now);
     net.node(0).survey_stored(now, write).expect("it is a member");
-}
-
-/// Returns the parameters with which the simulator plays a member of an older version.
-fn older_params() -> Params {
-    let (mut world, spec) = (World::new(1), Spec::new("older", Setup::of(0).params));
-    let host = world.start_build(&spec, Build::default().with_protocol(3), &[]).expect("a good spec");
-    world.node(host).expect("it runs").params().clone()
 }
 
 fn held_of(net: &mut Net) -> (u32, u32) {
@@ -79,14 +71,14 @@ fn a_busy_member_confirms() {
 fn members_that_cannot_store_never_count() {
     let mut net = Net::new((0..4).map(Setup::of));
     net.hosts[1].files = None;
-    net.hosts[2].setup.params = older_params();
+    net.hosts[2].files = None;
     let mut net = net.started();
     net.disk(3).calls_left = Some(0);
     survey(&mut net, "v");
     net.run_for(Span::secs(2));
     let mut unable: Vec<_> = net.node(0).unable_to_store().collect();
-    unable.sort_by_key(|(_, inability)| *inability as u8);
-    let expected = [("n1", Inability::NoFolder), ("n2", Inability::OlderVersion), ("n3", Inability::DiskFails)];
+    unable.sort_by_key(|(id, _)| ["n1", "n2", "n3"].map(NodeId::from_name).iter().position(|other| other == id));
+    let expected = [("n1", Inability::NoFolder), ("n2", Inability::NoFolder), ("n3", Inability::DiskFails)];
     assert_eq!(unable, expected.map(|(name, inability)| (NodeId::from_name(name), inability)));
     assert_eq!(held_of(&mut net), (1, 4));
     net.disk(3).calls_left = None;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Spec};
+use bruit::sim::{Bounds, Death, HostId, Latency, Link, Spec};
 use bruit::wire::State;
 use bruit::{Config, Limits, MergeRule, Notice, Params, Phase, Profile, Refusal, SharedOp, Span, Voters};
 
@@ -282,28 +282,6 @@ fn a_key_with_two_rules_keeps_both_through_a_fold() {
     all_see(&world, &hosts, "k", "plain");
     add_and_restart(&mut world, hosts[2], hosts[0], 30);
     all_see(&world, &hosts, "k", "plain");
-}
-
-#[test]
-fn totals_from_the_time_with_an_older_member_are_folded_after_it() {
-    let (mut world, hosts) = small_stores(12, 3);
-    add(&mut world, hosts[1], "n", 100);
-    let older = world
-        .start_build(&Spec::new("older", small()), Build::default().with_protocol(3), &[world.addr(hosts[0])])
-        .expect("a good spec");
-    world.run_for(Span::secs(3));
-    add(&mut world, hosts[1], "n", 1_000);
-    add(&mut world, older, "n", 10_000);
-    add_and_restart(&mut world, hosts[2], hosts[0], 24);
-    world.run_for(Span::secs(10));
-    let folding = world.node(hosts[0]).expect("it runs").folding();
-    assert_eq!((folding.checkpoints, folding.waits_for), (0, Some(world.id(older))));
-    all_see(&world, &[older], "n", "11124");
-    world.leave(older).expect("it is a member");
-    world.run_until(Span::secs(20), |world| checkpoints(world, hosts[0]) > 0).expect("they fold");
-    add_and_restart(&mut world, hosts[1], hosts[0], 2);
-    all_see(&world, &hosts, "n", "11126");
-    assert!(world.node(hosts[0]).expect("it runs").state_used().0 < KEYS / 2);
 }
 
 #[test]

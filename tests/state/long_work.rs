@@ -5,7 +5,7 @@
 mod histories;
 
 use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, SharedWrite, Span};
-use histories::{Entries, HISTORIES, Meter, Network, OwnLog};
+use histories::{Entries, HISTORIES, Meter, Network};
 
 const SMALL: u32 = 1_024;
 /// The entries that one step of a job may touch.
@@ -90,16 +90,6 @@ fn no_call_grows_with_the_writers_of_a_key() {
 }
 
 #[test]
-fn no_call_grows_with_the_takers_of_an_account() {
-    let [few, many] = [300, 3_000].map(|count| {
-        let calls = histories::takers(&mut Entries, count).calls;
-        let bounded = calls.into_iter().filter(|call| call.method != "remove_element");
-        bounded.max_by_key(|call| call.cost).expect("there are calls")
-    });
-    assert!(few.cost > 100 && many.cost <= few.cost + STEP, "{many:?}, and {few:?} among few");
-}
-
-#[test]
 fn no_call_drops_a_whole_chain() {
     let calls = histories::late_chain(&mut Entries, 1_000).calls;
     let longest = calls.into_iter().max_by_key(|call| call.cost).expect("there are calls");
@@ -109,23 +99,13 @@ fn no_call_drops_a_whole_chain() {
 #[test]
 fn the_longest_value_costs_the_same_above_a_long_chain() {
     // It drops the values that its predecessor lists. From 55 writers on, their stamps fill that entry.
-    for log in [OwnLog::OfValues, OwnLog::Named, OwnLog::OfNextGeneration] {
-        let [short, long] =
-            [100, 1_000].map(|count| longest(&histories::longest_value(&mut Entries, count, log), "write_shared"));
-        assert!(long <= short, "{log:?}: a write touches {long} entries, and {short} with a short chain");
-    }
+    let [short, long] =
+        [100, 1_000].map(|count| longest(&histories::longest_value(&mut Entries, count), "write_shared"));
+    assert!(long <= short, "a write touches {long} entries, and {short} with a short chain");
 }
 
 #[test]
-fn a_write_keeps_the_chain_below_an_overwritten_generation() {
-    for stamps in [1, 2, 3, 4, 8, 55] {
-        let touched = longest(&histories::overwritten_generation(&mut Entries, 1_000, stamps), "write_shared");
-        assert!(touched <= 2 * STEP, "with room for {stamps} stamps, a write touches {touched} entries");
-    }
-}
-
-#[test]
-fn an_entry_does_not_read_all_generations_of_an_older_member() {
+fn an_entry_does_not_read_all_generations_of_a_named_log() {
     let touched = longest(&histories::many_generations(&mut Entries, 1_000), "receive");
     assert!(touched < STEP, "a datagram touches {touched} entries");
 }
@@ -353,33 +333,6 @@ fn the_index_has_room_for_an_overfull_store_of_short_elements() {
     network.share(0, "ports", SharedOp::Remove(&[0, 0]));
     let overfull = longest(&network, "write_shared");
     assert!(overfull <= alone, "a removal touches {overfull} entries, and an insertion {alone} before the cut healed");
-}
-
-#[test]
-fn the_writes_beside_an_older_member_are_indexed() {
-    let [small, large] = [12, 60].map(|count| {
-        let limits = Limits { rumors: 256, rumor_bytes: 1 << 16, state_value: 128, ..Limits::default() };
-        let mut meter = Entries;
-        let mut network = Network::new(&mut meter, count, &Config::default(), &limits);
-        network.add_older_member();
-        for round in 0..2 {
-            for number in 0..count {
-                network.share(number, "leader", SharedOp::Set(&[round, number as u8]));
-                network.share(number, "hosts", SharedOp::Insert(&[round, number as u8]));
-                network.run(100);
-            }
-        }
-        network.agree();
-        assert_eq!(network.node(0).shared_elements(b"hosts").count(), 2 * count);
-        assert_eq!(network.node(0).state_used().1 as usize, count, "each writer has only the log of its name");
-        network.calls.clear();
-        network.share(0, "hosts", SharedOp::Remove(&[0, 1]));
-        network.share(0, "hosts", SharedOp::Insert(b"new"));
-        network.share(0, "leader", SharedOp::Set(b"last"));
-        assert_eq!(network.refused, 0);
-        longest(&network, "write_shared")
-    });
-    assert!(large <= 2 * small, "a write touches {large} entries, and {small} among few writers");
 }
 
 /// Returns a cluster in which each key has many concurrent values. Its entries are short, so that a retraction lists only

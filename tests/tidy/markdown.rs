@@ -34,7 +34,7 @@ fn links(page: &str) -> Vec<&str> {
 }
 
 /// Whether a link in the page at `from` leads to a file, and to a heading if it names one.
-fn leads_somewhere(from: &Path, link: &str) -> bool {
+pub fn leads_somewhere(from: &Path, link: &str) -> bool {
     let (file, anchor) = link.split_once('#').map_or((link, None), |(file, anchor)| (file, Some(anchor)));
     let target = if file.is_empty() { from.to_owned() } else { from.with_file_name(file) };
     match anchor {

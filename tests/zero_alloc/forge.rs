@@ -363,7 +363,7 @@ fn profile(dice: &mut Rng, from: &Party, parties: &[Party], writer: &mut Writer<
         claim,
         boot,
         addr: if dice.below(10) == 0 { party(dice, parties).addr } else { subject.addr },
-        protocol: (1, 1),
+        protocol: bruit::wire::PROTOCOL,
         name: &subject.name,
         zone: if dice.below(10) == 0 { LONG } else { "z" },
         tags,

@@ -138,7 +138,7 @@ fn play(mut all: Hosts, inputs: u64) -> BTreeMap<String, u64> {
 }
 
 /// Lets writers of shared keys restart until their logs are folded, while one of them is away for too long. There are no
-/// forged datagrams, because nothing is folded while the older members that they announce are up.
+/// forged datagrams, because a fold would wait for the members that they announce.
 fn play_folds(seed: u64) -> BTreeMap<String, u64> {
     let (mut all, away) = (Hosts::new(seed), HOSTS - 2);
     for round in 0..8 {

@@ -217,7 +217,8 @@ impl Stage {
             let claim =
                 Claim { subject, incarnation: Incarnation::FIRST, state: State::Alive, accuser: 0, boot: boot.short() };
             let (name, zone) = (actor.name.to_owned(), "z".to_owned());
-            let member = Member { claim, boot, addr: actor.addr, protocol: (1, u8::MAX), name, zone, tags: Vec::new() };
+            let member =
+                Member { claim, boot, addr: actor.addr, protocol: bruit::wire::PROTOCOL, name, zone, tags: Vec::new() };
             let envelope = self.envelope(*actor, Some(CAST[0].boot), true);
             self.say(&envelope, &[Record::Profile(member)]);
         }

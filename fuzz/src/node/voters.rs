@@ -54,12 +54,12 @@ pub fn script(u: &mut Unstructured<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the profile of an actor in some generation. Some have left, and some speak an older protocol version.
+/// Returns the profile of an actor in some generation. Some have left, and some speak another protocol version.
 pub fn profile(u: &mut Unstructured<'_>, actor: Actor) -> Result<wire::Profile<'static>> {
     let state = if u.ratio(1, 8)? { State::Left } else { State::Alive };
     let incarnation = Incarnation::new(u.int_in_range(1..=3)?, 0);
     let claim = Claim { subject: actor.id(), incarnation, state, accuser: 0, boot: actor.boot.short() };
-    let (Actor { name, boot, addr }, protocol) = (actor, (1, if u.ratio(1, 8)? { 2 } else { 4 }));
+    let (Actor { name, boot, addr }, protocol) = (actor, if u.ratio(1, 8)? { 2 } else { wire::PROTOCOL });
     Ok(wire::Profile { claim, boot, addr, protocol, name, zone: "", tags: &[] })
 }
 

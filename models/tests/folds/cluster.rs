@@ -268,7 +268,7 @@ impl Folds {
                 }
                 let (number, logs, members) = (number.into(), logs.into(), members.into());
                 let request = Request { proposal, parent, number, logs, totals: 0, members, waits_for: None };
-                let mut output = node.votes.on_request(&input, process(from.into(), boot), &request, true);
+                let mut output = node.votes.on_request(&input, process(from.into(), boot), &request);
                 output.end_era.take_if(|_| self.has(Fault::EraNotEnded));
                 node.apply(&output);
                 if let Some(vote) = output.vote {

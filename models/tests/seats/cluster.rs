@@ -6,7 +6,7 @@ use stateright::{Model, Property};
 use crate::network::{Hosts, Message, Packed, id};
 use crate::promises;
 use crate::seats::agreement::{Agreement, Received, Voting};
-use crate::seats::majority::{Needed, ReceivedVote, quorum_until, until};
+use crate::seats::majority::{ReceivedVote, quorum_until, until};
 use crate::seats::seating::{Seating, majority_of};
 use crate::types::Instant;
 
@@ -160,8 +160,7 @@ impl Design {
     pub fn is_quorum(&self, seating: &Seating, voters: Hosts, informed: Hosts) -> bool {
         let vote = |voter| ReceivedVote { voter: id(voter), until: LATER, is_informed: informed.has(voter) };
         let votes: ArrayVec<_, 8> = voters.iter().map(vote).collect();
-        let needed = Needed { by_number: majority_of(self.counted()), by_seats: 1 };
-        NOW < quorum_until(seating, &votes, needed, |count| until(votes.iter(), count))
+        NOW < quorum_until(seating, &votes, until(votes.iter(), majority_of(self.counted())))
     }
 
     /// Returns the section `seating` that a host would send now.

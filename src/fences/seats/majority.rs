@@ -13,25 +13,10 @@ pub(crate) struct ReceivedVote {
     pub is_informed: bool,
 }
 
-/// How many votes a quorum needs, whoever has given them.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Needed {
-    /// The majority by number.
-    pub by_number: usize,
-    /// The least number beside a majority of informed seats. It matters if members of older versions have seats.
-    pub by_seats: usize,
-}
-
 /// Returns the time until which there are unexpired votes of a quorum, or zero if there is no quorum.
 ///
-/// `votes` has at least those of the seats and of the proposal. `all_until` is [`until`] for the votes of all voters.
-pub(crate) fn quorum_until(
-    seating: &Seating,
-    votes: &[ReceivedVote],
-    needed: Needed,
-    all_until: impl Fn(usize) -> Instant,
-) -> Instant {
-    let by_number = all_until(needed.by_number);
+/// `votes` has at least those of the seats and of the proposal. `by_number` is [`until`] for a majority of all voters.
+pub(crate) fn quorum_until(seating: &Seating, votes: &[ReceivedVote], by_number: Instant) -> Instant {
     let by_seats = |only_informed: bool| {
         let lists = [(!seating.is_void, &seating.seats), (seating.has_proposal(), &seating.proposal)];
         let until = |seats| majority_until(seats, votes, only_informed);
@@ -41,7 +26,7 @@ pub(crate) fn quorum_until(
     // also be a majority by number.
     let with_all = by_seats(false).map_or(by_number, |until| until.min(by_number));
     match by_seats(true) {
-        Some(informed) if !seating.is_void => with_all.max(informed.min(all_until(needed.by_seats))),
+        Some(informed) if !seating.is_void => with_all.max(informed),
         Some(_) | None => with_all,
     }
 }
@@ -85,8 +70,7 @@ mod tests {
                 is_informed: letter.is_ascii_uppercase(),
             };
             let votes: Vec<_> = voters.bytes().zip((0..10).rev()).map(vote).collect();
-            let until =
-                quorum_until(seating, &votes, Needed { by_number: 3, by_seats: 2 }, |count| until(votes.iter(), count));
+            let until = quorum_until(seating, &votes, until(votes.iter(), 3));
             assert_eq!(until.as_nanos(), expected, "{why}");
         }
     }

@@ -55,10 +55,6 @@ impl Pacing {
         self.retry_at
     }
 
-    pub const fn cancel_retry(&mut self) {
-        self.retry_at = None;
-    }
-
     /// Notes that the agreed list of voters has changed.
     pub fn note_new_seats(&mut self, now: Instant, intervals: Intervals) {
         self.retires_from = now + intervals.ttl.unwrap_or(intervals.probe) * CALM_TIMES;

@@ -4,9 +4,8 @@
 //! that a member passes on: that node has been admitted elsewhere. So all tables end up with the same members, also if
 //! only some members have a rule.
 //!
-//! A refused node is treated like one for which the table is full, which members of all versions understand. Its pings
-//! are answered, so that it accuses nobody. Each answer comes with a refusal, which makes it leave. Older members ignore
-//! that, and depend on their [admission check](super::check), which asks members that may not have seen the profile.
+//! A refused node is treated like one for which the table is full. Its pings are answered, so that it accuses nobody.
+//! Each answer comes with a refusal, which makes it leave.
 
 use crate::bounded::boxed_slice;
 use crate::config::{Applicant, Params};

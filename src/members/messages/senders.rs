@@ -93,7 +93,6 @@ impl Members {
             if self.zones.is_any_known() {
                 self.note_received_from(cx, slot, len);
             }
-            self.paths.note_received(slot, sender.boot.tag(), len);
         } else if self.may_be_of_other_cluster(cx, sender, header.receiver.is_some(), sections) {
             return Err(DropReason::UnknownSender);
         }

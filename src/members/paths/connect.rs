@@ -74,7 +74,7 @@ impl Members {
         let (boot, heard_at) = (member.boot.tag(), member.heard_at);
         PathPeer {
             boot,
-            max_len: self.paths.max_datagram_to(cx, &self.table, slot),
+            max_len: cx.params.max_datagram as u16,
             heard_at,
             ack_timeout: self.topology().ack_timeout(cx, slot),
         }

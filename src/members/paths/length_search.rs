@@ -76,8 +76,6 @@ pub(in crate::members) struct Path {
     lost: u16,
     /// The maximum length of datagrams to the member according to the kernel; 0 if the kernel has reported nothing.
     kernel_limit: u16,
-    /// The length of the longest datagram received from the member, which therefore accepts at least this length.
-    received: u16,
     fragments: Fragments,
     /// The sequence number of the last ping that was padded to test a datagram length.
     number: u8,
@@ -128,7 +126,6 @@ impl Path {
             proven: MIN_LEN,
             lost: u16::MAX,
             kernel_limit: 0,
-            received: 0,
             fragments: Fragments::Untried,
             number: 0,
             reported: [false; 2],
@@ -192,7 +189,7 @@ impl Path {
             self.stage = SearchStage::Settled { at: now };
         } else if ping.len <= self.proven {
             // This length arrived before, so the path has changed. Begin the search again.
-            *self = Self { number: self.number, received: self.received, ..Self::unknown(self.boot) };
+            *self = Self { number: self.number, ..Self::unknown(self.boot) };
         } else {
             self.lost = self.lost.min(ping.len);
         }
@@ -298,29 +295,6 @@ impl Paths {
     pub fn limit(&self, slot: MemberSlot, boot: u32, max_len: u16) -> usize {
         let path = self.paths.get(slot.index()).filter(|path| path.boot == boot);
         usize::from(path.map_or(MIN_LEN, |path| path.limit(max_len)))
-    }
-
-    /// Returns the length of the longest datagram that came from the member at a slot. Returns 0 if none was longer
-    /// than [`MIN_MAX_DATAGRAM`], or if this node itself sends no longer ones.
-    #[must_use]
-    pub fn received(&self, slot: MemberSlot, boot: u32) -> u16 {
-        self.paths.get(slot.index()).filter(|path| path.boot == boot).map_or(0, |path| path.received)
-    }
-
-    /// Notes the length of a datagram that came from the member at a slot.
-    pub fn note_received(&mut self, slot: MemberSlot, boot: u32, len: usize) {
-        if len > usize::from(MIN_LEN) {
-            self.note_long(slot, boot, u16::try_from(len).unwrap_or(u16::MAX));
-        }
-    }
-
-    fn note_long(&mut self, slot: MemberSlot, boot: u32, len: u16) {
-        if let Some(path) = self.entry_mut(slot, boot).filter(|path| path.received < len) {
-            path.received = len;
-            if matches!(path.stage, SearchStage::Settled { .. }) {
-                path.stage = SearchStage::Searching;
-            }
-        }
     }
 
     /// Returns the next step of the search for the member at a slot, given that this node has datagrams of `len` bytes

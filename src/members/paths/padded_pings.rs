@@ -16,20 +16,10 @@ pub(super) fn wants_more_room(message: Message, len: usize, room: usize) -> bool
 }
 
 impl Paths {
-    /// Returns the longest datagram that this node may send and a member accepts, regardless of the path. Members of
-    /// protocol version 1 accept only their own `max_datagram`, which is unknown here. For them, the longest datagram
-    /// received from them is used.
-    pub(super) fn max_datagram_to(&self, cx: &Context, table: &Table, slot: MemberSlot) -> u16 {
-        let member = table.get(slot);
-        let max_len = cx.params.max_datagram as u16;
-        let accepted = if member.accepts_long_datagrams() { max_len } else { self.received(slot, member.boot.tag()) };
-        max_len.min(accepted).max(MIN_MAX_DATAGRAM as u16)
-    }
-
     /// Returns the length of the longest datagram that is known to reach a member, in bytes.
     pub(crate) fn datagram_max(&self, cx: &Context, table: &Table, slot: MemberSlot) -> usize {
         let boot = table.get(slot).boot.tag();
-        let max = self.limit(slot, boot, self.max_datagram_to(cx, table, slot));
+        let max = self.limit(slot, boot, cx.params.max_datagram as u16);
         debug_assert!((MIN_MAX_DATAGRAM..=cx.params.max_datagram).contains(&max), "it fits the buffer of the driver");
         max
     }

@@ -10,7 +10,7 @@
 //!   that is cut off does not suspect one member after the other.
 //!
 //! Fast pings and their acks carry nothing else. Each update and rumor is sent only a few times, and would otherwise
-//! spend all of these on the same two neighbours. Members below protocol version 4 fill every ack, so they are skipped.
+//! spend all of these on the same two neighbours.
 
 use super::nonce;
 use super::patience::Patience;
@@ -235,10 +235,10 @@ impl Members {
             return;
         }
         self.fast_watch.chosen = (self.graph.version(), now + cx.params.probe_interval);
-        let Some(ring) = self.zones.fast_ring() else { return };
+        let ring = self.zones.ring();
         let can_watch =
             |slot: MemberSlot| slot != LOCAL_SLOT && self.table.get(slot).introduction != Introduction::InVain;
-        let groups = self.topology().watched_groups(cx);
+        let groups = self.topology().watched_groups();
         let [successor, predecessor] =
             DIRECTIONS.map(|direction| ring.neighbour(&self.table, cx.me.id, direction, groups, can_watch));
         let before = self.fast_watch.neighbours;
@@ -351,17 +351,7 @@ const fn untested(now: Instant) -> Stage {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::members::tests::Crowd;
-    use crate::types::NodeId;
-
-    #[test]
-    fn neighbours_are_found_among_many_older_members() {
-        // Only the members on the far side of the ring answer fast pings.
-        let is_far = |id: NodeId| id.as_u64().wrapping_sub(NodeId::from_name("n").as_u64()) >> 60 == 8;
-        let mut crowd = Crowd::new(|_, profile| profile.protocol.1 = if is_far(profile.claim.subject) { 4 } else { 3 });
-        crowd.briefly(|members, cx| members.choose_fast_neighbours(cx, cx.params.fast.expect("it is on")));
-        let Members { fast_watch, table, .. } = &crowd.members;
-        assert!(fast_watch.neighbours.iter().all(|it| it.is_some_and(|it| is_far(table.get(it.slot).id))));
-    }
+    
+    
+    
 }

@@ -2,7 +2,6 @@
 
 mod direct;
 pub(crate) mod fast_watch;
-pub(crate) mod further_watch;
 pub(crate) mod in_flight;
 mod indirect;
 pub(crate) mod nonce;

@@ -8,7 +8,8 @@
 //! if none comes. While all members are alive, this second ping is rarely needed. Most nodes also
 //! [move their probes](super::phase::ProbePhase), so that the two watchers of a member take turns.
 //!
-//! Zones and members below protocol version 4 add a few [further members](super::further_watch) to watch.
+//! If there are several large zones, each has a ring of its own. Members in no large zone (*outsiders*) are watched by
+//! their neighbours in the ring of all members, in whatever zone. So all nodes compute the same watchers.
 //!
 //! A node also probes random members. If several of these rules apply, the highest number counts, not the sum:
 //! - One member in about every eighth interval. This measures round-trip times, tests other paths, and finds members
@@ -31,7 +32,7 @@ use crate::members::Members;
 use crate::members::table::{Direction, Groups, Introduction, LOCAL_SLOT, Table};
 use crate::members::zones::topology::Topology;
 use crate::types::{Instant, Span};
-use crate::wire::{RING_VERSION, State};
+use crate::wire::State;
 
 /// If there is no special reason, a node probes a random member in one of this many intervals.
 pub(crate) const RANDOM_ONE_IN: u32 = 8;
@@ -50,11 +51,6 @@ const LARGE: usize = 128;
 /// otherwise leave no room for probes of neighbours, or for the last probe of a suspect.
 const RANDOM_PROBES_PART: u32 = 2;
 
-/// Whether this node regularly probes its neighbours in the order of ids. Otherwise it only probes random members.
-fn watches_ring(cx: &Context) -> bool {
-    cx.params.ring_watch && cx.params.newest_protocol >= RING_VERSION
-}
-
 impl Table {
     /// Whether a member can be this node's ring neighbour: it is alive, and its table seems to have room for this node.
     pub(super) fn can_watch(&self, slot: MemberSlot) -> bool {
@@ -66,24 +62,39 @@ impl Table {
 impl Topology<'_> {
     /// Returns the neighbour that this node probes regularly.
     fn ring_neighbour(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
-        self.zones.ring().neighbour(self.table, cx.me.id, direction, self.watched_groups(cx).alive(), |slot| {
+        self.zones.ring().neighbour(self.table, cx.me.id, direction, self.watched_groups().alive(), |slot| {
             self.table.can_watch(slot)
         })
     }
 
     /// Returns the members of this node's ring: those of its zone, or all near ones.
-    pub(super) fn watched_groups(&self, cx: &Context) -> Groups {
-        if self.has_own_ring(cx) { self.zones.own_groups() } else { self.zones.near_groups() }
+    pub(super) fn watched_groups(&self) -> Groups {
+        if self.has_own_ring() { self.zones.own_groups() } else { self.zones.near_groups() }
+    }
+
+    /// Whether this node's zone has a probe ring of its own, which omits the members that are in no large zone.
+    fn has_own_ring(&self) -> bool {
+        let near = self.roster.near().len();
+        near >= self.zones.own_len() as usize && near < self.roster.up().len()
+    }
+
+    /// Returns this node's neighbour in the ring of all members, if that is an outsider which its own ring omits.
+    fn watched_outsider(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
+        self.has_own_ring().then_some(())?;
+        let groups = self.zones.reachable_groups().alive();
+        let neighbour =
+            self.zones.ring().neighbour(self.table, cx.me.id, direction, groups, |slot| self.table.can_watch(slot));
+        neighbour.filter(|slot| self.zones.is_near_outsider(*slot))
     }
 }
 
 impl Members {
     /// Probes the members whose turn it is in this probe interval.
     pub(crate) fn probe_next(&mut self, cx: &mut Context, unmeasured: &mut Option<MemberSlot>) {
-        let random = if watches_ring(cx) {
+        let random = if cx.params.ring_watch {
             let successor = self.topology().ring_neighbour(cx, Direction::Forward);
             successor.into_iter().for_each(|slot| self.probe(cx, slot));
-            for slot in self.topology().further_watched(cx, successor, Direction::Forward) {
+            if let Some(slot) = self.topology().watched_outsider(cx, Direction::Forward) {
                 self.probe(cx, slot);
             }
             let unmeasured = unmeasured.take().filter(|slot| {
@@ -152,11 +163,12 @@ impl Members {
     pub(crate) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now(), cx.params.probe_interval);
         let mut next = now + interval;
-        let predecessor = if watches_ring(cx) { self.topology().ring_neighbour(cx, Direction::Backward) } else { None };
-        for slot in self.topology().further_watched(cx, predecessor, Direction::Backward) {
-            if self.table.get(slot).heard_at + interval + self.ping_margin.get(interval) <= now {
-                self.probe(cx, slot);
-            }
+        let predecessor =
+            if cx.params.ring_watch { self.topology().ring_neighbour(cx, Direction::Backward) } else { None };
+        if let Some(slot) = self.topology().watched_outsider(cx, Direction::Backward)
+            && self.table.get(slot).heard_at + interval + self.ping_margin.get(interval) <= now
+        {
+            self.probe(cx, slot);
         }
         if let Some(slot) = predecessor {
             let member = self.table.get(slot);
@@ -207,10 +219,10 @@ impl Members {
     /// Returns the members that this node probes regularly, such as its neighbours in the order of ids.
     #[cfg(feature = "sim")]
     pub(crate) fn watched<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = crate::types::NodeId> + 'a {
-        let directions = if watches_ring(cx) { &[Direction::Forward, Direction::Backward][..] } else { &[] };
+        let directions = if cx.params.ring_watch { &[Direction::Forward, Direction::Backward][..] } else { &[] };
         let slots = directions.iter().flat_map(move |&direction| {
             let first = self.topology().ring_neighbour(cx, direction);
-            first.into_iter().chain(self.topology().further_watched(cx, first, direction))
+            first.into_iter().chain(self.topology().watched_outsider(cx, direction))
         });
         slots.map(|slot| self.table.get(slot).id)
     }

@@ -7,7 +7,7 @@ use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::NodeId;
-use crate::wire::{Claim, Profile, State, protocols};
+use crate::wire::{Claim, PROTOCOL, Profile, State};
 
 impl Members {
     /// Mirrors one slot of the first event loop's table. `before` is the member that the slot held at the last call.
@@ -65,7 +65,7 @@ impl Members {
             },
             boot: member.boot,
             addr: member.addr,
-            protocol: protocols(cx.params.newest_protocol, member.zone),
+            protocol: PROTOCOL,
             name: member.name,
             zone: member.zone,
             tags: member.raw_tags,

@@ -5,7 +5,7 @@ use core::num::NonZeroU16;
 use super::address::Address;
 use super::fingerprint::Inclusion;
 use crate::types::{BootId, Incarnation, Instant, NodeId, Span};
-use crate::wire::{Claim, LONG_DATAGRAMS_VERSION, State, ZONES_VERSION, shared_hash};
+use crate::wire::{Claim, State, shared_hash};
 
 /// The fields of a member that this node reads for each datagram and each claim, in one cache line.
 #[derive(Clone, Copy, Debug)]
@@ -29,8 +29,6 @@ pub struct Member {
     /// The record of the suspicion against the member. `None` if the member is not suspected, or if its suspicion still
     /// waits for a free record.
     pub suspicion: Option<NonZeroU16>,
-    /// The lowest and the highest protocol version that the member speaks.
-    pub protocol: (u8, u8),
     /// Whether this slot is taken.
     pub(in crate::members) taken: bool,
     /// Which sums in the fingerprint of the member table include the member.
@@ -110,20 +108,6 @@ impl Member {
             Inclusion::Settling => self.settles_or_down_at,
             Inclusion::No | Inclusion::Settled => Instant::ZERO,
         }
-    }
-
-    /// Whether the member accepts datagrams of every permitted length, whatever its own `max_datagram`. Otherwise it
-    /// drops datagrams that are longer than its `max_datagram`, which is at least
-    /// [`MIN_MAX_DATAGRAM`](crate::wire::MIN_MAX_DATAGRAM).
-    #[must_use]
-    pub const fn accepts_long_datagrams(&self) -> bool {
-        self.protocol.0 <= LONG_DATAGRAMS_VERSION && LONG_DATAGRAMS_VERSION <= self.protocol.1
-    }
-
-    /// Whether the member supports zones, according to the protocol version in its profile.
-    #[must_use]
-    pub const fn supports_zones(&self) -> bool {
-        self.protocol.1 >= ZONES_VERSION
     }
 
     /// Whether the member is new to the cluster, and joined so recently that some members may not know it yet.

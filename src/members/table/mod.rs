@@ -41,7 +41,7 @@ use crate::bounded::{Arena, Index, MemberSlot, NONE, boxed_slice};
 use crate::config::Limits;
 use crate::events::Capacity;
 use crate::types::{BootId, Incarnation, Instant, NodeId};
-use crate::wire::{BUCKETS, Claim, Profile, State, bucket_of};
+use crate::wire::{BUCKETS, Claim, PROTOCOL, Profile, State, bucket_of};
 use address::Address;
 use fingerprint::Inclusion;
 use member::Contact;
@@ -102,7 +102,6 @@ const BLANK: Member = Member {
     settles_or_down_at: Instant::ZERO,
     texts_or_next_free: NONE,
     suspicion: None,
-    protocol: (0, 0),
     taken: false,
     inclusion: Inclusion::No,
     state: State::Left,
@@ -359,7 +358,6 @@ impl Table {
             incarnation: profile.claim.incarnation,
             boot: profile.boot,
             state: profile.claim.state,
-            protocol: profile.protocol,
             taken: true,
             probe: member.probe,
             ..BLANK
@@ -425,7 +423,7 @@ impl Table {
     pub fn profile(&self, slot: MemberSlot, claim: Claim) -> Profile<'_> {
         let member = self.get(slot);
         let (name, zone, tags) = self.texts(slot);
-        Profile { claim, boot: member.boot, addr: self.addr(slot), protocol: member.protocol, name, zone, tags }
+        Profile { claim, boot: member.boot, addr: self.addr(slot), protocol: PROTOCOL, name, zone, tags }
     }
 
     /// Returns the name of a member.

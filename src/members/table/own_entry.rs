@@ -6,7 +6,7 @@ use crate::config::Identity;
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::{ConfigError, Incarnation};
-use crate::wire::{Claim, Profile, State, protocols};
+use crate::wire::{Claim, PROTOCOL, Profile, State};
 
 impl Members {
     /// Adds this node to the member table, after checking its address and texts.
@@ -34,7 +34,7 @@ impl Members {
             },
             boot: cx.me.boot,
             addr,
-            protocol: protocols(cx.params.newest_protocol, identity.zone),
+            protocol: PROTOCOL,
             name: cx.me.name.as_str(),
             zone: identity.zone,
             tags: &tags,

@@ -11,7 +11,7 @@
 use super::Member;
 use crate::bounded::{Marks, MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::types::{Instant, Rng};
-use crate::wire::{FOLDS_SINCE, State};
+use crate::wire::State;
 
 /// A partition is considered possible if at least one member is down for this many that are up.
 const HALF_FROM_ONE_IN: u32 = 8;
@@ -37,8 +37,6 @@ pub struct Roster {
     /// The members that are down and have not left.
     dead: SlotSet<MemberSlot>,
     dead_len: u32,
-    /// The members that are up and speak a protocol version without folds.
-    older: SlotSet<MemberSlot>,
     /// No member has died later than this.
     last_death_at: Instant,
     instances_up: u64,
@@ -59,7 +57,6 @@ impl Roster {
             up_marks: Marks::new(members),
             dead: SlotSet::new(members),
             dead_len: 0,
-            older: SlotSet::new(members),
             last_death_at: Instant::EARLIEST,
             instances_up: 0,
         }
@@ -185,14 +182,12 @@ impl Roster {
         debug_assert!(!self.is_up(slot) && self.up_len as usize + self.down_len as usize <= self.listed.len());
     }
 
-    /// Notes the state and the protocol version of a member that was just listed.
+    /// Notes the state of a member that was just listed.
     pub fn describe(&mut self, slot: MemberSlot, member: &Member) {
         if member.state == State::Dead {
             self.dead.insert(slot);
             self.dead_len += 1;
             self.last_death_at = member.settles_or_down_at;
-        } else if member.state.is_up() && member.protocol.1 < FOLDS_SINCE {
-            self.older.insert(slot);
         }
     }
 
@@ -212,12 +207,6 @@ impl Roster {
         self.last_death_at
     }
 
-    /// Returns a member that is up and speaks a protocol version without folds.
-    #[must_use]
-    pub fn any_older(&self) -> Option<MemberSlot> {
-        self.older.first_from(MemberSlot::FIRST)
-    }
-
     /// Removes a slot from the list of members that are up or from that of members that are down.
     pub fn remove(&mut self, slot: MemberSlot, down_since: impl Fn(MemberSlot) -> Instant) {
         let index = self.index_of[slot.index()];
@@ -227,7 +216,6 @@ impl Roster {
         if index < self.up_len {
             self.remove_up(index);
             self.up_marks.remove(slot);
-            self.older.remove(slot);
         } else {
             let node = self.listed.len() as u32 - 1 - index;
             debug_assert!(node < self.down_len, "each listed slot is up or down");

@@ -103,7 +103,4 @@ pub(crate) struct MemberEntry<'a> {
     /// Whether the member is in a zone that cannot be reached.
     #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
     pub is_unreachable: bool,
-    /// The newest version of the protocol that the member speaks.
-    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
-    pub protocol: u8,
 }

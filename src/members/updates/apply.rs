@@ -12,9 +12,8 @@ use crate::members::Members;
 use crate::members::table::missing::Departure;
 use crate::members::table::{LOCAL_SLOT, MembershipChange, Table};
 use crate::members::zones::reach::Route;
-use crate::members::zones::topology::Topology;
 use crate::types::{Incarnation, Instant, NodeId, Phase, Span};
-use crate::wire::{Claim, Profile, RawClaim, State, VERSION, ZONE_RINGS_VERSION};
+use crate::wire::{Claim, PROTOCOL, Profile, RawClaim, State};
 
 /// The way in which a claim or a profile has reached this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,17 +51,6 @@ fn known_before(cx: &Context) -> Incarnation {
     if cx.phase() == Phase::Joining { Incarnation::new(u32::MAX / 2, 0) } else { Incarnation::default() }
 }
 
-impl Topology<'_> {
-    /// Whether a claim of death comes from another zone than the subject's, and from a member below protocol version 4.
-    /// Such a sender declares a whole zone dead if only its own route there fails.
-    fn may_rest_on_one_route(&self, slot: MemberSlot, source: UpdateSource) -> bool {
-        let UpdateSource::Gossip { from: Some(sender) } = source else { return false };
-        let is_older = self.zones.takes_part(sender) && self.table.get(sender).protocol.1 < ZONE_RINGS_VERSION;
-        let is_elsewhere = self.zones.takes_part(slot) && self.zones.position(slot) != self.zones.position(sender);
-        is_older && is_elsewhere && !self.zones.is_unreachable(slot)
-    }
-}
-
 /// Tells a forgotten member that it is dead at the incarnation `floor`, after a profile has claimed that it is up
 /// at that incarnation or a lower one.
 ///
@@ -94,11 +82,11 @@ fn accept_profile(cx: &mut Context, profile: &Profile<'_>) -> bool {
         cx.counters.profiles_too_long += 1;
         return false;
     }
-    let is_compatible = (profile.protocol.0..=profile.protocol.1).contains(&VERSION);
-    if !is_compatible {
+    if profile.protocol != PROTOCOL {
         cx.counters.members_refused += 1;
+        cx.report_other_protocol(profile);
     }
-    is_compatible
+    profile.protocol == PROTOCOL
 }
 
 impl Members {
@@ -218,18 +206,13 @@ impl Members {
             // The sender has declared the whole zone dead, and this node cannot reach that zone either.
             return self.give_up(cx, slot, claim);
         }
-        let is_doubtful = is_death && self.topology().may_rest_on_one_route(slot, source);
         let is_left_to_zone = self.zones.is_far(slot) && self.zones.route(slot) != Route::Detour;
         if is_death && is_copy && !is_left_to_zone {
             // The other members declared this member dead long ago, and will not confirm a new suspicion. A failed
             // probe of this node shortens the timeout, which would otherwise be the longest one.
             self.probe(cx, slot);
         }
-        if is_doubtful && is_new && !self.accuses(cx, slot) {
-            // If the member is dead, its zone will send no more accusations, so this node needs evidence of its own.
-            self.probe_to_accuse(cx, slot);
-        }
-        let claim = match is_death.then(|| self.hearsay_accuser(cx, source, is_doubtful)).flatten() {
+        let claim = match is_death.then(|| self.hearsay_accuser(cx, source)).flatten() {
             Some(accuser) => {
                 suspicion = Claim { state: State::Suspect, accuser, ..*claim };
                 &suspicion
@@ -269,19 +252,17 @@ impl Members {
     /// There are four cases:
     /// - The claim comes from a copy of a part of another member's table, which may be old.
     /// - The sender is not known to be alive, and may have been cut off from all other members.
-    /// - The sender may just have lost its route to the zone of the member (`is_doubtful`).
     /// - This node was paused. Then every datagram may be old, and the member may have refuted its death long ago.
     ///
     /// If the parameters require no accusers, only the first case exists.
-    fn hearsay_accuser(&self, cx: &Context, source: UpdateSource, is_doubtful: bool) -> Option<u32> {
+    fn hearsay_accuser(&self, cx: &Context, source: UpdateSource) -> Option<u32> {
         match source {
             UpdateSource::TableCopy { holder, .. } => Some(holder.tag()),
             UpdateSource::Gossip { .. } if cx.params.accusers == 0 => None,
             UpdateSource::Gossip { from: None } => Some(0),
             UpdateSource::Gossip { from: Some(sender) } => {
                 let sender = self.table.get(sender);
-                (sender.state != State::Alive || is_doubtful || self.pauses.reads_old_datagrams(cx))
-                    .then_some(sender.id.tag())
+                (sender.state != State::Alive || self.pauses.reads_old_datagrams(cx)).then_some(sender.id.tag())
             }
         }
     }

@@ -105,7 +105,6 @@ impl Members {
     }
 
     pub(in crate::members) fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
-        let supports_zones = self.table.get(slot).supports_zones();
         let was_own = self.zones.is_entered(slot) && self.zones.is_own(slot);
         let detour = self.zones.get(slot).filter(|zone| zone.reach.route() == Route::Detour);
         let detour = detour.map(|zone| (zone.name, zone.reach));
@@ -113,7 +112,7 @@ impl Members {
         let zone = self.table.texts(slot).1;
         if is_up {
             let links = &cx.params.zone_links;
-            let entered = self.zones.enter(cx.now(), slot, (zone, supports_zones), |own, other| {
+            let entered = self.zones.enter(cx.now(), slot, zone, |own, other| {
                 let link = links.between(own, other);
                 let interval = Span::from(link.interval).max(cx.params.probe_interval);
                 let bytes_per_second = link.bytes_per_second;

@@ -200,8 +200,7 @@ impl Members {
     }
 
     /// Probes a member, and accuses it on failure even if it is far. Usually only its own zone accuses it. But that
-    /// zone may have forgotten the death while this node was paused, or the claim came through a member below protocol
-    /// version 4, and counts only as a suspicion.
+    /// zone may have forgotten the death while this node was paused.
     pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.zones.is_unreachable(slot) {
             return;

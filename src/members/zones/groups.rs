@@ -3,35 +3,22 @@
 use super::table::{ZONES_MAX, Zones};
 use crate::bounded::MemberSlot;
 use crate::members::table::{Group, Groups, LOCAL_SLOT, MemberRing, SITES, Table};
-use crate::wire::{FAST_PINGS_VERSION, State};
+use crate::wire::State;
 
-/// The [site](super::zone::Zone::site) of the members that have no zone, or do not support zones.
+/// The [site](super::zone::Zone::site) of the members that have no zone.
 pub(in crate::members) const NO_SITE: u8 = 0;
 
 const _: () = assert!(ZONES_MAX == SITES as usize);
-
-/// Returns the group of a member in the ring for fast pings, given that in the other ring.
-fn fast_group(table: &Table, slot: MemberSlot, group: Group) -> Group {
-    if table.get(slot).protocol.1 >= FAST_PINGS_VERSION { group } else { Group::NONE }
-}
 
 impl Zones {
     pub const fn ring(&self) -> &MemberRing {
         &self.ring
     }
 
-    /// Returns the ring of the members that answer fast pings, if this node sends any. During an upgrade, they may be few.
-    pub const fn fast_ring(&self) -> Option<&MemberRing> {
-        self.fast_ring.as_ref()
-    }
-
-    /// Updates the rings after the state or the zone of a member has changed.
+    /// Updates the ring after the state or the zone of a member has changed.
     pub(in crate::members) fn update_ring(&mut self, table: &Table, slot: MemberSlot) {
         let group = self.group_for(table, slot);
         self.ring.set(table, slot, group);
-        if let Some(ring) = &mut self.fast_ring {
-            ring.set(table, slot, fast_group(table, slot, group));
-        }
         // The choice of bridges depends on who is suspected.
         self.version = self.version.wrapping_add(1);
         if let (Some(zone), State::Alive) = (self.get_mut(slot), table.get(slot).state) {
@@ -48,13 +35,11 @@ impl Zones {
         }
     }
 
-    /// Checks the ring for fast pings, and the counts of the zones.
+    /// Checks the counts of the zones.
     #[cfg(feature = "sim")]
     pub(in crate::members) fn check_invariants(&self, table: &Table) {
         let mut unaccused = [0; ZONES_MAX];
         for slot in table.slots() {
-            let group = fast_group(table, slot, self.ring.group(slot));
-            assert!(self.fast_ring().is_none_or(|ring| ring.group(slot) == group), "{slot:?}");
             unaccused[usize::from(self.site_of(slot))] += u32::from(!self.is_accused(slot));
         }
         assert!(self.known.iter().all(|zone| zone.unaccused_count() == unaccused[usize::from(zone.site)]));

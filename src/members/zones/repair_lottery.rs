@@ -86,12 +86,7 @@ mod tests {
         let link = ZoneLink { interval: Span::secs(10), fanout: 1, bytes_per_second };
         let mut zones = Zones::new(2 * EACH as usize);
         for slot in 0..2 * EACH {
-            zones.enter(
-                Instant::ZERO,
-                MemberSlot::new(slot),
-                (if slot < EACH { "own" } else { "other" }, true),
-                |_, _| link,
-            );
+            zones.enter(Instant::ZERO, MemberSlot::new(slot), if slot < EACH { "own" } else { "other" }, |_, _| link);
         }
         zones
     }

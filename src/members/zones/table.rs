@@ -6,7 +6,7 @@
 //! within their zone.
 //!
 //! Zones are only used where they help. A zone counts as *large* if at least [`LARGE_MIN`] members of it are up.
-//! Members are near to everybody if their zone is small, if they have none, or if they do not support zones. To a node
+//! Members are near to everybody if their zone is small, or if they have none. To a node
 //! that is in no large zone itself, all members are near.
 //!
 //! A zone is forgotten with its last member, or earlier if none of its members is up and a new zone needs the room.
@@ -31,13 +31,11 @@ const SILENT_FOR: Span = Span::secs(30);
 const SITE_MASK: u8 = ZONES_MAX as u8 - 1;
 /// The flag in `Zones::by_slot` for a member that is up.
 const UP: u8 = 1 << 7;
-/// The flag in `Zones::by_slot` for a member that supports zones.
-const SUPPORTS_ZONES: u8 = 1 << 6;
 /// The flag in `Zones::by_slot` for a member that only this node treats as down, because its zone does not answer. With
 /// `UP`, the member is marked unreachable. Without `UP`, this node has declared it dead locally (*given it up*).
 const SILENT_ZONE: u8 = 1 << 5;
 
-const _: () = assert!(ZONES_MAX.is_power_of_two() && SITE_MASK & (UP | SUPPORTS_ZONES | SILENT_ZONE) == 0);
+const _: () = assert!(ZONES_MAX.is_power_of_two() && SITE_MASK & (UP | SILENT_ZONE) == 0);
 
 /// Which members a change may have moved between near (probed regularly) and far (in another large zone).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +49,7 @@ pub enum Regrouped {
 /// The zones of all members.
 #[derive(Debug)]
 pub struct Zones {
-    /// The site of each slot's zone, with the flags `UP`, `SUPPORTS_ZONES` and `SILENT_ZONE`.
+    /// The site of each slot's zone, with the flags `UP` and `SILENT_ZONE`.
     by_slot: Box<[u8]>,
     /// For each site, the index of its zone in `known` plus 1; 0 if there is none.
     sites: [u8; ZONES_MAX],
@@ -79,8 +77,6 @@ pub struct Zones {
     /// Whether there was no room for the zone of a member.
     has_refused: bool,
     pub(super) ring: MemberRing,
-    /// The same for the members that answer fast pings, if this node sends any.
-    pub(super) fast_ring: Option<MemberRing>,
 }
 
 impl Zones {
@@ -102,24 +98,16 @@ impl Zones {
             forgotten_traffic: ZoneTraffic::default(),
             has_refused: false,
             ring: MemberRing::new(members),
-            fast_ring: None,
         }
     }
 
-    /// Adds the [ring for fast pings](Zones::fast_ring) to a new table, if it is needed.
+    /// Returns the number of bytes that [`Zones::new`] allocates.
     #[must_use]
-    pub fn with_fast_ring(self, is_needed: bool) -> Self {
-        Self { fast_ring: is_needed.then(|| MemberRing::new(self.by_slot.len())), ..self }
-    }
-
-    /// Returns the number of bytes that [`Zones::new`] and [`Zones::with_fast_ring`] allocate.
-    #[must_use]
-    pub const fn memory_bytes(members: usize, has_fast_ring: bool) -> usize {
-        let rings = 1 + has_fast_ring as usize;
+    pub const fn memory_bytes(members: usize) -> usize {
         members
             + SlotSet::memory_bytes(members)
             + (ZONES_MAX - 1) * size_of::<Zone>()
-            + rings * MemberRing::memory_bytes(members)
+            + MemberRing::memory_bytes(members)
     }
 
     /// Whether any member has named a zone.
@@ -184,14 +172,14 @@ impl Zones {
         if !self.uses_bridges {
             return false;
         }
-        let (entry, index) = (self.by_slot[slot.index()], self.index(slot));
-        index != 0 && entry & SUPPORTS_ZONES != 0 && self.is_far_zone(usize::from(index) - 1)
+        let index = self.index(slot);
+        index != 0 && self.is_far_zone(usize::from(index) - 1)
     }
 
-    /// Whether a member is in this node's own zone and supports zones. True for this node itself, if it is in a zone.
+    /// Whether a member is in this node's own zone. True for this node itself, if it is in a zone.
     #[must_use]
     pub fn is_own(&self, slot: MemberSlot) -> bool {
-        self.own != 0 && self.index(slot) == self.own && self.by_slot[slot.index()] & SUPPORTS_ZONES != 0
+        self.own != 0 && self.index(slot) == self.own
     }
 
     /// Whether a member is outside this node's zone but treated as local (near), for instance as its zone is small.
@@ -200,7 +188,7 @@ impl Zones {
         !self.is_own(slot) && !self.is_far(slot)
     }
 
-    /// Returns the number of members that are up in this node's own zone and support zones, this node included.
+    /// Returns the number of members that are up in this node's own zone, this node included.
     #[must_use]
     pub fn own_len(&self) -> u32 {
         self.own.checked_sub(1).map_or(0, |at| self.known[usize::from(at)].up_count)
@@ -218,7 +206,7 @@ impl Zones {
         &mut self,
         now: Instant,
         slot: MemberSlot,
-        (zone, supports_zones): (&str, bool),
+        zone: &str,
         link: impl FnOnce(&str, &str) -> ZoneLink,
     ) -> Regrouped {
         debug_assert!(!self.is_entered(slot), "a member is in one zone");
@@ -226,14 +214,14 @@ impl Zones {
             self.forget_member(slot);
         }
         let index = self.find_or_add(now, zone, link);
-        if slot == LOCAL_SLOT && supports_zones {
+        if slot == LOCAL_SLOT {
             self.own = index;
         }
         if self.index(slot) != index {
             self.known[usize::from(index) - 1].listed += 1;
         }
         let site = index.checked_sub(1).map_or(0, |at| self.known[usize::from(at)].site);
-        self.by_slot[slot.index()] = site | UP | if supports_zones { SUPPORTS_ZONES } else { 0 };
+        self.by_slot[slot.index()] = site | UP;
         self.change_count(slot, true)
     }
 
@@ -263,7 +251,7 @@ impl Zones {
 
     /// Removes a member from its zone if that has to make room for a new one. A sweep does this for all members.
     pub fn continue_eviction(&mut self, slot: MemberSlot) {
-        if self.get(slot).is_some_and(|zone| zone.site == self.evicted && zone.entered == 0) {
+        if self.get(slot).is_some_and(|zone| zone.site == self.evicted && zone.up_count == 0) {
             let flags = self.by_slot[slot.index()] & !SITE_MASK;
             self.forget_member(slot);
             self.by_slot[slot.index()] = flags;
@@ -289,14 +277,14 @@ impl Zones {
 
     /// Returns `true`, once, when the zone table has or can make room after it has refused a zone.
     pub fn take_new_room(&mut self) -> bool {
-        let has_room = || self.known.len() < ZONES_MAX - 1 || self.known.iter().any(|zone| zone.entered == 0);
+        let has_room = || self.known.len() < ZONES_MAX - 1 || self.known.iter().any(|zone| zone.up_count == 0);
         self.has_refused && has_room() && core::mem::take(&mut self.has_refused)
     }
 
-    /// Whether a member is up, has a zone, and supports zones.
+    /// Whether a member is up and has a zone.
     #[must_use]
     pub fn takes_part(&self, slot: MemberSlot) -> bool {
-        self.index(slot) != 0 && self.by_slot[slot.index()] & (UP | SUPPORTS_ZONES) == UP | SUPPORTS_ZONES
+        self.index(slot) != 0 && self.is_entered(slot)
     }
 
     /// Returns how this node reaches the zone of a member.
@@ -405,12 +393,9 @@ impl Zones {
         let zone = &mut self.known[usize::from(index) - 1];
         let was_large = zone.is_large();
         let changed = |count: u32| if is_up { count + 1 } else { count - 1 };
-        zone.entered = changed(zone.entered);
-        if self.by_slot[slot.index()] & SUPPORTS_ZONES != 0 {
-            zone.up_count = changed(zone.up_count);
-            if self.accused.contains(slot) {
-                zone.accused = changed(zone.accused);
-            }
+        zone.up_count = changed(zone.up_count);
+        if self.accused.contains(slot) {
+            zone.accused = changed(zone.accused);
         }
         if zone.up_count == 0 || !zone.is_large() {
             // This node sends no regular pings to this zone as a whole, so it knows nothing about the route.
@@ -435,7 +420,7 @@ impl Zones {
         let Some(name) = Name::new(zone) else { return 0 };
         if self.known.len() == ZONES_MAX - 1 {
             let unused =
-                self.known.iter().filter(|zone| zone.entered == 0).min_by_key(|zone| zone.site != self.evicted);
+                self.known.iter().filter(|zone| zone.up_count == 0).min_by_key(|zone| zone.site != self.evicted);
             (self.evicted, self.has_refused) = (unused.map_or(0, |zone| zone.site), true);
             return 0;
         }
@@ -453,7 +438,6 @@ impl Zones {
             up_count: 0,
             marked: 0,
             accused: 0,
-            entered: 0,
             listed: 0,
             received_at: now,
             heard_at: now,
@@ -530,7 +514,7 @@ mod tests {
     fn zones(names: &[&str]) -> Zones {
         let mut zones = Zones::new(names.len());
         for (slot, name) in names.iter().enumerate() {
-            zones.enter(NOW, MemberSlot::new(slot as u32), (name, true), |_, _| LINK);
+            zones.enter(NOW, MemberSlot::new(slot as u32), name, |_, _| LINK);
         }
         zones
     }
@@ -562,18 +546,9 @@ mod tests {
             "the other zone is small now"
         );
         assert_eq!(zones.leave(MemberSlot::new(5)), Regrouped::OnlyMember, "it has left already");
-        assert_eq!(zones.enter(NOW, MemberSlot::new(5), ("b", true), |_, _| LINK), Regrouped::AllMembers);
+        assert_eq!(zones.enter(NOW, MemberSlot::new(5), "b", |_, _| LINK), Regrouped::AllMembers);
         assert_eq!(zones.leave(MemberSlot::new(1)), Regrouped::AllMembers);
         assert!(!zones.uses_bridges() && far(&zones).is_empty(), "this node's zone is small now");
-    }
-
-    #[test]
-    fn members_that_know_no_zones_are_near() {
-        let mut zones = zones(&["a", "a", "a", "b", "b", "b"]);
-        zones.leave(MemberSlot::new(3));
-        zones.enter(NOW, MemberSlot::new(3), ("b", false), |_, _| LINK);
-        assert_eq!(far(&zones), [] as [usize; 0], "two are left that support zones");
-        assert!(!zones.is_own(MemberSlot::new(3)) && zones.is_own(MemberSlot::new(0)));
     }
 
     #[test]
@@ -598,7 +573,7 @@ mod tests {
         }
         assert_eq!((zones.position(MemberSlot::new(3)), zones.traffic().sent_bytes), (Some(1), 100));
         zones.leave(MemberSlot::new(3));
-        zones.enter(NOW, MemberSlot::new(3), ("d", true), |_, _| LINK);
+        zones.enter(NOW, MemberSlot::new(3), "d", |_, _| LINK);
         assert_eq!(names(&zones), ["a", "d"], "the last member has moved");
     }
 
@@ -642,13 +617,13 @@ mod tests {
             zones.leave(MemberSlot::new(slot));
         }
         let before = zones.by_slot.clone();
-        zones.enter(NOW, MemberSlot::new(310), ("new", true), |_, _| LINK);
+        zones.enter(NOW, MemberSlot::new(310), "new", |_, _| LINK);
         assert_eq!(before.iter().zip(&zones.by_slot).filter(|(a, b)| a != b).count(), 1);
         assert!(name(&zones, 310).is_none() && zones.take_new_room());
         (0..311).for_each(|slot| zones.continue_eviction(MemberSlot::new(slot)));
         assert!(zones.take_new_room() && zones.by_slot[20..310] == before[20..310]);
         zones.leave(MemberSlot::new(310));
-        zones.enter(NOW, MemberSlot::new(310), ("new", true), |_, _| LINK);
+        zones.enter(NOW, MemberSlot::new(310), "new", |_, _| LINK);
         assert_eq!([10, 300, 310].map(|slot| name(&zones, slot)), [None, Some("31".into()), Some("new".into())]);
     }
 }

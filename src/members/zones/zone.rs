@@ -63,14 +63,12 @@ pub struct Zone {
     pub link: ZoneLink,
     /// The datagrams that this node has exchanged with the zone.
     pub traffic: ZoneTraffic,
-    /// The number of members that are up and support zones. In this node's own zone, this node counts too.
+    /// The number of members that are up. In this node's own zone, this node counts too.
     pub(super) up_count: u32,
     /// The number of them that are marked as unreachable.
     pub(super) marked: u32,
     /// The number of them that this node accuses.
     pub(super) accused: u32,
-    /// The number of members that are up, whether they support zones or not.
-    pub(super) entered: u32,
     /// The number of members in the member table, in any state.
     pub(super) listed: u32,
     /// The time at which the last datagram from any member of the zone arrived.
@@ -116,7 +114,7 @@ impl Zone {
         is_back || self.lacks_marks() && self.awaited_newcomer(now).is_none()
     }
 
-    /// Returns the number of members that are up and support zones.
+    /// Returns the number of members that are up.
     #[must_use]
     pub const fn up_count(&self) -> u32 {
         self.up_count

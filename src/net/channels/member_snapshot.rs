@@ -55,10 +55,6 @@ const HAS_RTT: u64 = 1 << 3;
 /// The flag for a member of an unreachable zone. It follows the four bits of the state. Handles see such a member as
 /// dead, while other event loops copy the state that it has in the protocol.
 pub(crate) const UNREACHABLE: u64 = 1 << 8;
-/// The flag for a member that does not speak [`CHECKPOINTS_VERSION`].
-pub(crate) const OLDER: u64 = 1 << 9;
-/// The first version of the protocol in which a write of a shared key counts exactly once.
-const CHECKPOINTS_VERSION: u8 = 4;
 
 const _: () = {
     assert!(HAS_RTT < 1 << 4 && State::ALL.len() <= 1 << 4, "the flags and the state take four bits each");
@@ -276,7 +272,7 @@ impl Writer {
 /// Writes the record of a member. Returns the number of words that it takes.
 fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
     let (fixed, text) = record.split_at_mut(FIXED);
-    let Some(&MemberEntry { member: ref m, counter, is_unreachable, protocol }) = member else {
+    let Some(&MemberEntry { member: ref m, counter, is_unreachable }) = member else {
         fixed[PACKED] = 0;
         return FIXED;
     };
@@ -292,7 +288,6 @@ fn encode(member: Option<&MemberEntry<'_>>, record: &mut [u64]) -> usize {
     let flags = PRESENT
         | if m.verified { VERIFIED } else { 0 }
         | if is_unreachable { UNREACHABLE } else { 0 }
-        | if protocol < CHECKPOINTS_VERSION { OLDER } else { 0 }
         | if m.is_self { IS_SELF } else { 0 }
         | if m.rtt.is_some() { HAS_RTT } else { 0 };
     fixed.copy_from_slice(&[
@@ -413,7 +408,7 @@ mod tests {
         }
 
         fn entry(&self) -> MemberEntry<'_> {
-            MemberEntry { member: self.view(), counter: 0, is_unreachable: false, protocol: 1 }
+            MemberEntry { member: self.view(), counter: 0, is_unreachable: false }
         }
 
         fn member(&self) -> Member {

@@ -28,8 +28,8 @@ use crate::types::{ConfigError, LOOPS_MAX, in_range};
 ///
 /// Each event loop has its own memory for rumors: [`Limits::rumors`](crate::Limits::rumors) and the other limits on
 /// rumors apply to each of them. The limits on datagrams and bytes per second are divided among them. The rumors of one
-/// publisher are handled by one event loop, so several help only if many members publish. Members of earlier builds,
-/// and those with one event loop, need no setting. More than one works only on Linux.
+/// publisher are handled by one event loop, so several help only if many members publish. Members with one event loop
+/// need no setting. More than one works only on Linux.
 ///
 /// With the feature `serde`, the fields are `count`, which is a number or `auto`, and `pinned`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

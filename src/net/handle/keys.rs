@@ -209,24 +209,6 @@ impl Handle {
         self.0.state.request(move |turn| turn.input(Input::Unwatch(&prefix)))
     }
 
-    /// Watches the keys that begin with `prefix`.
-    ///
-    /// # Errors
-    /// When the node refuses the request, or the event loop does not accept or answer it.
-    #[deprecated(note = "call `watch_prefix`, or `watch_key` for a single key")]
-    pub fn watch(&self, prefix: &[u8]) -> Result<(), CommandError> {
-        self.watch_prefix(prefix)
-    }
-
-    /// Stops watching the keys that begin with `prefix`.
-    ///
-    /// # Errors
-    /// When the event loop does not accept or answer the request.
-    #[deprecated(note = "call `unwatch_prefix`, or `unwatch_key` for a single key")]
-    pub fn unwatch(&self, prefix: &[u8]) -> Result<(), CommandError> {
-        self.unwatch_prefix(prefix)
-    }
-
     /// Returns the next change of a watched key; waits up to `timeout` for it. If several handles read changes, each
     /// change goes to only one of them.
     #[must_use]

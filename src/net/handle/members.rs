@@ -10,7 +10,7 @@ use crate::net::error::CommandError;
 use crate::net::values::stats::Member;
 use crate::node::Input;
 use crate::node::Removal;
-use crate::types::{Name, NodeId, Refusal};
+use crate::types::{NodeId, Refusal};
 
 /// The highest number of seeds that one command carries. A longer list takes several commands.
 const SEEDS_PER_COMMAND: usize = 16;
@@ -51,20 +51,6 @@ impl Handle {
             ids.extend((flags & member_snapshot::UNREACHABLE != 0).then_some(member.id));
         });
         ids
-    }
-
-    /// Returns the members that are up and speak a version of the protocol below 4. While there are any, shared keys
-    /// have weaker guarantees: after a partition, an addition may count twice, and a removed value may come back. Reads
-    /// the same snapshot as [`Handle::members`].
-    #[must_use]
-    pub fn older_members(&self) -> Vec<Name> {
-        let mut names = Vec::new();
-        self.0.shared.snapshot.visit_with_flags(|member, flags| {
-            if flags & member_snapshot::OLDER != 0 && member.state.is_up() {
-                names.extend(Name::new(member.name));
-            }
-        });
-        names
     }
 
     /// Returns the members that the node has heard from, each with the time since then. That is the time since the last

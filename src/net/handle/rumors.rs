@@ -185,13 +185,13 @@ impl Handle {
     /// [`Limits::rumor_window`](crate::Limits::rumor_window) numbers in a row have no retained rumor.
     ///
     /// # Errors
-    /// [`CommandError::QueueFull`] when the rumors of 64 origins are being delivered again already. Also when the event
+    /// [`CommandError::TooManyRereads`] when the rumors of 64 origins are being delivered again already. Also when the event
     /// loop does not accept or answer the request.
     pub fn reread(&self, origin: NodeId, boot: u32, from: u64) -> Result<(), CommandError> {
         // Sequences begin at 1.
         let first = RumorId { origin, boot, sequence: from.max(1) };
         let has_begun = self.loop_of(origin).0.commands.call(move |turn| turn.rereading.begin(first))?;
-        has_begun.then_some(()).ok_or(CommandError::QueueFull)
+        has_begun.ok_or(CommandError::TooManyRereads)
     }
 
     /// Returns the event loop that handles the rumors of an origin.

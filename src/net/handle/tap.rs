@@ -42,7 +42,7 @@ impl Tap {
     }
 
     /// Returns a handle that does not keep the node alive. While the program uses the node's survey, the calls of this
-    /// handle about surveys fail with [`CommandError::QueueFull`].
+    /// handle about surveys fail with [`CommandError::SurveyInUse`].
     #[must_use]
     pub const fn handle(&self) -> &Handle {
         &self.handle
@@ -144,7 +144,7 @@ impl Handle {
             *surveyed_at = Some(shared.now());
             drop(surveyed_at);
         } else if surveyed_at.is_some_and(|at| shared.now().since(at) < SURVEY_KEPT) {
-            return Err(CommandError::QueueFull);
+            return Err(CommandError::SurveyInUse);
         }
         // A tap holds the lock during its call, so that the call cannot overtake one of the program.
         call()

@@ -1,5 +1,5 @@
 //! Locks and syncs folders, and creates files that only their owner can read.
-#![cfg_attr(unix, allow(unsafe_code))] // for two calls: the lock, and the mask of signals
+#![cfg_attr(unix, allow(unsafe_code))] // for the mask of signals
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
@@ -10,8 +10,8 @@ const LOCK_FILE: &str = "lock";
 
 /// The exclusive lock of a folder. The system releases it when the process ends.
 ///
-/// It has two parts. The lock of the folder itself also works on a read-only disk, and is the only one that older
-/// versions take. NFS does not show it to other hosts, but it does show the lock of a file.
+/// It has two parts. The lock of the folder itself also works on a read-only disk.
+/// NFS does not show it to other hosts, but it does show the lock of a file.
 #[derive(Debug, Default)]
 pub(crate) struct FolderLock {
     #[cfg(unix)]
@@ -61,7 +61,7 @@ impl FolderLock {
 /// Locks the file or folder at `path`, unless `held` is that one. Returns `false` if it is locked already.
 #[cfg(unix)]
 fn hold(held: &mut Option<File>, path: &Path, is_writable: bool) -> io::Result<bool> {
-    use std::os::fd::AsRawFd;
+    use std::fs::TryLockError;
     use std::os::unix::fs::OpenOptionsExt;
 
     if held.as_ref().is_some_and(|file| is_at(file, path)) {
@@ -69,13 +69,12 @@ fn hold(held: &mut Option<File>, path: &Path, is_writable: bool) -> io::Result<b
     }
     // Without the flag, a pipe with this name would block.
     let file = OpenOptions::new().read(true).write(is_writable).custom_flags(libc::O_NONBLOCK).open(path)?;
-    // SAFETY: the call takes no pointer, and the descriptor is open as long as `file` lives.
-    if unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } == 0 {
-        *held = Some(file);
-        return Ok(true);
+    match file.try_lock() {
+        Ok(()) => *held = Some(file),
+        Err(TryLockError::WouldBlock) => return Ok(false),
+        Err(TryLockError::Error(error)) => return Err(error),
     }
-    let error = io::Error::last_os_error();
-    if error.kind() == io::ErrorKind::WouldBlock { Ok(false) } else { Err(error) }
+    Ok(true)
 }
 
 /// Returns the device and the inode of a file.

@@ -145,11 +145,6 @@ impl ViewMember {
         self.shown.map.get(key.as_ref())
     }
 
-    /// Returns the value of an attribute that begins with `bruit.`.
-    pub(crate) fn control_attribute(&self, key: &str) -> Option<&ViewValue> {
-        self.shown.control.get(key.as_bytes())
-    }
-
     /// Returns all attributes, sorted by key.
     pub fn attributes(&self) -> impl Iterator<Item = (&[u8], &ViewValue)> {
         self.shown.map.with_prefix(b"")

@@ -83,7 +83,6 @@ impl Node {
             member: members.table.entry(slot),
             counter: member.counter,
             is_unreachable: members.zones.is_unreachable(slot),
-            protocol: member.protocol.1,
         });
         Some((slot.number(), entry))
     }

@@ -5,7 +5,6 @@ use crate::context::{Outgoing, Sender};
 use crate::members::join::pages::write_page;
 use crate::members::messages::keys_kept;
 use crate::node::Node;
-use crate::node::extensions::ExtensionKind;
 use crate::state::messages::fold_notes::FoldNotes;
 use crate::types::{DropReason, Phase};
 use crate::wire::{RawPageRequest, Writer};
@@ -37,7 +36,7 @@ impl Node {
         let has_absent =
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
         let is_needed = || self.states.writers.ended_era > 0 || self.states.estimates.has_any() || has_absent();
-        let has_notes = page.1 == 0 && self.knows(ExtensionKind::FoldNotes) && is_needed();
+        let has_notes = page.1 == 0 && is_needed();
         write_page(&mut self.cx, &self.members.table, &self.members.suspicions, outgoing, page, has_notes, writer);
         if has_notes {
             self.states.write_fold_notes(&self.cx, &self.members, writer);
@@ -47,7 +46,7 @@ impl Node {
     /// Adds a note to the leave message if this node has shared keys on disk that no other member has confirmed.
     pub(in crate::node) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
         let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
-        if has_kept_keys && !self.has_handed_over() && self.knows(ExtensionKind::KeysKept) {
+        if has_kept_keys && !self.has_handed_over() {
             let written = writer.push_long_extension(keys_kept::CODE, &(), 0);
             debug_assert!(written.is_some(), "the datagram is nearly empty");
         }

@@ -11,7 +11,7 @@ use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE, Supplie
 use crate::node::Node;
 use crate::state::join::bootstrap::Copied;
 use crate::types::{DropReason, Phase, Refusal};
-use crate::wire::{Cookie, Hello, RawCookie, SHOWS_STATE_VERSION, SeedStatus};
+use crate::wire::{Cookie, Hello, RawCookie, SeedStatus};
 
 impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
@@ -239,9 +239,8 @@ impl Node {
                 self.states.begin_state_walk(&mut self.cx, (walk.peer.boot, walk.peer.addr), walk.cookie);
             }
             Phase::Joining => {
-                let supplier = self.members.table.find(walk.peer.id).map(|slot| self.members.table.get(slot));
-                let shows_state = supplier.is_some_and(|member| member.protocol.1 >= SHOWS_STATE_VERSION);
-                self.finish_joining(if shows_state { Copied::All } else { Copied::Part });
+                let has_supplier = self.members.table.find(walk.peer.id).is_some();
+                self.finish_joining(if has_supplier { Copied::All } else { Copied::Part });
             }
             Phase::Joined => {
                 self.note_witness(walk.peer.id);

@@ -6,7 +6,6 @@
 use crate::bounded::MemberSlot;
 use crate::events::{Notice, Stranded};
 use crate::node::Node;
-use crate::node::extensions::ExtensionKind;
 use crate::types::{Instant, Phase, Refusal};
 
 impl Node {
@@ -97,7 +96,6 @@ impl Node {
         let (missing, suspects) = (self.members.missing.count(), self.members.suspicions.len());
         self.cx.phase() == Phase::Joined
             && self.fences.is_none()
-            && self.knows(ExtensionKind::Departures)
             && missing > 0
             && missing.saturating_add(2 * suspects) >= self.members.reachable_count()
     }

@@ -1,6 +1,6 @@
 //! Stores and restores the data from which a node knows a majority of its cluster: the missing members, and the voters.
 //!
-//! Their records are optional, so earlier versions skip them. Without them, the members of the snapshot give the number.
+//! Their records are optional. Without them, the members of the snapshot give the number.
 
 use zerocopy::little_endian::U32;
 use zerocopy::{FromBytes, IntoBytes};

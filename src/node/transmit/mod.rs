@@ -16,7 +16,7 @@ use crate::members::zones::table::Zones;
 use crate::questions::messages::question_piece;
 use crate::seal::Key;
 use crate::types::{BootId, Phase};
-use crate::wire::{Binding, Header, MIN_MAX_DATAGRAM, SHOWS_STATE_VERSION, Writer};
+use crate::wire::{Binding, Header, MIN_MAX_DATAGRAM, Writer};
 
 /// The number of useless or forbidden messages after which a call returns without a datagram. An empty
 /// message of a gossip round may have passed over hundreds of rumors.
@@ -111,9 +111,7 @@ impl Node {
     /// Whether the header's state fingerprint must be non-zero, because 0 tells a joining node that there is no state
     /// to copy. The real fingerprint omits recent entries, so it can be 0 although entries exist.
     fn shows_state(&self, message: Message) -> bool {
-        matches!(message, Message::Pages { .. })
-            && self.states.store.len() > 0
-            && self.cx.params.newest_protocol >= SHOWS_STATE_VERSION
+        matches!(message, Message::Pages { .. }) && self.states.store.len() > 0
     }
 
     /// Counts a datagram of `len` bytes against the budgets, after it was written for the member at `slot`. `room` is

@@ -13,8 +13,6 @@ const SENT_FOR: Span = Span::secs(86_400);
 /// After a member has come up, the last sequence numbers of departed origins are gossiped in this many rounds, one
 /// [`Members::settle_time`] apart. If all nodes do so, that member gets none with a probability of e^-12.
 const QUICK_ROUNDS: u8 = 12;
-/// The first protocol version that processes a [`RawRumorEnd`].
-const ENDS_VERSION: u8 = 4;
 
 /// The schedule for gossiping the last sequence numbers of departed origins ([`RawRumorEnd`]).
 #[derive(Debug, Default)]
@@ -56,8 +54,7 @@ impl EndRounds {
             return;
         }
         let mut drawn = [MemberSlot::NONE; 1];
-        let reads_ends = |slot| members.table.get(slot).protocol.1 >= ENDS_VERSION;
-        if cx.phase() == Phase::Joined && members.roster.sample_all(&mut cx.rng, &mut drawn, reads_ends) > 0 {
+        if cx.phase() == Phase::Joined && members.roster.sample_all(&mut cx.rng, &mut drawn, |_| true) > 0 {
             // If the outbox is full, a later round makes up for this one.
             let _queued = cx.try_push(members.table.outgoing(drawn[0], NextEnds.into()));
         }

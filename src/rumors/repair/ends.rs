@@ -5,7 +5,7 @@
 //! to a random member: several times after a member has come up, and otherwise once in each retention time. The
 //! receiver reports the rumors that it lacks as lost.
 //!
-//! Ends are pushed, not compared, because members of protocol versions below 4 would not count them in the fingerprint.
+//! Ends are pushed, and no fingerprint covers them.
 //! A cluster without departed origins sends nothing for them.
 
 use crate::bounded::OriginSlot;

@@ -24,7 +24,6 @@ use crate::node::Node;
 use crate::rumors::Order;
 use crate::sim::{HostId, Observer, World};
 use crate::types::{Instant, NodeId, Phase, RumorId, Span};
-use crate::wire::NEWEST_PROTOCOL;
 
 /// A process that publishes rumors: the id of its node, and the lower half of its boot id.
 type Publisher = (NodeId, u32);
@@ -46,8 +45,6 @@ pub(super) struct ExactlyOnce {
     /// The most that the rate of any clock has been wrong, in thousandths.
     pub drift_permille: u64,
     clocks: Clocks,
-    /// Whether a member of an older protocol version has run.
-    has_older: bool,
     pub disturbance: Disturbance,
 }
 
@@ -141,7 +138,6 @@ impl ExactlyOnce {
         let retention = node.params().rumor_retention;
         let subscriber = Subscriber { started_at: at, publisher, deaf_loops: 1, retention, ..Subscriber::default() };
         self.subscribers.insert(host, subscriber);
-        self.has_older |= node.params().newest_protocol < NEWEST_PROTOCOL;
     }
 
     /// Notes the number of event loops of a new process.
@@ -363,7 +359,6 @@ impl ExactlyOnce {
             (Excuse::EARLY_LOSS_WITH_DRIFT, !is_early_by(2 * self.drift_permille + 1)),
             (Excuse::EARLY_LOSS_OF_GONE_ORIGIN, !is_predecessor && !self.members.contains(&publisher)),
             (Excuse::EARLY_LOSS_OF_CUT_OFF_ORIGIN, !is_predecessor && seems_dead),
-            (Excuse::EARLY_LOSS_WITH_OLDER_MEMBER, self.has_older),
             (Excuse::EARLY_LOSS_WITHOUT_ANSWER, has_asked_in_vain),
             (Excuse::EARLY_LOSS_AFTER_STALE_RUMOR, has_earlier && self.disturbance.lasts_at(at)),
             (Excuse::EARLY_LOSS_AT_LEAVE, !is_predecessor && node.phase() == Phase::Left),
@@ -412,7 +407,6 @@ impl ExactlyOnce {
     pub fn missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<(HostId, String)> {
         let census = Census::take(world);
         let is_any_full = self.subscribers.values().any(|one| one.has_full_origins);
-        let is_older = |one: &ProcessView| world.build(one.host).protocol() < NEWEST_PROTOCOL;
         let mut all = Vec::new();
         for process in census.members() {
             let Some(subscriber) = self.subscribers.get(&process.host) else { continue };
@@ -433,15 +427,13 @@ impl ExactlyOnce {
                         && !subscriber.knows(*publisher, *n)
                         && (runs || census.members().any(|other| self.has_delivered(other.host, *publisher, *n)))
                 };
-                let excuse = |(n, rumor): (u64, &Published)| {
-                    let mut holders = census.members().filter(|other| self.has_delivered(other.host, *publisher, n));
+                let excuse = |(_, rumor): (u64, &Published)| {
                     first_of([
                         (Excuse::RUMOR_AT_FOUNDING, rumor.at < since + subscriber.founder_margin),
                         (Excuse::RUMOR_AT_JOIN_WITH_DRIFT, rumor.at < undrifted),
                         (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
                         (Excuse::ORIGIN_GONE, is_gone && subscriber.may_overlook(*publisher, rumor)),
-                        (Excuse::END_AMONG_OLDER, is_gone && (is_older(process) || holders.all(is_older))),
                         (Excuse::ORIGIN_IS_NAMESAKE, is_gone && publisher.0 == process.id),
                         (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
                         (Excuse::FULL_ORIGIN_TABLE_OF_PEER, is_any_full && subscriber.away_until >= Some(rumor.at)),

@@ -1,7 +1,7 @@
 //! The list of all cases in which a checker lets a broken rule pass, and the counts of how often it did.
 //!
 //! An excuse needs a fault or a setting that was played. The state of a node may narrow an excuse, but never grants one,
-//! since a defective node would then excuse itself. Each excuse quotes the passage of the manual that states the limit.
+//! since a defective node would then excuse itself. Each excuse names the section of the manual that states the limit.
 //!
 //! To add one, write a line into the table, and pass it to [`Judgements::judge`], or to `Verdicts::judge_unless` for a
 //! promise. It is counted only if the rule is really broken.
@@ -18,17 +18,15 @@ pub struct Excuse {
     pub name: &'static str,
     /// The name under which the judgements of the rule are counted, in the group `promise` or `judged`.
     pub rule: &'static str,
-    /// The page in `docs` that states the limit.
+    /// The page in `docs` that states the limit, with the anchor of the section.
     pub page: &'static str,
-    /// Some words of the passage that does so.
-    pub passage: &'static str,
 }
 
 macro_rules! excuses {
-    ($($(#[$doc:meta])* $constant:ident = $name:literal for $rule:literal in $page:literal: $passage:literal,)*) => {
+    ($($(#[$doc:meta])* $constant:ident = $name:literal for $rule:literal in $page:literal,)*) => {
         impl Excuse {
             $($(#[$doc])*
-            pub(crate) const $constant: Self = Self { name: $name, rule: $rule, page: $page, passage: $passage };)*
+            pub(crate) const $constant: Self = Self { name: $name, rule: $rule, page: $page };)*
 
             /// All excuses.
             pub const ALL: &'static [Self] = &[$(Self::$constant,)*];
@@ -38,225 +36,191 @@ macro_rules! excuses {
 
 excuses! {
     /// A member holds three times `limits.state_keys`, which is set below its default.
-    ROOTS_OF_FULL_STORE = "roots_of_full_store" for "state_root" in "keys.md": "so each one holds up to three times as much",
+    ROOTS_OF_FULL_STORE = "roots_of_full_store" for "state_root" in "keys.md#a-full-store",
     /// The same, for the value of a shared key.
-    SHARED_KEY_IN_FULL_STORE = "shared_key_in_full_store" for "shared_value" in "keys.md": "so each one holds up to three times as much",
+    SHARED_KEY_IN_FULL_STORE = "shared_key_in_full_store" for "shared_value" in "keys.md#a-full-store",
     /// The write or its removal was at risk while the cluster was divided, and a notice has then named its key and its writer.
-    REPORTED_DROP = "reported_drop" for "shared_value" in "keys.md": "A write counts exactly once, or an agent reports `write_dropped` with its key",
+    REPORTED_DROP = "reported_drop" for "shared_value" in "keys.md#what-shared-keys-guarantee",
     /// A process has written a maximum or a minimum again while it was unset.
-    EXTREME_BESIDE_UNSET = "extreme_beside_unset" for "shared_value" in "keys.md": "a writer that sets the key at the same time also keeps its own earlier extreme",
+    EXTREME_BESIDE_UNSET = "extreme_beside_unset" for "shared_value" in "keys.md#what-shared-keys-guarantee",
     /// Each surviving copy of a write with a time to live was read from a folder with a clock that had jumped ahead.
-    ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md": "if every folder that has it is opened with a clock that is ahead",
+    ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md#starting",
     /// One copy was read in this way while some members lacked the write, and there was an accident such as a long absence.
-    TRUE_AGE_TOO_LATE = "true_age_too_late" for "shared_value" in "data-folder.md": "The others wait `down_retention` for a member that may know better",
+    TRUE_AGE_TOO_LATE = "true_age_too_late" for "shared_value" in "data-folder.md#starting",
     /// An overwrite has expired, and its writer is gone. No survivor has replaced the value, and that with the lowest id has missed it.
-    OVERWRITE_EXPIRED = "overwrite_expired" for "shared_value" in "reference/keys.md": "If the writer is lost before that, the former value stays",
+    OVERWRITE_EXPIRED = "overwrite_expired" for "shared_value" in "reference/keys.md#waiting-for-a-write",
     /// A write had no room to list all concurrent values, and its writer crashed before it had settled. No survivor has replaced the value.
-    OVERWRITE_CUT_SHORT = "overwrite_cut_short" for "shared_value" in "reference/keys.md": "some elements, additions or values can remain",
+    OVERWRITE_CUT_SHORT = "overwrite_cut_short" for "shared_value" in "reference/keys.md#writing",
     /// The key was written with several rules.
-    SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md": "The first write determines the merge rule of a key",
-    /// A member of an older protocol version has been up since the first write of the key.
-    OLDER_MEMBER_UP = "older_member_up" for "shared_value" in "keys.md": "suspend this while they are up",
-    /// Two processes have had the same name and generation, and their host has written the key while a member of an older version was up.
-    GENERATION_REUSED_AMONG_OLDER = "generation_reused_among_older" for "orderly_value" in "mixed-versions.md":
-        "can lose its next writes to those of its former process",
-    /// A host with a data folder was down during a removal, while a member of an older version was up. It has returned after `tombstone_retention`.
-    OLD_FOLDER_AMONG_OLDER = "old_folder_among_older" for "orderly_value" in "mixed-versions.md":
-        "an old data folder can make a counter too high or bring a removed value back",
-    /// Like [`Self::OLDER_MEMBER_UP`], for a counter after an accident.
-    OLDER_MEMBER_COUNTS_TWICE = "older_member_counts_twice" for "shared_reading" in "keys.md": "A partition or an old data folder can then make a counter too high",
+    SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md#shared-keys",
 
     /// A fault has kept a process or a data folder apart from the others for `down_retention`.
-    LONG_ABSENCE = "long_absence" for "drop" in "keys.md": "its member was away for longer than that",
+    LONG_ABSENCE = "long_absence" for "drop" in "keys.md#folds",
     /// An operator has removed a member that could come back.
-    REMOVED_MEMBER = "removed_member" for "drop" in "keys.md": "or was removed",
+    REMOVED_MEMBER = "removed_member" for "drop" in "keys.md#folds",
     /// Two hosts have had the writer's name, and one of them has had to give it up as a member.
-    REPLACED_MEMBER = "replaced_member" for "drop" in "keys.md": "its agent was replaced by another of the same name",
+    REPLACED_MEMBER = "replaced_member" for "drop" in "keys.md#folds",
     /// The host that reports is not a member, and another host has its name.
-    COPY_OF_REFUSED_JOINER = "copy_of_refused_joiner" for "drop" in "reference/keys.md": "only an agent that could not join had copied it",
+    COPY_OF_REFUSED_JOINER = "copy_of_refused_joiner" for "drop" in "reference/keys.md#dropped-writes",
     /// A data folder was restored, cloned or damaged, or its last snapshot had failed.
-    OLD_FOLDER = "old_folder" for "drop" in "keys.md": "an old copy of a data folder was restored",
+    OLD_FOLDER = "old_folder" for "drop" in "keys.md#folds",
     /// A process has started without a snapshot, and has founded a second cluster.
-    FOUNDED_APART = "founded_apart" for "drop" in "keys.md": "clusters that were founded apart have met",
+    FOUNDED_APART = "founded_apart" for "drop" in "keys.md#folds",
 
     /// A notice has named a key that was written only once. The notice itself is judged as a `drop`.
-    KEY_REPORTED_AS_DROPPED = "key_reported_as_dropped" for "keys_survive" in "keys.md": "A write counts exactly once, or an agent reports `write_dropped` with its key",
-    /// A member of an older protocol version has run since the write.
-    KEY_WITH_OLDER_MEMBER = "key_with_older_member" for "keys_survive" in "keys.md": "suspend this while they are up",
+    KEY_REPORTED_AS_DROPPED = "key_reported_as_dropped" for "keys_survive" in "keys.md#what-shared-keys-guarantee",
     /// A small store has refused an entry.
-    KEY_WITHOUT_ROOM = "key_without_room" for "keys_survive" in "keys.md": "so each one holds up to three times as much",
+    KEY_WITHOUT_ROOM = "key_without_room" for "keys_survive" in "keys.md#a-full-store",
 
     /// Since the start of the process, a link was cut, a process was slow, or all its greetings may have been lost.
-    READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md": "| has founded its cluster | after 1.5 `revive_interval`s",
+    READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md#being-ready",
     /// Another process has started while links lost many datagrams, and has not become ready. It may be a seed that is alone.
-    READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "operations.md": "is ready without the keys, and gets them when one of the two is found",
+    READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "operations.md#known-limits",
     /// The former process on the host was alone until just before it crashed, so its folder lists no member.
-    READY_WITH_LAGGING_FOLDER = "ready_with_lagging_folder" for "ready_holds_state" in "data-folder.md": "if it crashed before it had stored its first member",
+    READY_WITH_LAGGING_FOLDER = "ready_with_lagging_folder" for "ready_holds_state" in "data-folder.md#starting",
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
-    READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md": "Agents notice this within `zones.interval` and a few seconds",
+    READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md#zones",
     /// Links have lost many datagrams since the start of the process, and it has reported that it gives up.
-    READY_AFTER_GIVING_UP = "ready_after_giving_up" for "ready_holds_state" in "protocol.md": "It gives up, reports that, and is ready",
+    READY_AFTER_GIVING_UP = "ready_after_giving_up" for "ready_holds_state" in "protocol.md#being-ready",
     /// The small store of the process has refused an entry.
-    READY_WITHOUT_ROOM = "ready_without_room" for "ready_holds_state" in "protocol.md": "if it has had no room for an entry",
+    READY_WITHOUT_ROOM = "ready_without_room" for "ready_holds_state" in "protocol.md#being-ready",
 
     /// A member holds three times `limits.state_keys`. It must still hold all that it claims to be complete.
-    ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md": "so each one holds up to three times as much",
+    ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md#a-full-store",
     /// A member holds three times `limits.state_keys`, so it can neither close nor supply the gap before an attribute.
-    VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md": "While the store of some member is full, a view may keep showing older attributes",
+    VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md#the-view",
     /// Two processes of one name have had the same generation. Members must still agree.
-    REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md": "If two processes of one name have written without meeting a member that knew the other",
+    REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md#what-attributes-guarantee",
     /// The owner has gone before its last write of the key reached a survivor. A lasting attribute that all members have held must keep some value.
-    LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md": "the values that this write has replaced may be lost with it",
+    LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md#what-attributes-guarantee",
     /// The same, and a member has held over one and a half times a limit of its store. Even a lasting attribute may be lost then.
-    LAST_WRITE_DIED_IN_CROWDED_STORE = "last_write_died_in_crowded_store" for "attribute" in "keys.md": "if a store holds over one and a half times its limit",
+    LAST_WRITE_DIED_IN_CROWDED_STORE = "last_write_died_in_crowded_store" for "attribute" in "keys.md#what-attributes-guarantee",
     /// A member has missed an overwrite until it expired, and all that had held it were gone five seconds after its return, or links lost most datagrams until then.
-    WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md": "The value stays if all members that saw the change fail in these seconds",
+    WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md#what-attributes-guarantee",
     /// A write has expired that had replaced a durable one of an earlier generation.
-    EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md": "can also come back when the write that replaced it has expired",
+    EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md#what-attributes-guarantee",
     /// Two processes have had one name. The one that wrote the durable value was a member after the other had removed it.
-    REMOVAL_BY_NAMESAKE = "removal_by_namesake" for "attribute" in "keys.md": "can bring back a durable value that the other one has unset or replaced",
+    REMOVAL_BY_NAMESAKE = "removal_by_namesake" for "attribute" in "keys.md#what-attributes-guarantee",
     /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value. Or all have missed it, and its owner has gone.
-    REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md": "misses this for longer than `protocol.tombstone_retention` can bring back the value",
+    REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md#what-attributes-guarantee",
     /// The small store of an owner was full, and the owner has gone since.
-    REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md": "A member whose store is full forgets such removals sooner",
+    REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md#what-attributes-guarantee",
     /// A member has reached a low `limits.state_owners`, and the owner has gone after it made a durable key ephemeral.
-    LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md": "So do members that have reached `limits.state_owners`",
+    LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md#what-attributes-guarantee",
 
     /// More processes have published than `limits.origins` permits.
-    FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md": "has no room for some data, this data is missing only at that agent",
+    FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md#changing-a-setting",
     /// The same at another member, and the rumor is from another zone.
-    FULL_ORIGIN_TABLE_OF_BRIDGE = "full_origin_table_of_bridge" for "rumor_arrival" in "guide.md": "another zone may never hear of them",
+    FULL_ORIGIN_TABLE_OF_BRIDGE = "full_origin_table_of_bridge" for "rumor_arrival" in "guide.md#messages-to-all",
     /// The same at another member, and this process was cut off, paused or slow since the publication. Only the origin may then know of the rumor.
-    FULL_ORIGIN_TABLE_OF_PEER = "full_origin_table_of_peer" for "rumor_arrival" in "guide.md": "It does not pass them on either, so others may get them late",
+    FULL_ORIGIN_TABLE_OF_PEER = "full_origin_table_of_peer" for "rumor_arrival" in "guide.md#messages-to-all",
     /// The same, for the fingerprints of rumors.
-    ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md": "has no room for some data, this data is missing only at that agent",
+    ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md#changing-a-setting",
     /// A small queue of events has overflowed since the publication, and the node has said so.
-    FULL_EVENT_QUEUE = "full_event_queue" for "rumor_arrival" in "guide.md": "or a `Resync`, if it reads too slowly",
+    FULL_EVENT_QUEUE = "full_event_queue" for "rumor_arrival" in "guide.md#messages-to-all",
     /// The origin has gone, the process has never met it, and had joined less than `rumor_retention` before the rumor.
-    ORIGIN_GONE = "origin_gone" for "rumor_arrival" in "protocol.md": "it reports nothing for an instance that began and ended unnoticed in that time",
-    /// The origin has gone. The process has an older protocol version, or so have all members that have received the rumor.
-    END_AMONG_OLDER = "end_among_older" for "rumor_arrival" in "mixed-versions.md": "such a member gets no report of the rumors that it has lost from them",
+    ORIGIN_GONE = "origin_gone" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
     /// The origin has gone, and had the name of the process.
-    ORIGIN_IS_NAMESAKE = "origin_is_namesake" for "rumor_arrival" in "protocol.md": "It always assumes this for other instances with its own name",
+    ORIGIN_IS_NAMESAKE = "origin_is_namesake" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
     /// The rumor was published within two gossip intervals after the process founded a cluster apart.
-    RUMOR_AT_FOUNDING = "rumor_at_founding" for "rumor_arrival" in "protocol.md": "a time more than two gossip intervals after the join",
+    RUMOR_AT_FOUNDING = "rumor_at_founding" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
     /// The rumor is closer to the join than fast or slow clocks have drifted apart since.
-    RUMOR_AT_JOIN_WITH_DRIFT = "rumor_at_join_with_drift" for "rumor_arrival" in "protocol.md": "may be taken for the wrong side of it",
+    RUMOR_AT_JOIN_WITH_DRIFT = "rumor_at_join_with_drift" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
     /// The limits for rumors are small, so that a rumor is evicted before its event is read.
-    EVICTED_BEFORE_READ = "evicted_before_read" for "rumor_payload" in "protocol.md": "can evict a rumor before the program has read its event",
+    EVICTED_BEFORE_READ = "evicted_before_read" for "rumor_payload" in "protocol.md#9-rumors",
     /// The limits for rumors are small, so that members evict rumors early.
-    SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "guide.md": "A rumor that was evicted is reported as lost, although `rumor_retention` has not passed",
+    SMALL_RUMOR_STORE = "small_rumor_store" for "loss_report" in "guide.md#messages-to-all",
     /// A fault makes the origin seem dead, and a newcomer lacks the rumor too.
-    ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md": "One of the four must come from the origin, unless it has gone",
+    ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md#missing-rumors",
     /// The process was told to leave, and has left while the rumor was missing.
-    LOSS_AT_LEAVE = "loss_at_leave" for "loss_report" in "protocol.md": "It gives up all rumors that it still misses",
+    LOSS_AT_LEAVE = "loss_at_leave" for "loss_report" in "protocol.md#7-refuting-and-leaving",
     /// The origin has gone, and more than twice `limits.origins` processes have published.
-    END_FORGOTTEN = "end_forgotten" for "one_outcome" in "guide.md": "it may report rumors as lost that it has received from it",
+    END_FORGOTTEN = "end_forgotten" for "one_outcome" in "guide.md#messages-to-all",
     /// The process lacks the rumor before this one, which is judged by itself.
-    HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md": "`Order::Origin` delivers the",
+    HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md#messages-to-all",
     /// The limits for rumors are small, so that members evict rumors early.
-    EVICTED_BEFORE_REPAIR = "evicted_before_repair" for "rumor_repaired" in "guide.md": "even if the program of another member has received it",
+    EVICTED_BEFORE_REPAIR = "evicted_before_repair" for "rumor_repaired" in "guide.md#messages-to-all",
     /// More processes have published than `limits.origins` permits, and a member has refused one.
-    NO_ROOM_FOR_ORIGIN = "no_room_for_origin" for "rumor_repaired" in "guide.md": "It does not pass them on either, so others may get them late",
+    NO_ROOM_FOR_ORIGIN = "no_room_for_origin" for "rumor_repaired" in "guide.md#messages-to-all",
     /// A small queue of events has overflowed since the publication, and the node has said so.
-    REPAIRED_INTO_FULL_QUEUE = "repaired_into_full_queue" for "rumor_repaired" in "guide.md": "or a `Resync`, if it reads too slowly",
+    REPAIRED_INTO_FULL_QUEUE = "repaired_into_full_queue" for "rumor_repaired" in "guide.md#messages-to-all",
     /// The rumor is closer to the start than fast or slow clocks may have drifted apart since.
-    EARLY_LOSS_WITH_DRIFT = "early_loss_with_drift" for "no_early_loss" in "protocol.md": "may be taken for the wrong side of it",
+    EARLY_LOSS_WITH_DRIFT = "early_loss_with_drift" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
     /// The origin has gone, and it was not the only other process of the node's own name.
-    EARLY_LOSS_OF_GONE_ORIGIN = "early_loss_of_gone_origin" for "no_early_loss" in "protocol.md": "whose origin it holds as gone, and no member knows their age, it reports them",
+    EARLY_LOSS_OF_GONE_ORIGIN = "early_loss_of_gone_origin" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
     /// A fault makes the origin seem dead.
-    EARLY_LOSS_OF_CUT_OFF_ORIGIN = "early_loss_of_cut_off_origin" for "no_early_loss" in "protocol.md": "once the origin has not been up for eight spreading times",
-    /// A member of an older protocol version has run.
-    EARLY_LOSS_WITH_OLDER_MEMBER = "early_loss_with_older_member" for "no_early_loss" in "protocol.md": "a report about such an origin can begin before the join",
+    EARLY_LOSS_OF_CUT_OFF_ORIGIN = "early_loss_of_cut_off_origin" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
     /// The process has had the time for all its questions. A fault still lasts and answers have come too late, or more hosts have run than the origin has slots.
-    EARLY_LOSS_WITHOUT_ANSWER = "early_loss_without_answer" for "no_early_loss" in "protocol.md": "or all of them after 255 questions",
+    EARLY_LOSS_WITHOUT_ANSWER = "early_loss_without_answer" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
     /// The process was told to leave, and has left before an answer came.
-    EARLY_LOSS_AT_LEAVE = "early_loss_at_leave" for "no_early_loss" in "protocol.md": "also those that may be from before its join",
+    EARLY_LOSS_AT_LEAVE = "early_loss_at_leave" for "no_early_loss" in "protocol.md#7-refuting-and-leaving",
     /// A fault such as a pause has held up an even earlier rumor of that origin, which the process has then received as a new one.
-    EARLY_LOSS_AFTER_STALE_RUMOR = "early_loss_after_stale_rumor" for "no_early_loss" in "protocol.md": "leaves out the time for which it has waited in a socket",
+    EARLY_LOSS_AFTER_STALE_RUMOR = "early_loss_after_stale_rumor" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
 
     /// Two hosts have had the name of a voter.
-    FENCES_OF_NAMESAKES = "fences_of_namesakes" for "one_fence" in "protocol.md": "Each voter needs a name of its own",
+    FENCES_OF_NAMESAKES = "fences_of_namesakes" for "one_fence" in "protocol.md#what-this-guarantees",
     /// More voters run than are declared, and a side of a partition cannot know the seats. This ends after the partition.
-    FENCE_OF_NEW_CLUSTER = "fence_of_new_cluster" for "one_fence" in "protocol.md": "cannot be told from a new cluster",
+    FENCE_OF_NEW_CLUSTER = "fence_of_new_cluster" for "one_fence" in "protocol.md#what-this-guarantees",
     /// An operator has removed members during a partition. This ends after the partition.
-    FENCES_AFTER_REMOVAL = "fences_after_removal" for "one_fence" in "partitions.md": "both sides can hold fences after `bruit remove`",
-    /// A member of an older protocol version has run, and clocks have differed by 3 %.
-    FENCES_WITH_OLDER_MARGIN = "fences_with_older_margin" for "one_fence" in "protocol.md": "and an older voter is the margin 3 %",
+    FENCES_AFTER_REMOVAL = "fences_after_removal" for "one_fence" in "partitions.md#fences",
     /// Like [`Self::FENCES_OF_NAMESAKES`].
-    RELEASE_OF_NAMESAKE = "release_of_namesake" for "released" in "protocol.md": "Each voter needs a name of its own",
+    RELEASE_OF_NAMESAKE = "release_of_namesake" for "released" in "protocol.md#what-this-guarantees",
     /// Like [`Self::FENCE_OF_NEW_CLUSTER`].
-    RELEASE_BY_NEW_CLUSTER = "release_by_new_cluster" for "released" in "protocol.md": "cannot be told from a new cluster",
+    RELEASE_BY_NEW_CLUSTER = "release_by_new_cluster" for "released" in "protocol.md#what-this-guarantees",
     /// Like [`Self::FENCES_AFTER_REMOVAL`].
-    RELEASE_AFTER_REMOVAL = "release_after_removal" for "released" in "partitions.md": "both sides can hold fences after `bruit remove`",
-    /// Like [`Self::FENCES_WITH_OLDER_MARGIN`].
-    RELEASE_WITH_OLDER_MARGIN = "release_with_older_margin" for "released" in "protocol.md": "and an older voter is the margin 3 %",
+    RELEASE_AFTER_REMOVAL = "release_after_removal" for "released" in "partitions.md#fences",
     /// Voters have left before the end of a cut, and there are no seats.
-    LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md": "the voters that the member holds as up or dead",
+    LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md#15-fences",
     /// Half of the seats are vacant, and some of their holders have left while they were cut off.
-    LEAVE_MISSED_WITH_SEATS = "leave_missed_with_seats" for "fence_held" in "partitions.md": "A voter that leaves behind a partition counts as failed",
+    LEAVE_MISSED_WITH_SEATS = "leave_missed_with_seats" for "fence_held" in "partitions.md#partitions-and-majorities",
     /// Half of the voters that had stayed have crashed, before those that had left could get seats again.
-    RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md": "only a majority of these three can give it",
-    /// All other members in the zone of the crashed one have protocol version 3, and there are three zones or more.
-    CRASH_AMONG_OLDER = "crash_among_older" for "crash_noticed" in "mixed-versions.md": "Its crash is then noticed only by a random probe",
+    RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md#partitions-and-majorities",
     /// The member is alone in its zone, and was cut off from members of two others.
-    TWO_BAD_ROUTES = "two_bad_routes" for "bad_route" in "partitions.md": "If it loses links to two zones at once",
+    TWO_BAD_ROUTES = "two_bad_routes" for "bad_route" in "partitions.md#zones",
     /// Three quarters of the member's zone have just crashed. They are ten or more, or links have lost datagrams.
-    SURVIVOR_OF_ZONE = "survivor_of_zone" for "bad_route" in "partitions.md": "can seem unreachable until a ping finds a survivor",
+    SURVIVOR_OF_ZONE = "survivor_of_zone" for "bad_route" in "partitions.md#zones",
 
-    /// A ring has older members, and fewer than two others of the present version, or more older ones than a node looks past.
-    OLDER_WATCHERS = "older_watchers" for "watchers" in "protocol.md": "past up to eight members of versions below 4",
 
     /// Like [`Self::RETURN_WITHOUT_SEAT`]. The members are stranded then.
-    FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md": "only a majority of these three can give it",
+    FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md#partitions-and-majorities",
     /// Like [`Self::LEAVE_MISSED_WITH_SEATS`]. The members are stranded then.
-    FOLD_AFTER_MISSED_LEAVE = "fold_after_missed_leave" for "room" in "partitions.md": "A voter that leaves behind a partition counts as failed",
+    FOLD_AFTER_MISSED_LEAVE = "fold_after_missed_leave" for "room" in "partitions.md#partitions-and-majorities",
     /// No more than half of the declared voters run.
-    FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md": "and a majority of declared voters",
+    FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md#folds",
     /// Half of all members that there have been no longer run.
-    FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md": "Time does not end this state",
-    /// A member of an older protocol version runs.
-    FOLD_WITH_OLDER_MEMBER = "fold_with_older_member" for "room" in "keys.md": "and nothing is folded",
+    FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md#stranded-agents",
     /// A member holds three times `limits.state_keys`, so that it lacks entries which a fold needs.
-    FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md": "No fold succeeds without room for its checkpoint",
+    FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md#a-full-store",
     /// The history ends before `down_retention` does.
-    FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md": "It waits for a member that has failed less than",
+    FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md#folds",
     /// A whole zone has crashed, and the history ends before `zones.down_after` does.
-    FOLD_AWAITS_ZONE = "fold_awaits_zone" for "room" in "keys.md": "For a member of an unreachable zone, that time begins after `zones.down_after`",
+    FOLD_AWAITS_ZONE = "fold_awaits_zone" for "room" in "keys.md#folds",
 
     /// An operator has removed members, and a partition has followed or gone on.
-    SMALLER_SIDE_REMOVES = "smaller_side_removes" for "larger_side_keeps" in "partitions.md":
-        "an operator has removed members that still run",
+    SMALLER_SIDE_REMOVES = "smaller_side_removes" for "larger_side_keeps" in "partitions.md#stranded-agents",
     /// New members have made the smaller side larger than the other.
-    SMALLER_SIDE_GROWS = "smaller_side_grows" for "larger_side_keeps" in "partitions.md":
-        "new members have made it the larger side",
+    SMALLER_SIDE_GROWS = "smaller_side_grows" for "larger_side_keeps" in "partitions.md#stranded-agents",
     /// No process or data folder on the smaller side has known the cluster.
-    SMALLER_SIDE_FORGETS = "smaller_side_forgets" for "larger_side_keeps" in "partitions.md":
-        "have restarted at once without data folders",
+    SMALLER_SIDE_FORGETS = "smaller_side_forgets" for "larger_side_keeps" in "partitions.md#stranded-agents",
 
     /// A process ran on behind a partition while its successor was restarted or replaced in turn.
-    NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md":
-        "A seed remembers only the last process of a name",
+    NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md#known-limits",
     /// The process had been replaced before, by an earlier process on the other host, which has a data folder.
-    SUCCESSOR_BACK_WITH_FOLDER = "successor_back_with_folder" for "successor_stays" in "operations.md":
-        "can lose it again when the new one returns with its data folder",
+    SUCCESSOR_BACK_WITH_FOLDER = "successor_back_with_folder" for "successor_stays" in "operations.md#known-limits",
     /// The two processes were cut off from each other, while the replaced one reached a member that knew its successor.
-    SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md": "is out of reach when the old one comes back",
+    SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md#known-limits",
     /// The cable of the replaced process was throttled.
-    SLOW_LINK_OF_NAMESAKE = "slow_link_of_namesake" for "successor_stays" in "operations.md": "or the link of either is so slow that it seems so",
+    SLOW_LINK_OF_NAMESAKE = "slow_link_of_namesake" for "successor_stays" in "operations.md#known-limits",
     /// A member has declared the replaced process dead only after its successor had started, or a seed within reach has not yet.
-    SUCCESSOR_STARTED_EARLY = "successor_started_early" for "successor_stays" in "operations.md": "if it has started before the old one was declared dead",
+    SUCCESSOR_STARTED_EARLY = "successor_started_early" for "successor_stays" in "operations.md#known-limits",
     /// More members were declared dead than `limits.book` has room for.
-    PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md": "It remembers up to `limits.book` forgotten members",
-    /// A member of an older protocol version has run, which joins whoever answers at an address.
-    OLDER_MEMBER_JOINS_ANYBODY = "older_member_joins_anybody" for "clusters_apart" in "operations.md":
-        "or the first cluster runs such a release too",
+    PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md#known-limits",
 
     /// The key file of a process has lacked the key with which another one encrypts.
-    QUESTION_WITHOUT_KEY = "question_without_key" for "questions" in "questions.md": "one of the two lacks the other's encryption key",
+    QUESTION_WITHOUT_KEY = "question_without_key" for "questions" in "questions.md#missing-answers",
 
     /// A node is told to leave while one of its unsets has steps left.
-    LEAVE_AMID_UNSET = "leave_amid_unset" for "call_work" in "latency.md": "the rest of an unset that is in progress",
+    LEAVE_AMID_UNSET = "leave_amid_unset" for "call_work" in "latency.md#the-longest-call",
 }
 
 impl Excuse {

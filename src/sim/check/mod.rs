@@ -72,7 +72,7 @@ use super::world::World;
 use crate::events::{Event, Notice};
 use crate::members::MemberView;
 use crate::node::Node;
-use crate::types::{BootId, Instant, NodeId, Phase, Span, closed_enum};
+use crate::types::{BootId, Instant, Phase, Span, closed_enum};
 use allocation::Allocation;
 use budget::Budget;
 use census::Census;
@@ -219,11 +219,6 @@ impl Checks {
     #[must_use]
     pub fn missing<O: Observer>(&self, world: &World<O>) -> Vec<Violation> {
         self.judge_missing(world, &mut Judgements::default())
-    }
-
-    /// Whether two processes of a member have had the same generation.
-    pub(crate) fn has_reused_generation(&self, member: NodeId) -> bool {
-        self.replicas.has_reused_generation(member)
     }
 
     /// Does the same as [`Checks::missing`], and counts the judgements.

@@ -20,8 +20,6 @@ pub(crate) struct Facts {
     pub was_gone: bool,
     /// Whether the member's program has answered the topic since before the question.
     pub has_handler: bool,
-    /// Whether the member is known to speak a version with questions.
-    pub is_new: bool,
     /// Whether the member is known to have put off no offer.
     pub was_never_busy: bool,
     /// Whether there was no fault, and the timeout is generous. Then every handler answers.
@@ -66,11 +64,11 @@ impl Inquiry {
             Ok(answer) => handled.is_some_and(|given| given.as_deref() == Some(answer)),
             Err(Unanswered::Dead) => !target.is_up || facts.was_gone,
             Err(Unanswered::NoHandler) => handled.is_none() && !facts.has_handler,
-            Err(Unanswered::TooOld) => handled.is_none() && !facts.is_new,
+            Err(Unanswered::TooOld) => false,
             Err(Unanswered::Busy) => handled.is_none() && !facts.was_never_busy && !facts.is_calm,
             Err(Unanswered::Silent) => handled == Some(&None) || !facts.is_calm,
         };
-        if matches!(outcome, Err(Unanswered::NoHandler | Unanswered::TooOld | Unanswered::Busy)) {
+        if matches!(outcome, Err(Unanswered::NoHandler | Unanswered::Busy)) {
             self.refused.insert(target.boot);
         }
         let said = outcome.map_or_else(Unanswered::name, |_| "an answer");
@@ -116,7 +114,7 @@ mod tests {
             (false, Err(Unanswered::Dead), Facts { was_gone: true, ..none }, true),
             (true, Err(Unanswered::NoHandler), none, false),
             (false, Err(Unanswered::NoHandler), Facts { has_handler: true, ..none }, false),
-            (false, Err(Unanswered::TooOld), Facts { is_new: true, ..none }, false),
+            (false, Err(Unanswered::TooOld), none, false),
             (false, Err(Unanswered::Busy), Facts { was_never_busy: true, ..none }, false),
             (true, Err(Unanswered::Silent), none, true),
             (true, Err(Unanswered::Silent), Facts { is_calm: true, ..none }, false),

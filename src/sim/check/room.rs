@@ -9,7 +9,6 @@ use super::{Check, Violation, violations};
 use crate::node::Node;
 use crate::sim::{HostId, Observer, World};
 use crate::types::{Instant, MergeRule, Phase, Span};
-use crate::wire::NEWEST_PROTOCOL;
 
 /// The longest `down_retention` that is over before a random history gives up waiting.
 const RETENTION_MAX: Span = Span::secs(60);
@@ -66,7 +65,6 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     });
     first_of([
         (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
-        (Excuse::FOLD_WITH_OLDER_MEMBER, params.newest_protocol < NEWEST_PROTOCOL),
         (Excuse::FOLD_IN_FULL_STORE, lacks_room_for(node, checkpoint_len(node))),
         (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX),
     ])

@@ -1,17 +1,12 @@
 //! Checks that every member has two watchers, once all faults are repaired and all updates have spread. A watcher
 //! probes the member as soon as it has been silent for a probe interval.
-//!
-//! Older members do not always watch the right neighbours, and others fill these gaps. So in a ring with older members,
-//! the rule needs two other members of the present version, and no more older ones than a node looks past.
 
 use std::collections::BTreeMap;
 
-use super::{Check, Excuse, Judgements, Violation, violations};
-use crate::members::probes::further_watch::OLDER_PASSED_MAX;
+use super::{Check, Judgements, Violation, violations};
 use crate::node::Node;
 use crate::sim::{HostId, Observer, World};
 use crate::types::{NodeId, Phase};
-use crate::wire::ZONE_RINGS_VERSION;
 
 /// The number of watchers that every member has, if there are that many other members.
 const WATCHERS: usize = 2;
@@ -45,13 +40,9 @@ pub(crate) fn judge_watchers<O: Observer>(world: &World<O>, judgements: &mut Jud
             .filter(|(other, peer)| other != host && connects(*other) && peer.member(me.id).is_some())
             .collect();
         let has = peers.iter().filter(|(peer, _)| watchers.get(&me.id).is_some_and(|all| all.contains(peer))).count();
-        let ring = peers.iter().map(|(_, peer)| *peer).filter(|peer| node.shares_ring_with(peer.me().id));
-        let (older, present): (Vec<&Node>, Vec<&Node>) =
-            ring.partition(|peer| peer.params().newest_protocol < ZONE_RINGS_VERSION);
-        let is_promised = older.is_empty() || present.len() >= WATCHERS && older.len() <= OLDER_PASSED_MAX;
         let what = || (*host, format!("{} in the zone {:?} has {has} watchers", me.name, me.zone));
         let wrong = (has < WATCHERS.min(peers.len())).then(what);
-        found.extend(judgements.judge("watchers", wrong, (!is_promised).then_some(Excuse::OLDER_WATCHERS)));
+        found.extend(judgements.judge("watchers", wrong, None));
     }
     violations([(Check::MissedDeath, found)], world.now())
 }

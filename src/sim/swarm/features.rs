@@ -1,10 +1,8 @@
 //! Draws the features of the cluster in a random history. They are drawn independently, so all of them meet.
 
 use super::plan::{Plan, one_of};
-use crate::config::Limits;
 use crate::sim::{Build, Coverage};
 use crate::types::{Rng, Span};
-use crate::wire::NEWEST_PROTOCOL;
 
 /// The fewest members of a large zone.
 const LARGE_ZONE: usize = 3;
@@ -51,15 +49,8 @@ impl Features {
         let voters = one_of(rng, &[1, 3, 3, 3, 5]).min(plan.nodes);
         let ttl = (interval * one_of(rng, &[4, 8, 12])).min(plan.config.down_retention.into());
         let fence = (rng.below(4) == 0).then_some((voters, ttl));
-        // Version 1 has no encryption, no fences and no long values.
-        let is_basic = !encrypted && fence.is_none() && plan.limits.state_value <= Limits::default().state_value;
-        let oldest = one_of(rng, &[if is_basic { 1 } else { 2 }, 2, 3, 3]);
-        let (has_loops, has_older) = (rng.below(4) == 0, rng.below(4) == 0);
-        let draw_build = |_| {
-            let protocol = if has_older { one_of(rng, &[oldest, NEWEST_PROTOCOL]) } else { NEWEST_PROTOCOL };
-            let loops = if has_loops && protocol > 1 { one_of(rng, &[1, 1, 2, 3]) } else { 1 };
-            Build::default().with_protocol(protocol).with_loops(loops)
-        };
+        let has_loops = rng.below(4) == 0;
+        let draw_build = |_| Build::default().with_loops(if has_loops { one_of(rng, &[1, 1, 2, 3]) } else { 1 });
         let builds = (0..plan.nodes).map(draw_build).collect();
         let (has_shortcuts, has_only_voters) = (plan.seed % 4 < 2, fence.is_some() && plan.seed / 4 % 8 == 7);
         Self { zones, has_shortcuts, has_only_voters, down_after, encrypted, fence, builds, ..Self::default() }
@@ -144,7 +135,6 @@ impl Features {
             (_, false) => "large_zones",
             (_, true) => "mixed_zones",
         };
-        let speaks = |version| self.builds.iter().any(|build| build.protocol() == version);
         let lacks_folder = self.builds.iter().any(|build| !build.has_folder());
         let all_are_fast = self.builds.iter().all(|build| build.fast_interval().is_some());
         let default = crate::config::Config::new(plan.profile);
@@ -158,9 +148,6 @@ impl Features {
             ("fences", self.fence.is_some() && !self.has_only_voters),
             ("only_voters", self.has_only_voters),
             ("several_loops", self.builds.iter().any(|build| build.loops() > 1)),
-            ("protocol_1", speaks(1)),
-            ("protocol_2", speaks(2)),
-            ("protocol_3", speaks(3)),
             ("all_folders", self.has_folders() && !lacks_folder),
             ("some_folders", self.has_folders() && lacks_folder),
             ("all_fast", self.has_fast_suspicion() && all_are_fast),

@@ -14,7 +14,7 @@ use super::step::Step;
 use crate::config::{Config, Limits, Profile};
 use crate::sim::{Latency, Link};
 use crate::types::{Rng, Span};
-use crate::wire::{Mode, NEWEST_PROTOCOL};
+use crate::wire::Mode;
 
 /// Makes the random numbers of a history differ from those of its plan.
 const SALT: u64 = 0x0068_6973_746f_7279;
@@ -177,7 +177,7 @@ impl History {
     /// Puts a read error before some of the restarts of hosts with data folders.
     fn draw_read_errors(&mut self, rng: &mut Rng) {
         for (at, step) in core::mem::take(&mut self.steps) {
-            if let Step::Act(Act::Restart(host, _)) | Step::Roll(host, _) = step
+            if let Step::Act(Act::Restart(host, _)) | Step::Roll(host) = step
                 && self.features.build_of(host).has_folder()
                 && rng.below(READ_ERROR_ONE_IN) == 0
             {
@@ -194,8 +194,6 @@ impl History {
         plan.config.down_retention = Duration::from_secs(15);
         plan.limits.state_keys = CROWDED_KEYS;
         let mut features = Features { is_crowded: true, ..Features::draw(&mut rng, &plan, true) };
-        // No member folds while an older one is up.
-        features.builds.iter_mut().for_each(|build| *build = build.with_protocol(NEWEST_PROTOCOL));
         features.draw_folders(&mut rng);
         features.draw_steps(&mut Rng::from_seed(seed ^ STEPS_SALT << 32));
         features.seeds = one_of(&mut rng, &[None, Some(1), Some(2)]);

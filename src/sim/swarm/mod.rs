@@ -4,8 +4,8 @@
 //! addresses, are paused, or get too little processor time. Links are cut and lose datagrams. Nodes join, leave, take
 //! the names of others, publish rumors, write keys and receive forged datagrams.
 //!
-//! A [`History`] adds the [`Features`] of the cluster to a plan: zones, encryption, voters, several event loops, fast
-//! suspicion and members of older versions. It also has background traffic, and [`Step`]s of operators, such as rolling restarts. The
+//! A [`History`] adds the [`Features`] of the cluster to a plan: zones, encryption, voters, several event loops and fast
+//! suspicion. It also has background traffic, and [`Step`]s of operators, such as rolling restarts. The
 //! search plays histories.
 //!
 //! Some rules of [`check`](super::check) must always hold, and are checked after each step. After the last action, all

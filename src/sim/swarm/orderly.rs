@@ -8,19 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::act::SharedDeed;
 use crate::node::Node;
 use crate::sim::check::oracle::Value;
-use crate::types::{Instant, MergeRule};
+use crate::types::MergeRule;
 
 /// The value that each shared key must have at every member.
 #[derive(Debug, Default)]
 pub(super) struct OrderlyValues {
     values: BTreeMap<String, Value>,
-    /// Each key with the hosts that have written it while an older member was up. These writes are in the logs of their names.
-    writers_among_older: BTreeSet<(String, u32)>,
-    /// By host, the removals that its data folder has missed while an older member was up: each key, and the time at which
-    /// its removal is forgotten.
-    missed_removals: BTreeMap<u32, Vec<(String, Instant)>>,
-    /// The keys for which such a folder was opened after that time.
-    revived: BTreeSet<String>,
 }
 
 impl OrderlyValues {
@@ -43,41 +36,14 @@ impl OrderlyValues {
         };
     }
 
-    pub(super) fn note_writer_among_older(&mut self, host: u32, key: &str) {
-        self.writers_among_older.insert((key.to_owned(), host));
-    }
-
-    /// Returns the hosts that have written a key while an older member was up.
-    pub(super) fn writers_among_older(&self, key: &str) -> impl Iterator<Item = u32> {
-        self.writers_among_older.iter().filter(move |(written, _)| written == key).map(|(_, host)| *host)
-    }
-
-    /// Notes that a host with a data folder is down during a removal, and that a member of an older version is up.
-    pub(super) fn note_missed_removal(&mut self, host: u32, key: &str, forgotten_at: Instant) {
-        self.missed_removals.entry(host).or_default().push((key.to_owned(), forgotten_at));
-    }
-
-    pub(super) fn note_restart(&mut self, now: Instant, host: u32) {
-        let missed = self.missed_removals.remove(&host).into_iter().flatten();
-        self.revived.extend(missed.filter(|(_, forgotten_at)| now >= *forgotten_at).map(|(key, _)| key));
-    }
-
-    /// Whether a node may show a value of this key that such a folder has brought back. Nothing may be missing.
-    pub(super) fn may_have_returned(&self, node: &Node, key: &str) -> bool {
-        let got = Value::at(node, key.as_bytes());
-        self.revived.contains(key)
-            && got != Value::Absent
-            && elements_of(got).is_superset(&elements_of(self.values[key].clone()))
-    }
-
-    /// Returns each key that has a wrong value at this node, with a description.
-    pub(super) fn wrong_at(&self, node: &Node) -> impl Iterator<Item = (&str, String)> {
-        self.values.iter().filter_map(|(key, expected)| {
+    /// Describes the first key that has a wrong value at this node.
+    pub(super) fn first_wrong_at(&self, node: &Node) -> Option<String> {
+        self.values.iter().find_map(|(key, expected)| {
             let got = Value::at(node, key.as_bytes());
             let is_empty = |value: &Value| *value == Value::Absent || *value == Value::Set(BTreeSet::new());
             let is_right = got == *expected || is_empty(&got) && is_empty(expected);
             let describe = || format!("holds {got:?} as {key}, but the writes in their order give {expected:?}");
-            (!is_right).then(|| (key.as_str(), describe()))
+            (!is_right).then(describe)
         })
     }
 }

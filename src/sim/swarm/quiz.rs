@@ -10,7 +10,7 @@ use crate::sim::HostId;
 use crate::sim::check::questions::{Facts, Inquiry, Target};
 use crate::sim::check::{CheckedWorld, Excuse, Promise, disquiet};
 use crate::types::{BootId, Instant, Name, Rng, Span};
-use crate::wire::{QUESTIONS_VERSION, State};
+use crate::wire::State;
 
 /// One topic of each lane.
 const TOPICS: [&str; 2] = ["quiz", "bruit.quiz"];
@@ -268,7 +268,6 @@ impl Quiz {
             was_gone: listed.is_none_or(|member| member.boot != boot || !member.state.is_up())
                 || world.events(open.host).any(has_failed),
             has_handler: self.answering_since.get(&boot).is_some_and(|since| *since <= open.asked_at),
-            is_new: process.is_some_and(|node| node.params().newest_protocol >= QUESTIONS_VERSION),
             was_never_busy: process.is_some_and(|node| node.refused().questions_busy == 0),
             is_calm: open.calm_with.is_some(),
         }

@@ -136,16 +136,12 @@ pub(super) fn link_options(link: &Link) -> String {
 
 /// Returns the options of the script commands `start` and `install` for a program, each after a space.
 pub(super) fn build_options(build: Build) -> String {
-    let option =
-        |name, of: fn(Build) -> u8| (of(build) != of(Build::default())).then(|| format!(" {name} {}", of(build)));
+    let loops = (build.loops() > 1).then(|| format!(" loops {}", build.loops()));
     let folder = build.has_folder().then(|| " folder".to_owned());
     let fast = build.fast_interval().map(|interval| format!(" fast {}", time(interval)));
     let step = build.slow_step().map(|entries| format!(" step {entries}"));
     let sent = (build.packets_sent() > 0).then(|| format!(" sent {}", build.packets_sent()));
-    [option("loops", Build::loops), option("protocol", Build::protocol), folder, fast, step, sent]
-        .into_iter()
-        .flatten()
-        .collect()
+    [loops, folder, fast, step, sent].into_iter().flatten().collect()
 }
 
 /// Returns a list of numbers as a script writes it.

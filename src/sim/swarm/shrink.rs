@@ -24,7 +24,6 @@ const SIMPLIFICATIONS: &[Change] = &[
     |history| history.features.encrypted = false,
     |history| history.features.fence = None,
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),
-    |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_protocol(u8::MAX)),
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_folder(false)),
     |history| history.features.down_after = None,
     |history| (history.features.seeds, history.setting.limits.seeds) = (None, Limits::default().seeds),

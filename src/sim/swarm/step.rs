@@ -46,8 +46,8 @@ pub enum Step {
     /// The node, which is stranded, removes all members that it misses.
     RemoveMissing(u32),
     /// One step of a rolling restart, as in the manual: if all nodes are ready, this one leaves and starts again, and the
-    /// history waits until it is ready. If the flag is set, the host is upgraded to the newest protocol version.
-    Roll(u32, bool),
+    /// history waits until it is ready.
+    Roll(u32),
     /// A new node with this number joins as a voter, and the number of voters is raised as in the manual.
     AddVoter(u32),
     /// The node, a voter, leaves for good, and the number of voters is lowered as in the manual.

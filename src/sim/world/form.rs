@@ -22,8 +22,8 @@ use crate::sim::passing::sections_of;
 use crate::sim::{Build, HostId, Observer, Spec};
 use crate::types::{BootId, ClusterKey, ConfigError, Incarnation, Instant, NodeId, Phase};
 use crate::wire::{
-    Binding, Claim, Cookie, Header, Kind, MIN_MAX_DATAGRAM, NEWEST_PROTOCOL, Profile, RawCookie, RawPage,
-    RawPageRequest, SECTION_HEADER, Section, SeedStatus, State, Writer, protocols,
+    Binding, Claim, Cookie, Header, Kind, MIN_MAX_DATAGRAM, PROTOCOL, Profile, RawCookie, RawPage, RawPageRequest,
+    SECTION_HEADER, Section, SeedStatus, State, Writer,
 };
 
 /// A node of the new cluster, with everything that its profile contains.
@@ -72,7 +72,7 @@ impl Member {
             },
             boot: self.boot,
             addr: self.addr,
-            protocol: protocols(NEWEST_PROTOCOL, &self.zone),
+            protocol: PROTOCOL,
             name: &self.name,
             zone: &self.zone,
             tags: &self.tags,

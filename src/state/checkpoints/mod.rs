@@ -67,7 +67,7 @@ use votes::Votes;
 pub struct Folding {
     /// The number of checkpoints that this process has installed.
     pub checkpoints: u64,
-    /// The member for which a fold waits. It is unreachable, speaks a protocol version below 4, or has not confirmed
+    /// The member for which a fold waits. It is unreachable, or has not confirmed
     /// the fold for a long time.
     pub waits_for: Option<NodeId>,
 }

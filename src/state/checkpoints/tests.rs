@@ -97,7 +97,7 @@ fn a_voter_needs_the_leaders_input() {
         (Request { parent: Some(id(5, 0)), ..request() }, Some(id(5, 0)), false, false, "the era is folded"),
     ];
     for (request, installed, ends_era, has_vote, reason) in cases {
-        let output = Votes::new(2, at(0)).on_request(&Input { installed, ..input(0) }, process(1), &request, true);
+        let output = Votes::new(2, at(0)).on_request(&Input { installed, ..input(0) }, process(1), &request);
         assert_eq!((output.end_era.is_some(), output.vote.is_some()), (ends_era, has_vote), "{reason}");
     }
 }
@@ -111,7 +111,7 @@ fn a_vote_waits_for_the_disk() {
         (Disk::Stored, false, true, "the pledge is stored"),
         (Disk::None, false, true, "the disk has failed"),
     ] {
-        let output = votes.on_request(&Input { disk, ..input(0) }, process(1), &request(), true);
+        let output = votes.on_request(&Input { disk, ..input(0) }, process(1), &request());
         assert_eq!((output.store, output.vote.is_some()), (stores, has_vote), "{reason}");
     }
 }
@@ -207,7 +207,7 @@ fn a_leader_finds_the_silent_among_many_members() {
 fn the_lower_id_keeps_the_lead() {
     for (rival, is_leading) in [(1, false), (3, true)] {
         let mut votes = confirmed_leader();
-        votes.on_request(&input(1), process(rival), &Request { proposal: id(5, 1), ..request() }, true);
+        votes.on_request(&input(1), process(rival), &Request { proposal: id(5, 1), ..request() });
         assert_eq!(votes.is_leading(), is_leading, "against {rival}");
     }
 }
@@ -216,7 +216,7 @@ fn the_lower_id_keeps_the_lead() {
 fn a_return_resets_the_later_cutoffs() {
     for (since, cutoff) in [(2, None), (3, Some(at(2)))] {
         let mut votes = Votes::new(2, at(0));
-        votes.on_request(&input(2), process(1), &request(), true);
+        votes.on_request(&input(2), process(1), &request());
         votes.on_member_return(at(since));
         assert_eq!(votes.pledges()[0].cutoff, cutoff, "absent since {since}");
     }

@@ -12,7 +12,6 @@ use crate::state::States;
 use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::messages::fold_request::{Asking, RawFoldRequest};
 use crate::state::messages::fold_vote::RawFoldVote;
-use crate::state::shared::writer_logs::older_member;
 use crate::state::store::{Budget, LogId};
 use crate::types::{Instant, Name};
 
@@ -181,7 +180,7 @@ impl States {
         if !cx.is_member() {
             return votes.resign();
         }
-        if !has_majority || older_member(members).is_some() {
+        if !has_majority {
             // Only a check can tell whether the fold that this node gives up is still needed.
             self.folds.is_due |= votes.is_leading();
             votes.resign();
@@ -208,12 +207,12 @@ impl States {
         }
     }
 
-    /// Names a member that is older, absent or missing, if a fold is needed although this node may not lead it.
+    /// Names a member that is absent or missing, if a fold is needed although this node may not lead it.
     fn report_obstacle(&mut self, cx: &mut Context, members: &Members, is_needed: bool) {
         // With voters, the return of a missing member need not help.
         let missing = || if cx.params.voters.is_none() { members.missing.named().next() } else { None };
         let absent = || members.absent_before(cx, cx.now()).or_else(|| missing().map(|missing| missing.id));
-        let obstacle = if is_needed { older_member(members).or_else(absent) } else { None };
+        let obstacle = if is_needed { absent() } else { None };
         self.step_votes(cx, members, None, |votes, _| Output {
             notice: votes.note_obstacle(obstacle),
             ..Output::default()
@@ -260,9 +259,8 @@ impl States {
             members: raw.members(),
             waits_for,
         };
-        let (from, can_fold) = (Process { id: sender.id, boot: sender.boot.tag() }, older_member(members).is_none());
-        let output =
-            self.step_votes(cx, members, digests, |votes, input| votes.on_request(input, from, &request, can_fold));
+        let from = Process { id: sender.id, boot: sender.boot.tag() };
+        let output = self.step_votes(cx, members, digests, |votes, input| votes.on_request(input, from, &request));
         if output.timer.is_some() {
             self.folds.follow(output.needs_digests.then_some((proposal, sender, *raw)));
         }

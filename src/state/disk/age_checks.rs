@@ -1,5 +1,5 @@
 //! Asks members for the ages of the entries that have [estimates](super::estimates), and applies their answers. The
-//! question is an ordinary request for versions, so members of all protocol versions answer it.
+//! question is an ordinary request for versions.
 
 use super::estimates::Estimates;
 use crate::bounded::{EntrySlot, MemberSlot};

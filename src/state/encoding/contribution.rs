@@ -9,8 +9,8 @@
 //! Flag 1 means that the writer has unset the key. Flag 2 occurs only with flag 1, and makes the contribution a
 //! *retraction*: it supersedes its [targets](crate::state::shared), but neither sets nor unsets the key.
 //!
-//! Members of protocol versions below 4 take over the [accounts](crate::state::shared) of departed writers, and include
-//! an [`AccountCopy`] of each in their own writes to the key. The content of a counter is then the total in 8 bytes,
+//! An entry from an old data folder may have taken over the [accounts](crate::state::shared) of departed writers, and has
+//! an [`AccountCopy`] of each. The content of a counter is then the total in 8 bytes,
 //! followed by the amount of each copy in 8 bytes. The total includes these amounts.
 //!
 //! A stamp with version 0 is a *mark*: it identifies no write, and carries other data. The stamps have this order:
@@ -66,8 +66,7 @@ pub struct ContributionHead {
     pub clock: u64,
 }
 
-/// A copy of all that a departed writer has added to a shared key. Members of protocol versions below 4 keep such
-/// copies in their own entries for the key, so that the additions survive.
+/// A copy of all that a departed writer has added to a shared key. Only old data folders bring such copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccountCopy {
     /// The last write that the copy includes.
@@ -290,8 +289,7 @@ impl<'b> ContributionWriter<'b> {
         mark[4..4 + AMOUNT].copy_from_slice(&total.to_le_bytes());
         self.append(Stamp::from_bytes(&mark))?;
         self.append(stamp)?;
-        // The pseudo-stamp with the sum goes first, because members of protocol versions below 4 would take any stamps
-        // before it for copies of departed writers' entries.
+        // The pseudo-stamp with the sum goes first, because any stamps before it would be read as copies.
         self.buf[HEAD..self.content.0].rotate_right(2 * Stamp::LEN);
         Some(())
     }
@@ -362,7 +360,7 @@ mod tests {
 
     #[test]
     fn continued_and_overwritten_stamps_are_distinct() {
-        // Two copies, the mark, the ages 0 and 2, and one overwritten write, as protocol version 2 encodes them.
+        // Two copies, the mark, the ages 0 and 2, and one overwritten write.
         let marks = [1, 2 << 16].map(|owner| Stamp { owner: NodeId::from_u64(owner), life: 0, version: 0 });
         let stamps = [stamp(4, 2), stamp(5, 1), marks[0], marks[1], stamp(6, 9)].map(Stamp::to_bytes);
         let head = [4, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0];

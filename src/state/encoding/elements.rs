@@ -13,16 +13,15 @@
 //! identifies the addition. A member that removes an element removes only the additions that it knows of. So a
 //! concurrent addition stays (an observed-remove set).
 //!
-//! A member of a protocol version below 4 takes over the elements of departed members, and lists them after its own.
-//! The ids at the end say who added each of them. Members of version 1 ignore the ids, so their removals refer to the
-//! member that has taken the element over. Later versions refer to the member that added it, and append the byte 1 to
-//! show this.
+//! An entry from an old data folder may have taken over the elements of departed members, and lists them after its own.
+//! The ids at the end say who added each of them. A removal refers to the member that added the element, and the byte 1
+//! shows this. Without that byte it is *inexact*, and may refer to the member that has taken the element over.
 
 use super::log_id::LogId;
 use crate::types::NodeId;
 
 /// A format marker after the removals of an encoded set. It says that each removal identifies its element by the member
-/// that added it. Protocol version 1 has no marker, and uses the member that stores the element.
+/// that added it. Old data folders can have removals without it.
 const EXACT_REMOVALS: u8 = 1;
 
 /// Reads the elements of a contribution to a set, but not which members have added them.
@@ -114,7 +113,7 @@ impl<'a> Removals<'a> {
         content.get(1).is_some_and(|count| *count > 0)
     }
 
-    /// Returns the removals if they are in the format of protocol version 1, and none otherwise. Such removals may
+    /// Returns the removals if they lack the marker, and none otherwise. Such removals may
     /// identify an element by the member that stores it, instead of the member that added it.
     #[must_use]
     pub fn inexact_of(content: &'a [u8]) -> Self {
@@ -231,7 +230,7 @@ mod tests {
         for cut in 0..len {
             assert!(Elements::of(&content[..cut]).count() <= 2 && Removals::of(&content[..cut]).count() <= 1);
         }
-        // A member of protocol version 2 has taken over the second element from the member 4.
+        // The writer has taken over the second element from the member 4.
         let elements = [&b"\x02\x01"[..], b"\x01\0\0\0\x07\0\0\0\x03own", b"\x05\0\0\0\x06\0\0\0\x04of 4"].concat();
         let taken_over = [&elements[..], &content[len - 17..len - 1], &4_u64.to_le_bytes(), &[EXACT_REMOVALS]].concat();
         let len = taken_over.len();
@@ -239,7 +238,7 @@ mod tests {
         let expected = [(dot(9, 1, 7), &b"own"[..]), (dot(4, 5, 6), b"of 4")];
         assert_eq!(found, expected);
         assert_eq!(Removals::inexact_of(&taken_over[..len]).count(), 0);
-        assert_eq!(Removals::inexact_of(&taken_over[..len - 1]).collect::<Vec<_>>(), [REMOVED], "of an earlier build");
+        assert_eq!(Removals::inexact_of(&taken_over[..len - 1]).collect::<Vec<_>>(), [REMOVED], "without the marker");
         let mut small = [0; 8];
         let mut writer = ElementsWriter::new(&mut small).expect("room");
         assert_eq!(writer.add_element((1, 1), b"too long"), None);

@@ -9,8 +9,6 @@
 //! | values | a hash of the process | `0xf8000`, plus 13 more bits of the hash |
 //! | totals | a hash of the process | `0xfa000`, plus 13 more bits of the hash |
 //! | checkpoint | random | `0xfc000`, plus the number of members that were asked |
-//!
-//! Members of protocol versions below 4 read these logs as those of departed writers.
 
 use super::stamp::Stamp;
 use crate::types::{MergeRule, NodeId, RESERVED_GENERATIONS};
@@ -31,8 +29,8 @@ pub struct LogId {
 /// The purpose of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogKind {
-    /// A *named log*: the keys of one generation of a member. While a member of a protocol version below 4 is up, it
-    /// also takes the owner's contributions to shared keys.
+    /// A *named log*: the keys of one generation of a member. In an old data folder, it can also have
+    /// the owner's contributions to shared keys.
     Named,
     /// Contributions of one process to keys with the rules *conflict*, *latest* and *set*.
     Values,
@@ -152,7 +150,7 @@ mod tests {
             assert_eq!((id.kind(), id.era()), (LogKind::Checkpoint, 78));
             assert!(
                 Incarnation::new(id.generation, 0).plausible_after(Incarnation::new(0, 0)),
-                "older members take it"
+                "it is a plausible generation"
             );
         }
         assert_eq!(LogId::decode(&LogId::encode(None)), None);

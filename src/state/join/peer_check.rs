@@ -1,7 +1,7 @@
 //! Checks that one member has the same state as this node, and repairs a difference at once. A node does this before it
 //! reports that it is ready, and before it stops (the *handover*).
 //!
-//! The question is a survey, which members of all protocol versions answer. The answer has the member's full
+//! The question is a survey. The answer has the member's full
 //! fingerprint, which covers the [settled](crate::state) entries, and its watermark of one log, which also covers
 //! unsettled ones.
 //!

@@ -22,10 +22,6 @@ use crate::context::{QueuedExtension, SendMode};
 use crate::types::NodeId;
 use crate::wire::{Body, RawSequence, Writer, head_and_records};
 
-/// The protocol version from which on members answer a state-fetch, and accept pages that begin after a gap. Members of
-/// version 1 know only state-wants, which ask for everything after a version.
-pub(in crate::state) const FETCH_SINCE: u8 = 2;
-
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 40;
 
@@ -136,5 +132,4 @@ pub struct MissingState;
 impl QueuedExtension for MissingState {
     const CODE: u8 = CODE;
     const MODE: SendMode = SendMode::Alone;
-    const HAS_OLDER_FORM: bool = true;
 }

@@ -400,7 +400,7 @@ impl OwnLogs<'_> {
 }
 
 /// Stops fetching a log again if the listing of its owner shows that this process has not written it. The log then goes to
-/// the owner, which takes a higher generation. A request has that effect only from protocol version 2 on.
+/// the owner, which takes a higher generation.
 pub(super) fn end_futile_refetch(store: &mut Store, id: LogId, listing: &StateListing<'_>) {
     let Some(log) = store.find_log(id.owner, id.generation) else { return };
     let (known, bucket) = (store.log(log).complete_before_refetch, state_bucket_of(id.owner));

@@ -13,10 +13,10 @@ use super::sync_session::{GRAIN_PART, answer_timeout};
 use crate::bounded::{MemberSlot, TRANSMISSIONS_MAX};
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::messages::state_fetch::{FETCH_SINCE, MissingState, StateFetch};
+use crate::state::messages::state_fetch::{MissingState, StateFetch};
 use crate::state::store::{AHEAD, Store};
 use crate::types::{BootId, Instant, Phase, Rng, Span};
-use crate::wire::{Kind, RawStateWant, StateWant, Writer};
+use crate::wire::Writer;
 
 /// The number of datagrams that the first request for missing versions asks for.
 const WINDOW_FIRST: u8 = 16;
@@ -296,25 +296,9 @@ impl Fetching {
     }
 
     /// Writes the request for the missing versions that the receiver should have.
-    pub fn write(&self, cx: &mut Context, members: &Members, gaps: &mut Gaps, writer: &mut Writer<'_>) {
+    pub fn write(&self, gaps: &mut Gaps, writer: &mut Writer<'_>) {
         let Some(Request { supplier, nonce, requested, .. }) = self.request else { return };
-        if members.table.get(supplier).protocol.1.min(cx.params.newest_protocol) >= FETCH_SINCE {
-            let _written = StateFetch::write(writer, (nonce, requested), gaps.ranges(supplier));
-            return;
-        }
-        let mut last = None;
-        for range in gaps.ranges(supplier) {
-            let (owner, generation, after) = (range.owner, range.life, range.after);
-            // A member of protocol version 1 sends everything after a version. So request each log once, from its first
-            // gap.
-            if last.replace((owner, generation)) == Some((owner, generation)) {
-                continue;
-            }
-            if !writer.push(Kind::StateWants, &RawStateWant::new(&StateWant { owner, life: generation, after })) {
-                break;
-            }
-            cx.counters.sent_one(Kind::StateWants);
-        }
+        let _written = StateFetch::write(writer, (nonce, requested), gaps.ranges(supplier));
     }
 }
 

@@ -36,8 +36,8 @@ const SAVED_PART: u32 = 10;
 
 impl States {
     /// Writes the request for the versions that this node lacks.
-    pub(crate) fn write_state_fetch(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
-        self.fetching.write(cx, members, &mut self.gaps, writer);
+    pub(crate) fn write_state_fetch(&mut self, writer: &mut Writer<'_>) {
+        self.fetching.write(&mut self.gaps, writer);
     }
 
     /// Compares the fingerprint in a peer's header with this node's, and begins a comparison if a difference lasts. An

@@ -205,9 +205,8 @@ impl Serving {
         self.store(transfer)
     }
 
-    /// Like [`Self::on_fetch`], for requests for everything after a version. Members of protocol version 1 send only
-    /// these, and continue where the answer ended. Later versions send them if they know only a prefix of the owner's
-    /// id.
+    /// Like [`Self::on_fetch`], for requests for everything after a version. A member sends these if it knows only a
+    /// prefix of the owner's id.
     pub(super) fn on_wants(
         &mut self,
         now: Instant,
@@ -288,8 +287,7 @@ impl Serving {
                 (transfer.ranges[0].after, transfer.last_entry, transfer.chunks_sent) = (upto, entry, 0);
                 chunks == 0
             }
-            // In answer to state-wants, a log ends with its first piece, and the receiver fetches the others. Members
-            // of protocol version 1 ignore the piece, and do not accept pages after a gap.
+            // In answer to state-wants, a log ends with its first piece, and the receiver fetches the others.
             Sent::Piece { .. } | Sent::All => {
                 transfer.ranges.remove(0);
                 transfer.last_entry = None;

@@ -1,16 +1,13 @@
-//! Evaluates the copies of [accounts](super) in the contributions of members of protocol versions below 4.
+//! Reads the copies of [accounts](super) that data folders of format 1 can hold. No node writes them any more.
 //!
-//! Such a member takes over the accounts of departed writers. Its contribution (the *holder*) then has an
-//! [`AccountCopy`] of each. Only the latest copy of an account is merged, and only once. The others are *outdated*.
-//!
-//! A copy is compared with only the first [`RIVALS_MAX`] takers that name the same log. The latest copies come first, so more
-//! takers change nothing, unless all of these first copies are outdated by the last rule of [`Held::outdates`].
+//! An entry with such copies (a *taker*, or their *holder*) has taken over the accounts of departed writers, and has an
+//! [`AccountCopy`] of each. Each side of a partition may have done so. Only the latest copy of an account is merged, and only
+//! once. The others are *outdated*. A copy is compared with all its rivals, which takes time only for a key that has copies.
 
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::state::encoding::AccountCopy;
 use crate::state::reader::Reader;
-use crate::state::store::RIVALS_MAX;
 use crate::types::MergeRule;
 
 impl Held<'_> {
@@ -37,13 +34,12 @@ impl Held<'_> {
 }
 
 impl<'a> Reader<'a> {
-    /// Returns the first other entries that [outdate](Held::outdates) a copy in `holder`, some of them repeatedly.
+    /// Returns the other entries that [outdate](Held::outdates) a copy in `holder`, some of them repeatedly.
     fn outdating(self, holder: Held<'a>, copy: AccountCopy) -> impl Iterator<Item = Held<'a>> + 'a {
         let (key, since) = (holder.key, holder.stamp.log().at(copy.since));
-        let namers = self.store.namers_beyond(key, copy.stamp).filter_map(move |slot| self.held_at(slot));
-        let namers = namers.chain(self.superseders(key, since));
+        let namers = self.superseders(key, copy.stamp).chain(self.superseders(key, since));
         let all = self.contribution_in(copy.stamp.log(), key).into_iter().chain(namers);
-        all.filter(move |other| other.slot != holder.slot && other.outdates(&holder, &copy)).take(RIVALS_MAX as usize)
+        all.filter(move |other| other.slot != holder.slot && other.outdates(&holder, &copy))
     }
 
     /// Whether an entry has nothing but outdated copies of what writers had added to a shared key. `is_evidence`
@@ -62,8 +58,7 @@ impl<'a> Reader<'a> {
             equal.is_some_and(|equal| self.outdating(other, equal).next().is_none() && !self.is_superseded(&other))
         };
         self.outdating(*holder, *copy).next().is_none()
-            && (copy.stamp.has_same_generation(&holder.stamp)
-                || !self.takers_of(holder.key, copy.stamp.log()).any(is_first))
+            && (copy.stamp.has_same_generation(&holder.stamp) || !self.takers(holder.key).any(is_first))
     }
 
     /// Returns the amount that a writer's entry adds to a counter: its sum, minus any amount that was concurrently
@@ -86,7 +81,7 @@ mod tests {
     use crate::state::disk::estimates::Estimates;
     use crate::state::installed::Installed;
     use crate::state::shared::values::SharedValue;
-    use crate::state::store::{Born, LogId, Stamp, Store, TAKERS_NEAR_MAX};
+    use crate::state::store::{Born, LogId, Stamp, Store};
     use crate::types::{Class, Instant, NodeId, Rng, Span};
     use crate::wire::{Draft, Nature};
 
@@ -98,7 +93,7 @@ mod tests {
         LogId { owner, generation: 1 + nth % 2 }
     }
 
-    /// Encodes a contribution of `own` as a member of protocol version 2 does. It copies and overwrites writes of `logs`.
+    /// Encodes a contribution of `own` in the form that old data folders have. It copies and overwrites writes of `logs`.
     fn draw(rng: &mut Rng, rule: MergeRule, own: LogId, logs: core::ops::Range<u32>) -> Vec<u8> {
         let [copies, overwrites, removes, only_copies, age] = [3, 2, 2, 2, 3].map(|bound| rng.below(bound));
         let mut stamps = |count| -> Vec<Stamp> {
@@ -119,7 +114,7 @@ mod tests {
         value.extend([own.at(1)].iter().chain(&copied).flat_map(|stamp| [dot(stamp), vec![1, b'x']].concat()));
         value.extend(removed.iter().flat_map(|it| [it.owner.as_u64().to_le_bytes().to_vec(), dot(it)].concat()));
         value.extend(copied.iter().flat_map(|stamp| stamp.owner.as_u64().to_le_bytes()));
-        // Without this byte, the removals are those of protocol version 1.
+        // Without this byte, the removals are inexact.
         value.extend((removes > 0 && age > 0).then_some(1));
         value
     }
@@ -160,14 +155,6 @@ mod tests {
             let held = keys.counted(keys.held_at(slot)?)?;
             let amount = if held.head.rule == MergeRule::Counter { keys.counted_amount(&held) } else { 0 };
             Some((amount, keys.elements_left(held).count()))
-        }
-
-        /// Returns the number of entries that a view touches for a new entry.
-        fn cost(&mut self, slot: EntrySlot) -> u64 {
-            let before = self.store.touched();
-            self.marked_for(slot);
-            let _ = self.share(slot);
-            self.store.touched() - before
         }
 
         /// Returns the slots that a view copies again because of an entry.
@@ -212,9 +199,6 @@ mod tests {
                 let counts = !is_outdated(holder, copy) && (is_own || !all.iter().any(is_first));
                 assert_eq!(keys.copy_counts(holder, &copy), counts, "{copy:?} in {:?}", holder.stamp);
                 assert_eq!(keys.is_superseded(holder), is_superseded(holder), "{:?}", holder.stamp);
-                for other in others(holder).filter(|other| other.outdates(holder, &copy)) {
-                    assert!(keys.store.takers_near(other.slot).any(|near| near == holder.slot));
-                }
                 outdated += usize::from(is_outdated(holder, copy));
             }
             assert_eq!(keys.each_counting(KEY, |_| true).count(), keys.counting(KEY).count());
@@ -258,8 +242,8 @@ mod tests {
         for seed in 0..400 {
             let (mut rng, mut writers) = (Rng::from_seed(seed), Writers::new());
             let rule = if seed % 2 == 0 { MergeRule::Counter } else { MergeRule::Set };
-            // With more writers than logs that they name, a log has more takers than a copy is compared with.
-            for log in (0..if seed % 50 < 2 { 20 * LOGS } else { LOGS }).map(log_of) {
+            // With more writers than logs that they name, a copy has many rivals.
+            for log in (0..if seed % 50 < 2 { 8 * LOGS } else { LOGS }).map(log_of) {
                 let value = draw(&mut rng, rule, log, 0..LOGS + 2);
                 changed += writers.write_in_view(log.at((1 + rng.below(VERSIONS)).into()), &value);
             }
@@ -269,23 +253,9 @@ mod tests {
     }
 
     #[test]
-    fn a_taker_costs_the_same_among_many() {
-        let [small, large] = [40, 400].map(|count| {
-            let (mut rng, mut writers) = (Rng::from_seed(1), Writers::new());
-            let mut write = |nth: u32| {
-                let value = draw(&mut rng, MergeRule::Set, log_of(nth), nth + 1..nth + 5);
-                writers.write(log_of(nth).at(2), &value)
-            };
-            let slots: Vec<_> = (0..count).map(&mut write).collect();
-            slots.iter().map(|slot| writers.cost(*slot)).sum::<u64>() / u64::from(count)
-        });
-        assert!(large <= 2 * small, "an entry takes {large} looks, and {small} among few");
-    }
-
-    #[test]
     fn one_of_many_rivals_counts_in_any_order() {
         for seed in 0..4 {
-            let (mut rng, mut writers, mut entries) = (Rng::from_seed(seed), Writers::new(), after_partition(100));
+            let (mut rng, mut writers, mut entries) = (Rng::from_seed(seed), Writers::new(), after_partition(40));
             while !entries.is_empty() {
                 let (stamp, value) = entries.swap_remove(rng.below(entries.len() as u32) as usize);
                 writers.write_in_view(stamp, &value);
@@ -296,21 +266,11 @@ mod tests {
     }
 
     #[test]
-    fn a_view_begins_again_if_many_copies_are_outdated_at_once() {
-        let (mut writers, sides) = (Writers::new(), 2 * TAKERS_NEAR_MAX as u32);
+    fn a_view_learns_that_many_copies_are_outdated_at_once() {
+        let (mut writers, sides) = (Writers::new(), 40);
         for nth in 1..=sides {
             writers.write(log_of(2 * nth).at(1), &taker(&[log_of(0).at(1)], &[]));
         }
         assert_eq!(writers.write_in_view(log_of(1).at(1), &taker(&[log_of(0).at(2)], &[])), sides as usize);
-    }
-
-    #[test]
-    fn a_taker_costs_the_same_among_many_rivals() {
-        let [small, large] = [300, 3_000].map(|sides| {
-            let mut writers = Writers::new();
-            let slots: Vec<_> = after_partition(sides).iter().map(|(stamp, it)| writers.write(*stamp, it)).collect();
-            slots.iter().map(|slot| writers.cost(*slot)).max().unwrap_or(0)
-        });
-        assert!(large <= small && small <= 4 * TAKERS_NEAR_MAX as u64, "an entry takes {small} and {large} looks");
     }
 }

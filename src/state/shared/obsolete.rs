@@ -15,7 +15,7 @@ use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
-use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, RIVALS_MAX, Shape, Stamp, Store, TAKERS_NEAR_MAX};
+use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::{Nature, State};
 
@@ -133,10 +133,9 @@ impl<'a> Reader<'a> {
         };
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
         let has_outdated_copy = |held: Held<'_>| held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
-        let may_need_it = |(nth, taker)| nth == TAKERS_NEAR_MAX || self.held_at(taker).is_some_and(has_outdated_copy);
         !unset.named_stamps().any(may_return)
             && self.targets_of(unset).next().is_none()
-            && !self.store.takers_near(slot).enumerate().any(may_need_it)
+            && !self.takers(unset.key).any(has_outdated_copy)
             && !self.decides_by_time(&unset)
     }
 
@@ -175,8 +174,7 @@ impl States {
         });
         let has_copies =
             |slot: &EntrySlot| Contribution::read(store.value(*slot)).is_some_and(|held| held.has_only_copies());
-        // Each of these that is dropped leads to a check of the next ones.
-        let copiers = store.first_takers_near(settled, RIVALS_MAX).take(TAKERS_NEAR_MAX).filter(has_copies);
+        let copiers = store.takers(key).filter(has_copies);
         for slot in named.chain(copiers).filter(|slot| *slot != settled) {
             self.deadlines.set(now, slot, now);
         }
@@ -211,7 +209,7 @@ impl States {
             self.check_again_at(cx, slot, now + members.settle_time());
             return true;
         }
-        let is_own = self.writers.still_writes(cx, members, self.store.stamp_of(slot).log());
+        let is_own = self.writers.is_open(self.store.stamp_of(slot).log());
         let may_remove = if is_own { cx.is_member() } else { !self.store.log(entry.log()).owner_is_up };
         if !may_remove {
             return false;
@@ -227,7 +225,6 @@ impl States {
         } else if is_own {
             return self.remove_own_contribution(cx, members, slot);
         } else {
-            next_rivals(&self.store, slot).for_each(|rival| self.deadlines.set(now, rival, now));
             self.drop_obsolete(cx, slot);
         }
         true
@@ -273,7 +270,7 @@ impl States {
                 return false;
             }
             [slot, expired].into_iter().for_each(|slot| budget.spend_on(&self.store, slot));
-            let is_own = self.writers.still_writes(cx, members, self.store.stamp_of(slot).log());
+            let is_own = self.writers.is_open(self.store.stamp_of(slot).log());
             let going: &[EntrySlot] = if is_own { &[slot] } else { &[slot, expired] };
             if !Descent::drop_targets_within(self, cx, going, None, budget) {
                 return false;
@@ -323,14 +320,6 @@ impl States {
         cx.counters.state_refused += u64::from(written.is_err());
         written.is_ok()
     }
-}
-
-/// Returns the first entries whose copies are no later than those in `going`. They are checked next, so outdated copies go one
-/// after the other, however many they are. The periodic check for memory errors finds any that this leaves.
-fn next_rivals(store: &Store, going: EntrySlot) -> impl Iterator<Item = EntrySlot> {
-    let (key, value) = store.key_value(going);
-    let copied = Contribution::read(value).into_iter().flat_map(|taker| taker.copied_stamps());
-    copied.flat_map(move |last| store.takers_upto(key, last))
 }
 
 /// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the

@@ -222,9 +222,8 @@ impl Reader<'_> {
 
     /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
     pub(super) fn holds_write(self, key: &[u8], stamp: &Stamp) -> bool {
-        let mut copiers = self.store.takers_upto(key, *stamp).filter_map(|slot| self.held_at(slot));
         self.contribution_in(stamp.log(), key).is_some_and(|held| stamp.covers(&held.stamp))
-            || copiers.any(|held| held.copied_stamps().any(|copy| stamp.covers(&copy)))
+            || self.takers(key).any(|held| held.copied_stamps().any(|copy| stamp.covers(&copy)))
     }
 
     /// Whether another member may still have a superseded write: its writer is not up, it has not arrived here, or its

@@ -29,8 +29,8 @@ pub(crate) struct Element<'a> {
     pub element: &'a [u8],
 }
 
-/// Whether `remover` removes the addition `dot`. Members of protocol version 1 refer to the element by `holder`, the
-/// member whose contribution stores it, and not by the member that added it.
+/// Whether `remover` removes the addition `dot`. An [inexact](Removals::inexact_of) removal refers to the element by
+/// `holder`, the member whose contribution stores it, and not by the member that added it.
 fn removes(remover: &Held<'_>, holder: NodeId, dot: Dot) -> bool {
     Removals::of(remover.content).any(|gone| gone == dot)
         || dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
@@ -60,8 +60,7 @@ impl<'a> Reader<'a> {
                 || holder
                     .unset_upto
                     .is_some_and(|unset| dot.log() == holder.stamp.log() && u64::from(dot.tag) <= unset.version);
-            // A member of a protocol version below 4 may have taken the element over, as a copy or among its own
-            // elements.
+            // The holder may have taken the element over, as a copy or among its own elements.
             let copy = || holder.copies(&holder.stamp).find(|copy| copy.stamp.log() == dot.log());
             let counts = dot.log() == holder.stamp.log() || copy().is_none_or(|copy| self.copy_counts(&holder, &copy));
             (!is_removed && counts).then_some(Element { dot, element })
@@ -118,7 +117,7 @@ impl<'a> Reader<'a> {
         removed
     }
 
-    /// Returns the entries of a set that may have additions of a log: its own, and the first that have taken some over.
+    /// Returns the entries of a set that may have additions of a log: its own, and those that have taken some over.
     fn holders_of(self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         let has_taken_over = move |held: &Held<'_>| {
             is_set(held)
@@ -126,12 +125,7 @@ impl<'a> Reader<'a> {
                 && held.stamp.log() != log
                 && elements_of(held.stamp.owner, held.content).any(|(dot, _)| dot.log() == log)
         };
-        self.contribution_in(log, key).into_iter().chain(self.takers_of(key, log).filter(has_taken_over))
-    }
-
-    /// Whether [`Self::holders_of`] may leave out an entry that has this addition.
-    fn has_more_holders(self, dot: Dot, key: &[u8]) -> bool {
-        self.store.has_more_takers(key, dot.log().at(dot.tag.into()))
+        self.contribution_in(log, key).into_iter().chain(self.takers(key).filter(has_taken_over))
     }
 
     /// Encodes the content of the set contribution with the stamp `next`, which removes `additions` unless another
@@ -164,7 +158,7 @@ impl<'a> Reader<'a> {
         let holders = |dot: Dot| self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot));
         let is_left = |dot: &Dot| {
             // The new entry lacks the log's own addition, so only a copy of that needs a removal.
-            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]) && !self.has_more_holders(*dot, key);
+            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]);
             let mut removers = self.mentioning(key, Mention::Removal(*dot)).filter(is_set);
             !is_own && !removers.any(|by| Removals::of(by.content).any(|gone| gone == *dot))
         };
@@ -211,8 +205,7 @@ impl<'a> Reader<'a> {
         stays: impl Fn(&Held<'_>) -> bool,
     ) -> bool {
         let added = dot.log().at(dot.tag.into());
-        let is_held = || self.holders_of(dot.log(), key).any(|held| stays(&held) && has_dot(&held, dot));
-        if self.is_unseen(&added) || is_held() || self.has_more_holders(dot, key) {
+        if self.is_unseen(&added) || self.holders_of(dot.log(), key).any(|held| stays(&held) && has_dot(&held, dot)) {
             return true;
         }
         match self.contribution_in(dot.log(), key).filter(&stays) {
@@ -243,9 +236,7 @@ impl<'a> Reader<'a> {
                 has_dot(&other, dot) || other.stamp.log() == dot.log() && !self.is_at_all_members(cx, other.slot)
             };
             !unset.covers(&added)
-                && (self.is_unseen(&added)
-                    || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it)
-                    || self.has_more_holders(dot, held.key))
+                && (self.is_unseen(&added) || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it))
         };
         is_set(held) && Removals::of(held.content).any(would_count)
     }

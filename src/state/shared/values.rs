@@ -193,9 +193,9 @@ impl<'a> Reader<'a> {
         named.max_by_key(|target| target.stamp)
     }
 
-    /// Returns the first entries of a shared key that may have a [copy](super::copies) of a log's account, or its elements.
-    pub(super) fn takers_of(self, key: &'a [u8], log: LogId) -> impl Iterator<Item = Held<'a>> + 'a {
-        self.store.takers_upto(key, log.at(u64::MAX)).filter_map(move |slot| self.held_at(slot))
+    /// Returns the entries of a shared key that have [copies](super::copies) of the accounts or elements of other logs.
+    pub(super) fn takers(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.shaped(key, Shape::is_taker)
     }
 
     /// Returns the entries of a shared key that list any stamps.

@@ -1,7 +1,7 @@
 //! Writes this node's [contributions](super) to shared keys.
 
 use super::unsets::Unsets;
-use super::values::{Held, clamped, extreme};
+use super::values::{Held, extreme};
 use super::writer_logs::Role;
 use super::{SharedOp, SharedWrite};
 use crate::context::Context;
@@ -15,8 +15,7 @@ use crate::state::store::{LogId, LogKind, Rules, Stamp, Time};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
-/// The hybrid clock ignores writes that are further ahead of this node's wall clock than this. Members of protocol
-/// versions below 4 refuse to write such a key.
+/// The hybrid clock ignores writes that are further ahead of this node's wall clock than this.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
 /// The result of encoding this node's next entry for a shared key.
@@ -82,18 +81,15 @@ impl<'a> Reader<'a> {
             SharedOp::Unset => ContributionWriter::with(&head, buf, &[]),
             SharedOp::Set(value) if rule.replaces() => ContributionWriter::with(&head, buf, value),
             SharedOp::Set(value) => {
-                let value = self.account(log, key, rule).fold(value, |best, held| extreme(rule, best, held.content));
+                let value = self.account(log, key, rule).map_or(value, |held| extreme(rule, value, held.content));
                 ContributionWriter::with(&head, buf, value)
             }
             SharedOp::Add(delta) => {
-                let amount = self.amount_of(log, key).checked_add(delta).ok_or(Refusal::CounterOverflow)?;
-                let since = self.account(log, key, rule).find_map(|held| held.since());
-                let content = [amount.to_le_bytes(), since.unwrap_or(self.next_stamp(log).version).to_le_bytes()];
-                ContributionWriter::with(
-                    &head,
-                    buf,
-                    content[..1 + usize::from(log.kind().is_of_writer())].as_flattened(),
-                )
+                let account = self.account(log, key, rule);
+                let amount =
+                    account.map_or(0, |held| held.total()).checked_add(delta).ok_or(Refusal::CounterOverflow)?;
+                let since = account.and_then(|held| held.since()).unwrap_or(self.next_stamp(log).version);
+                ContributionWriter::with(&head, buf, [amount.to_le_bytes(), since.to_le_bytes()].as_flattened())
             }
             SharedOp::Insert(_) | SharedOp::Remove(_) => ContributionWriter::new(&head, buf, |rest| {
                 let next = self.next_stamp(log);
@@ -110,9 +106,7 @@ impl<'a> Reader<'a> {
         }
         .ok_or(too_long(0))?;
         if !head.absent && !rule.replaces() {
-            // The log under a member's name cannot be continued in a new log, so its entry lists only as many
-            // overwritten writes as fit.
-            if !self.name_former_targets(log, key, &mut writer) && log.kind() != LogKind::Named {
+            if !self.name_former_targets(log, key, &mut writer) {
                 return Err(too_long(1));
             }
             return Ok(Encoded { len: writer.len(), is_whole, has_chains: false });
@@ -140,25 +134,10 @@ impl<'a> Reader<'a> {
         wall.max(clocks.max().unwrap_or(0).saturating_add(1))
     }
 
-    /// Returns the valid entries that contain what a log has added to a shared key: the log's own entry, or that of a
-    /// member that has copied it.
-    fn account(self, log: LogId, key: &'a [u8], rule: MergeRule) -> impl Iterator<Item = Held<'a>> + 'a {
-        let has_copy = move |held: &Held<'_>| {
-            held.stamp.log() != log
-                && held.copies(&held.stamp).any(|copy| copy.stamp.log() == log && self.copy_counts(held, &copy))
-        };
-        let all = self.contribution_in(log, key).into_iter().chain(self.takers_of(key, log).filter(has_copy));
-        all.filter(move |held| held.head.rule == rule && !held.head.absent)
-            .filter(move |held| !self.store.is_marked(held.slot) && !self.is_superseded(held))
-    }
-
-    /// Returns the amount that a log has added to a counter.
-    fn amount_of(self, log: LogId, key: &[u8]) -> i64 {
-        let amount = |held: Held<'_>| {
-            let copy = held.copies(&held.stamp).find(|copy| copy.stamp.log() == log);
-            i128::from(copy.map_or(held.total(), |copy| copy.amount))
-        };
-        clamped(self.account(log, key, MergeRule::Counter).map(amount).sum())
+    /// Returns the entry with what a log has added to a shared key, unless it was unset.
+    fn account(self, log: LogId, key: &'a [u8], rule: MergeRule) -> Option<Held<'a>> {
+        let account = self.contribution_in(log, key).filter(|held| held.head.rule == rule && !held.head.absent);
+        account.filter(|held| !self.store.is_marked(held.slot) && !self.is_superseded(held))
     }
 
     /// Returns the stamp that the next write to a log of this node will have.
@@ -210,11 +189,9 @@ impl States {
         self.writers.note_clock(write.wall_ms);
         let role = Role::of(write.op, rule);
         if role == Role::Unsets && self.folds.is_behind(cx, members, &self.installed, self.writers.ended_era) {
-            // Here `NotJoined` also means "behind a fold": this node is a member, but may still lack a checkpoint
-            // or some of its input. As before a join, the program has to try again later.
-            return Err(Refusal::NotJoined);
+            return Err(Refusal::BehindFold);
         }
-        let (kind, log) = (role.kind(), self.writers.log_to_write(cx, members, &self.store, role));
+        let (kind, log) = (role.kind(), self.writers.log_to_write(cx, &self.store, role));
         let mut is_whole = match self.write_contribution(cx, members, log, (write, rule, additions), ttl) {
             // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
             // further additions into a new log. That also helps if the version of an element exceeds its 32 bits.
@@ -262,7 +239,7 @@ impl States {
             return write.apply(self, cx, members, ttl);
         };
         self.writers.note_clock(write.wall_ms);
-        let open = self.writers.log_to_write(cx, members, &self.store, Role::Values);
+        let open = self.writers.log_to_write(cx, &self.store, Role::Values);
         let log = if self.reader().contribution_in(open, write.key).is_some() {
             self.writers.new_log(cx, &self.store, LogKind::Values)
         } else {
@@ -311,15 +288,14 @@ impl States {
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
             }
-            // In a named log, the entry also replaces those of earlier generations, and a chain may be below several.
-            if log.kind() == LogKind::Named || !has_chains && len + Stamp::LEN > room {
+            if !has_chains && len + Stamp::LEN > room {
                 Descent::prepare_own_entry(self, cx, (log, write.key), &scratch[..len])
                     .map_err(|stamps| too_long(write.op, room, stamps))?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
             let unset = if write.op == SharedOp::Unset { Contribution::read(&scratch[..len]) } else { None };
-            self.writers.keep_log_open(members, log, unset);
+            self.writers.keep_log_open(log, unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

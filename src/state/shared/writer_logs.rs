@@ -8,18 +8,14 @@
 //! ```text
 //!  0  node id u64     8  boot id u64     16  generation u32
 //! ```
-//!
-//! Writer logs have the format of all other logs, so members of protocol versions below 4 read them as those of
-//! departed writers, and take their accounts over. While such a member is up, this node therefore writes shared keys to
-//! its named log, as they do.
 
 use arrayvec::ArrayVec;
 
 use super::SharedOp;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
+use crate::members::Members;
 use crate::members::table::Table;
-use crate::members::{LOCAL_SLOT, Members};
 use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
 use crate::state::keys::write::{Room, no_log_refusal};
@@ -27,8 +23,8 @@ use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store};
 use crate::state::{States, named_log};
-use crate::types::{MergeRule, NodeId, Refusal, Span};
-use crate::wire::{FOLDS_SINCE, Nature, shared_hash};
+use crate::types::{MergeRule, Refusal, Span};
+use crate::wire::{Nature, shared_hash};
 
 /// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
 /// that each compaction can still move the time forward.
@@ -89,12 +85,6 @@ pub(crate) struct WriterLogs {
     pub ended_era: u32,
 }
 
-/// Returns any member that is up and has a protocol version below 4. In a simulation, this node may be one.
-pub(in crate::state) fn older_member(members: &Members) -> Option<NodeId> {
-    let member = members.table.get(members.roster.any_older().unwrap_or(LOCAL_SLOT));
-    (member.protocol.1 < FOLDS_SINCE).then_some(member.id)
-}
-
 impl WriterLogs {
     /// Makes the wall clock the lower bound for the opening time ([era](LogId::era)) of the next log. A node that has
     /// started alone knows no checkpoint, and its cluster may have compacted all earlier logs long ago.
@@ -151,11 +141,7 @@ impl WriterLogs {
     }
 
     /// Returns the log for this node's next write to a shared key. The log need not exist yet.
-    pub(super) fn log_to_write(&mut self, cx: &Context, members: &Members, store: &Store, role: Role) -> LogId {
-        if older_member(members).is_some() {
-            self.open.fill(None);
-            return named_log(cx, members);
-        }
+    pub(super) fn log_to_write(&self, cx: &Context, store: &Store, role: Role) -> LogId {
         self.open_log(role).unwrap_or_else(|| self.new_log(cx, store, role.kind()))
     }
 
@@ -173,7 +159,7 @@ impl WriterLogs {
     }
 
     /// Makes a log that was just written the open log for its [`Role`]. `unset` is the entry, if it is an unset.
-    pub(super) fn keep_log_open(&mut self, members: &Members, log: LogId, unset: Option<Contribution<'_>>) {
+    pub(super) fn keep_log_open(&mut self, log: LogId, unset: Option<Contribution<'_>>) {
         self.last_contribution = Some(log);
         let role = match log.kind() {
             LogKind::Values => Role::Values,
@@ -190,9 +176,7 @@ impl WriterLogs {
                 common.retain(|proposal| listed().any(|other| other == *proposal));
             }
         }
-        if older_member(members).is_none() {
-            self.open[role as usize] = Some(log);
-        }
+        self.open[role as usize] = Some(log);
     }
 
     /// Whether a log is this node's named log, or a writer log of this process.
@@ -216,11 +200,6 @@ impl WriterLogs {
     #[cfg(feature = "net")]
     pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
         self.host_era = era_at(wall_ms);
-    }
-
-    /// Whether this node still writes to a log.
-    pub(super) fn still_writes(&self, cx: &Context, members: &Members, log: LogId) -> bool {
-        self.is_open(log) || log == named_log(cx, members)
     }
 }
 
@@ -252,9 +231,6 @@ impl States {
         nature: Nature,
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
-        if id.kind() == LogKind::Named {
-            return self.write_own(cx, members, key, value, nature, ttl);
-        }
         if let (Some(log), true) = (self.store.find_log(id.owner, id.generation), self.writers.is_open(id)) {
             return self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite);
         }

@@ -3,7 +3,6 @@
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::state::messages::state_fetch::FETCH_SINCE;
 use crate::state::store::{Log, PageExtent, STATE_PAGE_HEAD, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Span};
@@ -93,8 +92,7 @@ impl States {
             let extent = self.store.page_extent(now, log, (base, upto), None, room);
             if self.store.note_unfitting_entry(now, writer, base, &extent) {
                 // The first entry is too long for any datagram to this receiver. Send its first piece, so that the
-                // receiver requests the others. Then send the later entries of the log, if the receiver accepts pages
-                // after a gap. Otherwise continue with the next log.
+                // receiver requests the others. Then send the later entries of the log.
                 if !writer.is_empty() {
                     self.gossip.needs_own_datagram = true;
                     return false;
@@ -104,8 +102,7 @@ impl States {
                 if let (Some(version), 1..) = (first, announced) {
                     cx.counters.state_told += self.store.count_sends(log, base, version);
                 }
-                let takes_gaps = members.table.get(receiver).protocol.1 >= FETCH_SINCE;
-                if let Some(first) = first.filter(|first| takes_gaps && *first < upto) {
+                if let Some(first) = first.filter(|first| *first < upto) {
                     self.store.count_sends(log, base, first);
                     let record = self.store.log_mut(log);
                     (record.burst, record.burst_upto) = (self.gossip.burst, first);

@@ -35,7 +35,7 @@ impl Store {
             Shelf::Usual
         };
         self.names.shows_doomed |= shelf == Shelf::Doomed && !self.hides(shape);
-        self.names.shelve(slot, shelf, &|other| self.records.rank(other));
+        self.names.shelve(slot, shelf);
     }
 
     /// Panics if an entry is set aside for a reason that no longer applies. Reads would miss it.

@@ -1,7 +1,7 @@
 //! Follows the changes of the store for copies outside of the node, which need the slots that have changed,
 //! and for [groups of writes](crate::state::keys::groups), which need a sum over this node's own log.
 
-use super::{Store, TAKERS_NEAR_MAX};
+use super::Store;
 use crate::bounded::{EntrySlot, LogSlot, SlotSet};
 use crate::events::Key;
 
@@ -38,17 +38,13 @@ impl Store {
         sum
     }
 
-    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store. If it has too many
-    /// dependents, the copy begins again.
+    /// Marks an entry and its [dependents](Store::dependents) as changed, if a copy follows the store.
     pub fn mark_changed(&mut self, slot: EntrySlot) {
         if self.read.is_some() {
             self.mark_for_read(slot);
         }
         let Some(mut changed) = self.changed.take() else { return };
-        match self.mark_in(&mut changed, slot) {
-            Some(count) => self.mark_count += count as u64,
-            None => changed.insert_below(self.records.entries.len()),
-        }
+        self.mark_count += self.mark_in(&mut changed, slot) as u64;
         self.changed = Some(changed);
     }
 
@@ -56,26 +52,19 @@ impl Store {
     fn mark_for_read(&mut self, slot: EntrySlot) {
         let Some(mut read) = self.read.take() else { return };
         if self.records.siblings[slot.index()].shape.is_some() && self.key(slot) == read.key.as_bytes() {
-            match self.mark_in(&mut read.slots, slot) {
-                Some(count) => read.count += count,
-                None => read.is_void = true,
-            }
+            read.count += self.mark_in(&mut read.slots, slot);
         }
         self.read = Some(read);
     }
 
-    /// Adds an entry and its dependents to `marks`. Returns how many were not there before, or `None` if it has stopped
-    /// at [`TAKERS_NEAR_MAX`].
-    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot) -> Option<usize> {
-        let mut count = usize::from(!marks.contains(slot));
-        marks.insert(slot);
-        let mut takers_left = TAKERS_NEAR_MAX;
-        for slot in self.dependents(slot) {
-            takers_left = takers_left.checked_sub(self.is_taker(slot).into())?;
+    /// Adds an entry and its dependents to `marks`. Returns how many were not there before.
+    fn mark_in(&self, marks: &mut SlotSet<EntrySlot>, slot: EntrySlot) -> usize {
+        let mut count = 0;
+        for slot in core::iter::once(slot).chain(self.dependents(slot)) {
             count += usize::from(!marks.contains(slot));
             marks.insert(slot);
         }
-        Some(count)
+        count
     }
 
     /// Notes that any entry of the key that is being read may have changed.

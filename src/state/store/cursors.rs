@@ -1,7 +1,7 @@
 //! The budget and the cursors with which a [job](crate::state::jobs) passes over the store in steps. The store may
 //! change between any two calls. A cursor returns each log or entry that stays, and may miss those that are added.
 
-use super::{LogId, RIVALS_MAX, Store};
+use super::{LogId, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 
 /// The work that one call may still do, counted in entries that are looked at.
@@ -15,8 +15,6 @@ impl Budget {
     pub const CHANGE: u32 = 8;
     /// Decoding this many bytes of a shared key, which may list others, costs as much as a look.
     const BYTES_PER_LOOK: usize = 8;
-    /// The further cost of a [taker](super::takers), which is compared with its rivals and with the takers of its own log.
-    const TAKER: u32 = 2 * RIVALS_MAX;
 
     pub const fn new(looks: u32) -> Self {
         Self(looks)
@@ -41,11 +39,8 @@ impl Budget {
 
     /// Pays for storing, removing or merging an entry that is held.
     pub fn spend_on(&mut self, store: &Store, slot: EntrySlot) {
-        self.spend(Self::CHANGE);
-        if store.get(slot).is_shared() {
-            let compared = if store.is_taker(slot) { Self::TAKER } else { 0 };
-            self.spend((store.stored_len(slot) / Self::BYTES_PER_LOOK) as u32 + compared);
-        }
+        let decoded = if store.get(slot).is_shared() { store.stored_len(slot) } else { 0 };
+        self.spend(Self::CHANGE + (decoded / Self::BYTES_PER_LOOK) as u32);
     }
 }
 

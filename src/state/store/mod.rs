@@ -38,7 +38,6 @@ mod siblings;
 mod sizes;
 mod slots;
 mod sums;
-mod takers;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -58,13 +57,11 @@ pub(crate) use log::Log;
 #[cfg(feature = "sim")]
 pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
-pub(crate) use names::RIVALS_MAX;
 pub(crate) use omitted::{AHEAD, MAYBE_REMOVED, OMITTED};
 pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};
 pub(crate) use siblings::{Aside, FEW, Rules, Shape};
 pub(crate) use sums::SumCheck;
-pub(crate) use takers::TAKERS_NEAR_MAX;
 pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;

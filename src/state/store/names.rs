@@ -4,16 +4,15 @@
 //! write first, and an index has one name of each tree. The names of one write are a *list* in that tree, in the order of
 //! their arrival. Most trees have one name, and then take neither time nor physical memory.
 //!
-//! The [mentions](super::mentions) of sets are in the same table. The names of [takers](super::takers) have trees of their own.
+//! The [mentions](super::mentions) of sets are in the same table.
 //!
 //! The names of entries that are set [aside](super::aside) are on another [`Shelf`], so a search need not skip them.
 
-use core::cmp::Ordering;
 use core::ops::RangeInclusive;
 
-use super::siblings::{OVERWRITTEN, writer_hash};
+use super::siblings::writer_hash;
 use super::sizes::arena_capacity;
-use super::{LogId, Records, Stamp, Store};
+use super::{LogId, Stamp, Store};
 use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
 use crate::state::encoding::Contribution;
@@ -23,50 +22,10 @@ use crate::wire::{RawSequence, shared_hash};
 /// The table has room for one name in this many bytes of the store. An element of one byte takes as many, and a removal or
 /// a stamp more.
 const BYTES_PER_NAME: usize = 10;
-/// Even a malformed entry has at most one name in this many bytes: an empty element that was taken over has two in nine.
-const BYTES_PER_NAME_MIN: usize = 4;
+/// Even a malformed entry has at most one name in this many bytes: an empty element takes nine.
+const BYTES_PER_NAME_MIN: usize = 9;
 /// The number of random positions at which [`Names::any_position`] looks.
 const TRIES: u32 = 64;
-/// The number of [rivals](super::takers) with which a copy is compared.
-pub const RIVALS_MAX: u32 = 16;
-
-/// How an entry names a write. The lowest two bits of the hash of a list say so.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Naming {
-    /// The entry has overwritten the write, and has no copies.
-    Plain,
-    /// The entry has overwritten the write, and has copies of other accounts.
-    BesideCopies,
-    /// The entry has taken over what the log had added up to that write. The version is 0 if it has only the elements.
-    Taken,
-}
-
-impl Naming {
-    const BITS: u32 = 3;
-
-    /// Whether the lists with this hash are in the order of [`Rank`], and not of arrival.
-    const fn is_ranked(hash: u32) -> bool {
-        hash & Self::BITS != Self::Plain as u32
-    }
-}
-
-/// Orders the takers that name the same write. Members with the same entries have the same order, as far as they have
-/// noticed which ones are [overwritten](super::overwritten).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank {
-    is_overwritten: bool,
-    log: LogId,
-}
-
-impl Records {
-    pub(super) fn rank(&self, slot: EntrySlot) -> Rank {
-        let shape = self.siblings.get(slot.index()).and_then(|sibling| sibling.shape);
-        Rank {
-            is_overwritten: shape.is_some_and(|shape| shape.group == OVERWRITTEN),
-            log: self.logs[self.entries[slot.index()].log().index()].id(),
-        }
-    }
-}
 
 /// Identifies a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,14 +36,14 @@ pub(super) struct ListId {
 
 impl ListId {
     /// Returns the list of the entries that name a write to the key with this hash.
-    pub const fn of_write(key_hash: NodeId, write: Stamp, naming: Naming) -> Self {
+    pub const fn of_write(key_hash: NodeId, write: Stamp) -> Self {
         let hash = (writer_hash(key_hash, write.log()).as_u64() >> 32) as u32;
-        Self { hash: hash & !Naming::BITS | naming as u32, version: write.version }
+        Self { hash, version: write.version }
     }
 
     /// Returns the list for the hash of a mention.
     pub const fn of_mention(hash: u64) -> Self {
-        Self { hash: (hash >> 32) as u32 & !Naming::BITS, version: hash & u32::MAX as u64 }
+        Self { hash: (hash >> 32) as u32, version: hash & u32::MAX as u64 }
     }
 }
 
@@ -98,19 +57,8 @@ pub(super) enum Shelf {
     None,
 }
 
-/// Selects one of the trees with the names of a log.
-pub(super) type TreeKind = (Naming, Shelf);
-
-const ALL_TREES: &[TreeKind] = &[
-    (Naming::Plain, Shelf::Usual),
-    (Naming::Plain, Shelf::Doomed),
-    (Naming::BesideCopies, Shelf::Usual),
-    (Naming::BesideCopies, Shelf::Doomed),
-    (Naming::Taken, Shelf::Usual),
-    (Naming::Taken, Shelf::Doomed),
-];
-pub(super) const OVERWRITTEN_TREES: &[TreeKind] = ALL_TREES.split_at(4).0;
-pub(super) const TAKEN_TREES: &[TreeKind] = ALL_TREES.split_at(4).1;
+/// The shelves on which a search looks.
+const SEARCHED: &[Shelf] = &[Shelf::Usual, Shelf::Doomed];
 
 /// One stamp or mention in one entry.
 #[derive(Clone, Copy, Debug)]
@@ -147,8 +95,6 @@ pub(super) struct Names {
     of_entry: Box<[u32]>,
     free: u32,
     len: usize,
-    /// The number of names in the trees of takers.
-    ranked: usize,
     /// The length up to which there is room for the names of one more entry.
     len_max: usize,
     /// Whether searches look at [`Shelf::Doomed`].
@@ -167,17 +113,7 @@ impl Names {
     pub fn new(limits: &Limits) -> Self {
         let (capacity, of_entry) = (capacity(limits), boxed_slice(Store::entry_slots(limits), 0));
         let (all, anchors, trees) = (Vec::with_capacity(capacity), Index::dense(capacity), Forest::new(capacity));
-        Self {
-            all,
-            anchors,
-            trees,
-            of_entry,
-            free: 0,
-            len: 0,
-            ranked: 0,
-            len_max: len_max(limits),
-            shows_doomed: false,
-        }
+        Self { all, anchors, trees, of_entry, free: 0, len: 0, len_max: len_max(limits), shows_doomed: false }
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
@@ -196,10 +132,9 @@ impl Names {
         self.len == 0
     }
 
-    /// Whether a search may find anything in a tree of this kind.
-    fn may_have(&self, (naming, shelf): TreeKind) -> bool {
-        let len = if naming == Naming::Plain { self.len } else { self.ranked };
-        len > 0 && (shelf == Shelf::Usual || self.shows_doomed)
+    /// Whether a search may find anything on a shelf.
+    fn may_have(&self, shelf: Shelf) -> bool {
+        self.len > 0 && (shelf == Shelf::Usual || self.shows_doomed)
     }
 
     /// Whether there is room for the names of one more entry. Only malformed entries fill the table before the store.
@@ -207,9 +142,8 @@ impl Names {
         self.len <= self.len_max
     }
 
-    /// Adds the entry in `slot` to a list: by its `rank` if that is a list of takers, or else to the end. The caller has
-    /// checked the room.
-    pub fn insert(&mut self, list: ListId, slot: EntrySlot, rank: &dyn Fn(EntrySlot) -> Rank) {
+    /// Adds the entry in `slot` to the end of a list. The caller has checked the room.
+    pub fn insert(&mut self, list: ListId, slot: EntrySlot) {
         let at = self.free.checked_sub(1).unwrap_or(self.all.len() as u32);
         let new = Name {
             hash: list.hash,
@@ -223,9 +157,8 @@ impl Names {
             Some(unused) => self.free = core::mem::replace(unused, new).link,
             None => self.all.push(new),
         }
-        self.put_on_shelf(at, Shelf::Usual, rank);
+        self.put_on_shelf(at, Shelf::Usual);
         self.len += 1;
-        self.ranked += usize::from(Naming::is_ranked(list.hash));
     }
 
     /// Removes all names of an entry.
@@ -236,43 +169,25 @@ impl Names {
             let free = core::mem::replace(&mut self.free, link);
             link = core::mem::replace(&mut self.all[at as usize].link, free);
             self.len -= 1;
-            self.ranked -= usize::from(Naming::is_ranked(self.all[at as usize].hash));
         }
     }
 
     /// Moves all names of an entry to a shelf.
-    pub fn shelve(&mut self, slot: EntrySlot, shelf: Shelf, rank: &dyn Fn(EntrySlot) -> Rank) {
+    pub fn shelve(&mut self, slot: EntrySlot, shelf: Shelf) {
         let mut link = self.of_entry[slot.index()];
         while let Some(at) = link.checked_sub(1) {
             self.take_off_shelf(at);
             if shelf != Shelf::None {
-                self.put_on_shelf(at, shelf, rank);
+                self.put_on_shelf(at, shelf);
             }
             link = self.all[at as usize].link;
         }
     }
 
-    /// Moves the names of a taker to their places, after its rank has changed.
-    pub fn reorder(&mut self, slot: EntrySlot, rank: &dyn Fn(EntrySlot) -> Rank) {
-        let mut link = self.of_entry[slot.index()];
-        while let Some(at) = link.checked_sub(1) {
-            let name = self.all[at as usize];
-            if Naming::is_ranked(name.hash) && name.shelf != Shelf::None {
-                self.take_off_shelf(at);
-                self.put_on_shelf(at, name.shelf, rank);
-            }
-            link = name.link;
-        }
-    }
-
-    fn put_on_shelf(&mut self, at: u32, shelf: Shelf, rank: &dyn Fn(EntrySlot) -> Rank) {
+    fn put_on_shelf(&mut self, at: u32, shelf: Shelf) {
         let new = self.all[at as usize];
         let (anchor, all) = (self.anchor_of(new.hash, shelf), &mut self.all);
-        let own_rank = Naming::is_ranked(new.hash).then(|| rank(new.slot));
-        let is_before = |other: &Name| match other.version.get().cmp(&new.version.get()) {
-            Ordering::Equal => own_rank.is_none_or(|own| rank(other.slot) <= own),
-            order => order.is_gt(),
-        };
+        let is_before = |other: &Name| other.version.get() >= new.version.get();
         match anchor {
             Some(anchor) => self.trees.insert(at, anchor, |other| is_before(&all[other as usize])),
             None => self.anchors.insert(new.hash(), at),
@@ -338,31 +253,27 @@ impl Names {
 
 impl Store {
     /// Returns the entries of a shared key that may name a write of `log` with one of these versions, each with the version
-    /// that it names. Goes through one tree after the other, each with the latest write first, and leaves a tree of takers
-    /// after `takers_max` of them.
-    pub(super) fn namers_in<'a>(
+    /// that it names. Goes through one shelf after the other, each with the latest write first.
+    fn namers_on<'a>(
         &'a self,
-        trees: &'static [TreeKind],
+        shelves: &'static [Shelf],
         (key, log): (&'a [u8], LogId),
         versions: RangeInclusive<u64>,
-        takers_max: u32,
     ) -> impl Iterator<Item = (u64, EntrySlot)> + 'a {
         let (names, (first, last)) = (&self.names, versions.into_inner());
-        let (mut trees, mut next, mut left) = (trees.iter(), None, 0);
+        let (mut shelves, mut next) = (shelves.iter(), None);
         core::iter::from_fn(move || {
             loop {
-                let is_wanted = |at: &u32| left > 0 && names.all[*at as usize].version.get() >= first;
+                let is_wanted = |at: &u32| names.all[*at as usize].version.get() >= first;
                 let Some(at) = next.filter(is_wanted) else {
-                    let &(naming, shelf) = trees.find(|tree| names.may_have(**tree))?;
-                    next = names.first_from(ListId::of_write(shared_hash(key), log.at(last), naming), shelf);
-                    left = if naming == Naming::Plain { u32::MAX } else { takers_max };
+                    let shelf = *shelves.find(|shelf| names.may_have(**shelf))?;
+                    next = names.first_from(ListId::of_write(shared_hash(key), log.at(last)), shelf);
                     continue;
                 };
                 let name = &names.all[at as usize];
                 next = names.trees.next(at);
                 self.touch(1);
                 if self.key(name.slot) == key && !self.is_in_hidden_log(name.slot) {
-                    left -= 1;
                     return Some((name.version.get(), name.slot));
                 }
             }
@@ -370,20 +281,19 @@ impl Store {
     }
 
     /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log, each with the version
-    /// that it names. There is one sequence for each tree, with the latest write first. Those of takers have only the first.
+    /// that it names. There is one sequence for each shelf, with the latest write first.
     pub fn namers<'a>(
         &'a self,
         key: &'a [u8],
         last: Stamp,
     ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
-        let trees = ALL_TREES.chunks(1).filter(|tree| self.names.may_have(tree[0]));
-        trees.map(move |tree| self.namers_in(tree, (key, last.log()), 0..=last.version, RIVALS_MAX))
+        let shelves = SEARCHED.chunks(1).filter(|shelf| self.names.may_have(shelf[0]));
+        shelves.map(move |shelf| self.namers_on(shelf, (key, last.log()), 0..=last.version))
     }
 
-    /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back. Of the takers
-    /// among them, it returns only the first.
+    /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back.
     pub fn superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        let namers = self.namers_in(ALL_TREES, (key, write.log()), write.version..=u64::MAX, RIVALS_MAX);
+        let namers = self.namers_on(SEARCHED, (key, write.log()), write.version..=u64::MAX);
         let supersedes =
             move |slot: &EntrySlot| Contribution::read(self.value(*slot)).is_some_and(|it| it.supersedes(&write));
         namers.map(|(_, slot)| slot).filter(supersedes)
@@ -399,7 +309,7 @@ mod tests {
     fn they_match_a_list_in_the_order_of_arrival() {
         let (mut rng, mut names) = (Rng::from_seed(1), Names::new(&Limits::default()));
         let (key, mut model) = (shared_hash(b"key"), Vec::<(Stamp, EntrySlot, Shelf)>::new());
-        let (mut longest, no_rank) = (0, |_| unreachable!("only takers have a rank"));
+        let mut longest = 0;
         for _ in 0..5_000 {
             let mut draw = || {
                 let (owner, life) = (NodeId::from_u64(rng.below(3).into()), 8 * rng.below(2));
@@ -411,11 +321,11 @@ mod tests {
             model.retain(|name| name.1 != slot);
             if its_own.is_empty() {
                 for write in others {
-                    names.insert(ListId::of_write(key, write, Naming::Plain), slot, &no_rank);
+                    names.insert(ListId::of_write(key, write), slot);
                     its_own.push((write, slot, Shelf::Usual));
                 }
             } else if let Some(&shelf) = [Shelf::Usual, Shelf::Doomed, Shelf::None].get(rng.below(4) as usize) {
-                names.shelve(slot, shelf, &no_rank);
+                names.shelve(slot, shelf);
                 its_own.iter_mut().for_each(|name| name.2 = shelf);
             } else {
                 names.remove(slot);
@@ -430,7 +340,7 @@ mod tests {
             if names.shows_doomed {
                 expected.extend(on(Shelf::Doomed));
             }
-            let (list, from) = (ListId::of_write(key, write, Naming::Plain), rng.below(50));
+            let (list, from) = (ListId::of_write(key, write), rng.below(50));
             let whole: Vec<_> = names.list_from(list, None).collect();
             assert!(whole.iter().map(|(_, slot)| slot).eq(&expected));
             if let Some(skipped) = whole.iter().position(|(at, _)| *at == from) {

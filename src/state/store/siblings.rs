@@ -112,7 +112,7 @@ impl Shape {
         self.flags & Self::REMOVALS != 0
     }
 
-    /// Whether the entry has [taken over](super::takers) what other logs have added.
+    /// Whether the entry has [copies](crate::state::shared::copies) of what other logs have added.
     pub const fn is_taker(self) -> bool {
         self.flags & Self::TAKER != 0
     }

@@ -119,9 +119,6 @@ impl Store {
         if is_marked {
             self.unset.insert(first.unwrap_or(slot));
         }
-        if shape.is_taker() {
-            self.names.reorder(slot, &|other| self.records.rank(other));
-        }
         self.mark_changed(slot);
     }
 }

@@ -24,16 +24,13 @@ use survey::{Coverage, Inability, Next, Reply, Survey, as_confirmed};
 
 const _: () = assert!(RECENT_LOGS + 2 <= LOGS_MAX, "a question holds a write, the named log and the recent ones");
 
-/// The protocol version from which on members answer a survey of logs.
-const LOGS_VERSION: u8 = 4;
-
 impl Survey {
     /// Takes the next step of the round of questions, if one is under way.
     pub(crate) fn continue_round(&mut self, cx: &mut Context, members: &Members) {
         let is_member = cx.is_member();
-        let knows_logs = |slot| (is_member && is_surveyed(members, slot)).then(|| answers_about_logs(members, slot));
+        let is_asked = |slot| is_member && is_surveyed(members, slot);
         let send = |slot, question| cx.try_push(members.table.outgoing(slot, question));
-        match self.ask_next(members.sweeps.slots_in_step(), knows_logs, send) {
+        match self.ask_next(members.sweeps.slots_in_step(), is_asked, send) {
             Next::None => {}
             Next::Step => {
                 cx.disarm(Timer::Survey);
@@ -174,9 +171,8 @@ impl States {
         };
         let own = own.filter(|_| slots.contains(&LOCAL_SLOT.number()));
         let slots = self.survey.asks_for_disk().then(|| surveyed_slots(members, slots)).into_iter().flatten();
-        own.into_iter().chain(slots.filter_map(|slot| {
-            Some((members.table.get(slot).id, self.survey.inability_of(slot, answers_about_logs(members, slot))?))
-        }))
+        own.into_iter()
+            .chain(slots.filter_map(|slot| Some((members.table.get(slot).id, self.survey.inability_of(slot)?))))
     }
 
     /// Returns the progress of the last survey. Only the members in these slots count as holders.
@@ -242,11 +238,6 @@ fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
     if (root == store.root() || are_others_busy()) && has_settled(version) {
         answer(cx, sender, Message::StateReply { want: StateWant { owner, life, after: complete } });
     }
-}
-
-/// Whether the member at a slot and this node both know the survey of logs.
-fn answers_about_logs(members: &Members, slot: MemberSlot) -> bool {
-    [slot, LOCAL_SLOT].iter().all(|slot| members.table.get(*slot).protocol.1 >= LOGS_VERSION)
 }
 
 /// Whether a slot has another member that is up.

@@ -42,8 +42,6 @@ const DISK_FAILS: u8 = 3;
 pub enum Inability {
     /// The member has no data folder.
     NoFolder,
-    /// The member runs a version without data folders.
-    OlderVersion,
     /// The last attempt of the member to store its state has failed. It tries again.
     DiskFails,
 }
@@ -252,12 +250,11 @@ impl Survey {
 
     /// Visits the next `step` slots of the round, and asks the members that have not confirmed yet.
     ///
-    /// `knows_logs` says whether a member answers a survey of logs, or returns `None` if it is not to be asked. `send`
-    /// returns `false` if the outbox is full.
+    /// `is_asked` selects the members. `send` returns `false` if the outbox is full.
     pub(super) fn ask_next(
         &mut self,
         step: u32,
-        knows_logs: impl Fn(MemberSlot) -> Option<bool>,
+        is_asked: impl Fn(MemberSlot) -> bool,
         mut send: impl FnMut(MemberSlot, Message) -> bool,
     ) -> Next {
         let Some(mut request @ SurveyRequest { round: Some(mut round), .. }) = self.request else { return Next::None };
@@ -266,7 +263,7 @@ impl Survey {
             let slot = MemberSlot::new(request.next_slot.number() % round.slots);
             (request.next_slot, round.slots_left) = (slot.next(), round.slots_left - 1);
             self.answers.extend_to(slot.index() + 1);
-            let Some(question) = knows_logs(slot).and_then(|knows| self.question_for(slot, knows)) else { continue };
+            let Some(question) = is_asked(slot).then(|| self.question_for(slot)).flatten() else { continue };
             if send(slot, question) {
                 (request.sent, round.questions_left) = (request.sent + 1, round.questions_left - 1);
             } else {
@@ -286,7 +283,7 @@ impl Survey {
 
     /// Asks a member that has confirmed a page, without waiting for the next round.
     pub(super) fn ask_on(&mut self, slot: MemberSlot, send: impl FnOnce(Message) -> bool) {
-        let question = self.question_for(slot, true);
+        let question = self.question_for(slot);
         if let (Some(request @ SurveyRequest { is_running: true, .. }), Some(question)) = (&mut self.request, question)
         {
             request.sent += u64::from(send(question));
@@ -294,7 +291,7 @@ impl Survey {
     }
 
     /// Returns the question for a member, or `None` if it has confirmed, or is known to be unable to store the writes.
-    fn question_for(&self, slot: MemberSlot, knows_logs: bool) -> Option<Message> {
+    fn question_for(&self, slot: MemberSlot) -> Option<Message> {
         let (SurveyRequest { nonce, asks_for_disk, archived, write, .. }, after) =
             (self.request?, self.confirmed.get(slot));
         let of_logs =
@@ -303,8 +300,8 @@ impl Survey {
         if self.has_confirmed(slot) {
             None
         } else if asks_for_disk {
-            (knows_logs && self.answers.mark(slot) != NO_FOLDER).then(of_logs)
-        } else if knows_logs && (has_more || archived.is_some_and(|archived| after < archived.last)) {
+            (self.answers.mark(slot) != NO_FOLDER).then(of_logs)
+        } else if has_more || archived.is_some_and(|archived| after < archived.last) {
             Some(of_logs())
         } else {
             Some(Message::Survey { nonce })
@@ -399,9 +396,8 @@ impl Survey {
     }
 
     /// Returns the reason why a member cannot confirm a survey about disks.
-    pub(super) fn inability_of(&self, slot: MemberSlot, knows_logs: bool) -> Option<Inability> {
+    pub(super) fn inability_of(&self, slot: MemberSlot) -> Option<Inability> {
         match self.answers.mark(slot) {
-            _ if !knows_logs => Some(Inability::OlderVersion),
             NO_FOLDER => Some(Inability::NoFolder),
             DISK_FAILS => Some(Inability::DiskFails),
             _ => None,
@@ -437,14 +433,14 @@ mod tests {
     fn begun(asks_for_disk: bool) -> Survey {
         let mut survey = Survey::new(300);
         survey.begin(NONCE, Logs::from_iter([WRITE]), None, asks_for_disk);
-        assert!(round(&mut survey, 1, Some(true)));
+        assert!(round(&mut survey, 1, true));
         survey
     }
 
     /// Takes all steps of a round. Returns whether another one follows.
-    fn round(survey: &mut Survey, slots: u32, knows_logs: Option<bool>) -> bool {
+    fn round(survey: &mut Survey, slots: u32, is_asked: bool) -> bool {
         survey.begin_round(Instant::ZERO, slots);
-        let mut steps = core::iter::repeat_with(|| survey.ask_next(100, |_| knows_logs, |_, _| true));
+        let mut steps = core::iter::repeat_with(|| survey.ask_next(100, |_| is_asked, |_, _| true));
         steps.find(|next| *next != Next::Step) != Some(Next::None)
     }
 
@@ -485,17 +481,17 @@ mod tests {
                 let answer = RawLogsSurveyed::new(NONCE, &holding(7), *status, (0, 0));
                 survey.on_answer_of_logs(&Store::new(&crate::Limits::default()), Some(PEER), &answer);
             }
-            assert_eq!(survey.question_for(PEER, true).is_some(), is_asked, "{reason}");
+            assert_eq!(survey.question_for(PEER).is_some(), is_asked, "{reason}");
         }
     }
 
     #[test]
     fn rounds_are_bounded_in_size_and_number() {
         let mut survey = begun(false);
-        assert!(round(&mut survey, 300, Some(true)));
+        assert!(round(&mut survey, 300, true));
         assert_eq!(coverage_of(&survey, 2).asked, 1 + ASKED_PER_INTERVAL as u64);
-        assert!((3..INTERVALS_MAX).all(|_| round(&mut survey, 300, None)));
-        assert!(!round(&mut survey, 300, None) && !coverage_of(&survey, 2).running);
+        assert!((3..INTERVALS_MAX).all(|_| round(&mut survey, 300, false)));
+        assert!(!round(&mut survey, 300, false) && !coverage_of(&survey, 2).running);
     }
 
     #[test]

@@ -212,7 +212,7 @@ const _: () = {
     assert!(offset_of!(RawSection, count) == 1 && offset_of!(RawSection, len) == 2);
     // A ping and its ack take at most 104 bytes together, if no updates are piggybacked.
     assert!(2 * (super::OVERHEAD + SECTION_HEADER + 4) <= 104);
-    assert!(Kind::ALL.len() == 30, "earlier builds skip only kinds above 30");
+    assert!(Kind::ALL.len() == 30, "higher kinds are extensions");
 };
 
 impl<'a> Section<'a> {

@@ -1,11 +1,10 @@
 //! Tests zones that answer some members, but not others.
 
-use bruit::sim::{Build, Death, HostId};
+use bruit::sim::{Death, HostId};
 use bruit::{Class, Notice, Publication, SharedOp, SharedWrite, Span, Topic};
 
 use super::sites::{Sites, cut, params, see_down, sites, zone_notices};
 use super::support::link;
-use crate::common::clusters::in_zone;
 
 /// Returns how many probes of all members have ended in an accusation.
 fn accusations(world: &Sites) -> u64 {
@@ -57,20 +56,6 @@ fn sites_without_a_link_hear_each_other_through_a_third() {
         world.crash(ap[0], Death::Silent);
         assert!(world.run_until(Span::secs(40), |world| see_down(world, &eu, &ap[..1])).is_some(), "case {seed}");
     }
-}
-
-#[test]
-fn older_members_serve_as_helpers() {
-    let params = params(20);
-    let (mut world, [eu, us]) = sites(1, [("eu", 1), ("us", 3)], &params);
-    for name in ["old-1", "old-2"] {
-        let (older, seeds) = (Build::default().with_protocol(3), [world.addr(eu[0])]);
-        world.start_build(&in_zone(name, "eu", &params), older, &seeds).expect("a good spec");
-    }
-    world.run_for(Span::secs(15));
-    cut(&mut world, &us, &eu);
-    world.run_for(Span::secs(60));
-    assert_eq!((zone_notices(&world, eu[0]), world.observer.failures), (vec!["zone_detour"], 0));
 }
 
 #[test]
@@ -135,30 +120,6 @@ fn a_distant_helper_gets_time_for_its_way() {
         cut(&mut world, &a, &b);
         world.run_for(Span::secs(60));
         assert_eq!((accusations(&world), world.observer.failures), (before, 0), "seed {seed}");
-    }
-}
-
-#[test]
-fn a_death_that_older_members_forward_is_confirmed_at_once() {
-    for seed in 0..6 {
-        let params = params(20);
-        let (mut world, [eu, _, _]) = sites(seed, [("eu", 4), ("us", 1), ("ap", 1)], &params);
-        for (zone, nth) in ["us", "ap"].into_iter().flat_map(|zone| (0..4).map(move |nth| (zone, nth))) {
-            let (older, seeds) = (Build::default().with_protocol(3), [world.addr(eu[0])]);
-            world
-                .start_build(&in_zone(&format!("old-{zone}-{nth}"), zone, &params), older, &seeds)
-                .expect("a good spec");
-        }
-        world.run_for(Span::secs(20));
-        // Traffic carries the suspicion to the other zones before the verdict.
-        let (dead, all) = (eu[3], world.hosts().filter(|host| *host != eu[3]).collect::<Vec<_>>());
-        world.crash(dead, Death::Silent);
-        for _ in 0..32 {
-            let publication = Publication { topic: Topic::new("t"), class: Class::Normal, payload: b"x" };
-            world.publish(eu[0], publication).expect("room");
-            world.run_for(Span::millis(200));
-        }
-        assert!(see_down(&world, &all, &[dead]), "seed {seed}");
     }
 }
 

@@ -2,10 +2,9 @@
 
 use bruit::Span;
 use bruit::sim::check::unwatched;
-use bruit::sim::{Bounds, Build, Death, World};
+use bruit::sim::Death;
 
-use super::sites::{Listeners, params, see_down, sites};
-use crate::common::clusters::in_zone;
+use super::sites::{params, see_down, sites};
 
 /// The numbers of members in three zones, and without a zone.
 const MIXTURES: [[usize; 4]; 6] = [[3, 3, 2, 0], [3, 3, 0, 2], [4, 4, 1, 0], [3, 3, 3, 4], [5, 2, 1, 1], [2, 2, 0, 0]];
@@ -21,26 +20,6 @@ fn every_member_has_two_watchers() {
         let took = world.run_until(Span::secs(60), |world| see_down(world, &running, &[crashed]));
         assert!(took.is_some_and(|took| took < Span::secs(5)), "seed {seed}: {took:?}");
         assert_eq!(unwatched(&world), [], "seed {seed}, after a zone has shrunk");
-    }
-}
-
-#[test]
-fn gaps_that_older_members_leave_are_filled() {
-    let params = params(3_600);
-    for seed in 0..16 {
-        let mut world = World::watched(seed, Bounds::default(), Listeners::default());
-        let mut seeds = Vec::new();
-        for (zone, versions) in [("eu", &[4, 4, 4, 3, 3][..]), ("us", &[4, 4, 4, 3, 1]), ("ap", &[3]), ("", &[4, 2, 1])]
-        {
-            for (nth, version) in versions.iter().enumerate() {
-                let spec = in_zone(&format!("{zone}-{seed}-{nth}"), zone, &params);
-                let host = world.start_build(&spec, Build::default().with_protocol(*version), &seeds).expect("valid");
-                seeds = vec![world.addr(host)];
-                // The zones are brought in node by node.
-                world.run_for(Span::secs(3));
-                assert_eq!(unwatched(&world), [], "seed {seed}");
-            }
-        }
     }
 }
 

@@ -8,7 +8,6 @@ use std::thread;
 use std::time::Instant;
 
 use super::error::ClusterKeysError;
-use super::older;
 use super::orders::{self, Orders};
 use super::own::{OwnKeys, locked};
 use super::report::{self, Heard};
@@ -17,7 +16,7 @@ use crate::net::view::readers::Watch;
 use crate::questions::QuestionError;
 use crate::types::Phase;
 
-/// How often a member looks for older members and adopted keys, and tries again what has failed.
+/// How often a member looks for adopted keys, and tries again what has failed.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How often to look whether the node has joined.
 const JOINING_LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -110,6 +109,5 @@ impl Follower {
         let Some(handle) = self.handle() else { return };
         // If the event loop is too busy, the next look tries again.
         let _ = self.own.follow(&handle, Orders::of(&handle.own_view()));
-        older::tell(&handle, &self.own.describe(&handle));
     }
 }

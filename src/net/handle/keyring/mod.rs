@@ -2,14 +2,13 @@
 //!
 //! Members say which keys they have when they are asked (`report`). The orders to use and to forget a key are shared keys
 //! (`orders`), so they also reach members that were away. A thread (`following`) applies them to the keys of the node
-//! (`own`), as `arrangement` decides. `older` serves members that cannot be asked.
+//! (`own`), as `arrangement` decides.
 
 mod arrangement;
 mod cluster;
 mod error;
 mod following;
 mod held;
-mod older;
 mod orders;
 mod own;
 mod report;

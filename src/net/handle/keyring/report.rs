@@ -4,7 +4,6 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::held::MemberKeys;
-use super::older;
 use super::orders::Orders;
 use crate::net::handle::{Answers, Handle};
 use crate::questions::{Question, QuestionError, Unanswered};
@@ -62,7 +61,6 @@ impl Heard {
             } else if member.state.is_up() {
                 let held = match self.0.get(&member.name) {
                     Some(Ok(answer)) => MemberKeys::decode(member.name, answer),
-                    Some(Err(Unanswered::TooOld)) => older::read(&view, member.name),
                     Some(Err(_)) | None => None,
                 };
                 report.unknown.extend(held.is_none().then_some(member.name));

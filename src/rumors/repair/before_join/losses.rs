@@ -4,7 +4,7 @@
 //! evicted. But packet loss or a paused process can delay the answer indefinitely. So the rumors are given up on time,
 //! and only the report waits. Its timeout counts requests, not time, so that a pause does not use it up.
 
-use super::{ANSWERS_VERSION, BeforeJoin, answering_slot, is_predecessor, was_replaced};
+use super::{BeforeJoin, answering_slot, is_predecessor, was_replaced};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Events, Timer};
 use crate::events::Event;
@@ -33,10 +33,10 @@ pub(in crate::rumors) fn report_lost(
     }
 }
 
-/// Returns a random reachable member whose protocol version answers a [`StartRequest`].
+/// Returns a random reachable member to which this node can send a [`StartRequest`].
 fn random_witness(cx: &mut Context, members: &Members) -> Option<MemberSlot> {
     let mut drawn = [MemberSlot::NONE; 1];
-    let answers = |slot| members.table.get(slot).protocol.1 >= ANSWERS_VERSION && members.is_reachable(slot);
+    let answers = |slot| members.is_reachable(slot);
     (members.roster.sample_all(&mut cx.rng, &mut drawn, answers) > 0).then_some(drawn[0])
 }
 

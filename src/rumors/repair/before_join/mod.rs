@@ -5,8 +5,6 @@
 //! it sends a *start request*: how many rumors had the origin published when this node joined? The origin knows that.
 //! Other members estimate it from the rumors that they have received. If the answer is late, the rumors are given up,
 //! but the loss report is deferred (`losses`).
-//!
-//! Members of protocol versions below 4 do not answer. The node then relies on the ages of the rumors that they retain.
 
 mod deferred_losses;
 pub(in crate::rumors) mod losses;
@@ -33,8 +31,6 @@ const ANSWER_WAIT: u32 = 2;
 /// A node waits longer to learn which rumors predate its join if their origin is up and able to answer: at least the
 /// retention time divided by this number.
 const CERTAIN_ANSWER_WAIT_PART: u32 = 4;
-/// The first protocol version that answers a start request.
-const ANSWERS_VERSION: u8 = 4;
 
 /// The time of this node's join, and the losses that are not reported because they may be older.
 #[derive(Debug)]
@@ -195,10 +191,9 @@ pub(super) fn awaits_start(cx: &Context, members: &Members, record: &Origin) -> 
     record.gap.is_none_or(|gap| cx.now().since(gap.since) < wait)
 }
 
-/// Returns the member slot of an origin, if it is up and its protocol version can say which rumors predate a join.
+/// Returns the member slot of an origin, if it is another member that is up. It can say which rumors predate a join.
 fn answering_slot(cx: &Context, members: &Members, record: &Origin) -> Option<MemberSlot> {
-    let answers = |slot: &MemberSlot| *slot != LOCAL_SLOT && members.table.get(*slot).protocol.1 >= ANSWERS_VERSION;
-    members.table.find(record.id).filter(|slot| answers(slot) && record.is_up(cx, members))
+    members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT && record.is_up(cx, members))
 }
 
 /// Whether an origin is another instance with this node's name. Barring a name conflict, that instance ended before

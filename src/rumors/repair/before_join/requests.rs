@@ -48,7 +48,7 @@ pub fn ask_for_start(
 
 impl BeforeJoin {
     /// Writes a [`RawRumorStartRequest`]. Also requests the first rumor that the receiver can supply: its age may give
-    /// the answer, even if the receiver speaks a protocol version below 4.
+    /// the answer.
     pub fn write_request(
         &self,
         cx: &mut Context,

@@ -153,11 +153,6 @@ impl Accidents {
             .ok_or("no member was away for down_retention, and there was no other accident")
     }
 
-    /// Returns whether an accident has happened, and a store was short of room.
-    pub fn permit_drop(&self) -> bool {
-        self.accident().is_some() && self.was_short_of_room
-    }
-
     pub fn accident(&self) -> Option<Excuse> {
         self.first.or((!self.founders.is_empty()).then_some(Excuse::FOUNDED_APART))
     }

@@ -21,8 +21,7 @@ use super::folders::Folders;
 use crate::node::Node;
 use crate::sim::{FolderEvent, HostId};
 use crate::state::{SharedOp, SharedWrite};
-use crate::types::{BootId, Instant, MergeRule, NodeId, Phase, Span};
-use crate::wire::NEWEST_PROTOCOL;
+use crate::types::{Instant, MergeRule, NodeId, Phase, Span};
 use accidents::Accidents;
 use ledger::{Knowledge, Ledger, Op, Ops, Reading};
 use shown::Shown;
@@ -39,8 +38,6 @@ type StoreMark = (u64, u64, (u32, u32, usize));
 pub(super) struct Oracle {
     keys: BTreeMap<Vec<u8>, Key>,
     processes: BTreeMap<HostId, Process>,
-    /// The processes that speak an older protocol version, and whether each still runs.
-    older: BTreeMap<BootId, bool>,
     folders: Folders<Replica>,
     accidents: Accidents,
     /// Whether processes have been apart, and do not hold the same state again yet.
@@ -53,8 +50,6 @@ pub(super) struct Oracle {
 #[derive(Debug, Default)]
 struct Key {
     ledger: Ledger,
-    /// Whether an older member has been up since the first write.
-    has_met_older: bool,
     /// Whether the key was written with several rules. Members must then only agree.
     has_several_rules: bool,
 }
@@ -91,14 +86,9 @@ impl Oracle {
         self.processes.insert(host, Process::default());
         self.accidents.started(at, host, node);
         self.note_division(at, node);
-        if node.params().newest_protocol < NEWEST_PROTOCOL {
-            self.older.insert(node.me().boot, true);
-            self.keys.values_mut().for_each(|key| key.has_met_older = true);
-        }
     }
 
     pub fn crashed(&mut self, at: Instant, host: HostId, node: &Node) {
-        self.older.entry(node.me().boot).and_modify(|runs| *runs = false);
         self.accidents.ended(at, host);
         let (since, value_max) = (at - node.settle_time(), node.params().limits().state_value as usize);
         self.keys.values_mut().for_each(|key| key.ledger.note_crash(node.me().boot, since, value_max));
@@ -179,11 +169,7 @@ impl Oracle {
         }
         self.accidents.note_room(node);
         self.keys.iter().find_map(|(name, key)| {
-            judgements.judge(
-                "shared_reading",
-                key.read(name, node, &mut process.replica).err(),
-                key.excuse(&self.accidents),
-            )
+            judgements.judge("shared_reading", key.read(name, node, &mut process.replica).err(), None)
         })
     }
 
@@ -249,8 +235,6 @@ impl Oracle {
         let Request { key: name, rule, op } = self.requested.take()?;
         let (key, process) = (self.keys.entry(name.clone()).or_default(), self.processes.entry(host).or_default());
         key.has_several_rules |= rule.is_some_and(|rule| *key.ledger.rule.get_or_insert(rule) != rule);
-        key.has_met_older |= self.older.values().any(|runs| *runs)
-            || node.members().any(|member| member.state.is_up() && self.older.contains_key(&member.boot));
         let effect = key.ledger.add(op);
         if self.is_divided {
             key.ledger.note_last_at_risk();
@@ -258,11 +242,7 @@ impl Oracle {
         process.replica.entry(name.clone()).or_default().add(&effect);
         process.last_op = Some((name.clone(), effect));
         self.accidents.note_room(node);
-        judgements.judge(
-            "shared_reading",
-            key.read(&name, node, &mut process.replica).err(),
-            key.excuse(&self.accidents),
-        )
+        judgements.judge("shared_reading", key.read(&name, node, &mut process.replica).err(), None)
     }
 
     /// Notes that a node has reported a dropped write of a key. Returns an error message if nothing permits this.
@@ -300,10 +280,7 @@ impl Oracle {
             replicas.for_each(|knowledge| survivors.add(knowledge));
             let (verdict, agreed) = (Verdict::new(&key.ledger, &survivors, now), Value::at(first, name));
             let full = is_full.then_some(Excuse::SHARED_KEY_IN_FULL_STORE);
-            let unmodelled = first_of([
-                (Excuse::SEVERAL_RULES, key.has_several_rules),
-                (Excuse::OLDER_MEMBER_UP, key.has_met_older),
-            ]);
+            let unmodelled = key.has_several_rules.then_some(Excuse::SEVERAL_RULES);
             for (host, node) in members {
                 let shown = Shown::at(node, name, key.ledger.chooses());
                 let (wrong, excuse) = if shown.value == agreed {
@@ -343,14 +320,6 @@ impl Oracle {
 }
 
 impl Key {
-    /// Returns an excuse for an impossible value if members may have folded an account in the format of older members,
-    /// while its writer has gone on adding to it on the other side of a long partition.
-    fn excuse(&self, accidents: &Accidents) -> Option<Excuse> {
-        let may_count_twice =
-            self.has_met_older && self.ledger.rule == Some(MergeRule::Counter) && accidents.permit_drop();
-        may_count_twice.then_some(Excuse::OLDER_MEMBER_COUNTS_TWICE)
-    }
-
     /// Reads the key at a node, and adds the result to the knowledge of the node.
     fn read(&self, name: &[u8], node: &Node, replica: &mut Replica) -> Result<Reading, String> {
         if self.has_several_rules {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::ledger::Change;
 use super::*;
 use crate::sim::inserted::Inserted;
+use crate::types::BootId;
 
 /// The operations on a key, and what the one surviving process has shown of them.
 struct Story {

@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::Quiet;
 use crate::types::{BootId, Instant, NodeId, Phase, Span};
-use crate::wire::{NEWEST_PROTOCOL, State};
+use crate::wire::State;
 
 /// A link is *rough* if it loses more than this many of a thousand datagrams.
 pub(super) const SMOOTH_LOSS_PERMILLE: u32 = 20;
@@ -87,8 +87,6 @@ pub(super) struct Conditions {
     pub cut_from: BTreeMap<(HostId, HostId), Instant>,
     /// The time of the last change of the cuts.
     pub cuts_changed_at: Instant,
-    /// A member of an older protocol version has run.
-    pub older: Last,
     /// Whether two hosts have had the same name.
     pub has_namesakes: bool,
     /// The time since which the network has no faults, and all members hold each other as alive.
@@ -158,10 +156,9 @@ impl Conditions {
     }
 
     fn note_processes(&mut self, world: &CheckedWorld) {
-        let (now, mut has_older) = (world.now(), false);
+        let now = world.now();
         for host in world.hosts() {
             let node = world.node(host).filter(|node| node.phase() != Phase::Left);
-            has_older |= node.is_some_and(|node| node.params().newest_protocol < NEWEST_PROTOCOL);
             if self.foreign.contains(&host) {
                 continue;
             }
@@ -201,7 +198,6 @@ impl Conditions {
                 });
             }
         }
-        self.older.set(now, has_older);
     }
 
     fn note_cuts(&mut self, world: &CheckedWorld) {

@@ -42,15 +42,14 @@ fn is_valid(world: &CheckedWorld, host: HostId) -> bool {
 }
 
 impl Fences {
-    /// Returns the one of four excuses that applies, if any: for a name that is used twice, for a side that is like a new
-    /// cluster, for a side that was removed, and for clocks that differ by more than the margin of older members, which is 3 %.
+    /// Returns the one of three excuses that applies, if any: for a name that is used twice, for a side that is like a new
+    /// cluster, and for a side that was removed.
     fn excuse(
         &self,
         world: &CheckedWorld,
         conditions: &Conditions,
-        [names, side, removal, clocks]: [Excuse; 4],
+        [names, side, removal]: [Excuse; 3],
     ) -> Option<Excuse> {
-        let exceeds_older_margin = world.observer.0.exactly_once.drift_permille * 2 >= 30;
         let is_voter_with_namesake = |host: HostId| {
             is_voter(world, host) && world.hosts().any(|other| other != host && world.id(other) == world.id(host))
         };
@@ -58,7 +57,6 @@ impl Fences {
             (names, conditions.has_namesakes && world.hosts().any(is_voter_with_namesake)),
             (side, self.has_second_cluster),
             (removal, self.has_removed_side),
-            (clocks, exceeds_older_margin && conditions.older.since(Instant::ZERO)),
         ])
     }
 
@@ -73,12 +71,7 @@ impl Fences {
     ) {
         let has_fence = world.hosts().any(|other| world.id(other) == member && is_valid(world, other));
         let what = || format!("has released {member}, whose fence is valid");
-        let excuses = [
-            Excuse::RELEASE_OF_NAMESAKE,
-            Excuse::RELEASE_BY_NEW_CLUSTER,
-            Excuse::RELEASE_AFTER_REMOVAL,
-            Excuse::RELEASE_WITH_OLDER_MARGIN,
-        ];
+        let excuses = [Excuse::RELEASE_OF_NAMESAKE, Excuse::RELEASE_BY_NEW_CLUSTER, Excuse::RELEASE_AFTER_REMOVAL];
         verdicts.judge_unless(Promise::Released, host, has_fence.then(what), self.excuse(world, conditions, excuses));
     }
 
@@ -91,12 +84,7 @@ impl Fences {
         };
         self.seats.look(world, conditions, fence.ttl);
         self.note_second_cluster(world, conditions, fence.ttl);
-        let excuses = [
-            Excuse::FENCES_OF_NAMESAKES,
-            Excuse::FENCE_OF_NEW_CLUSTER,
-            Excuse::FENCES_AFTER_REMOVAL,
-            Excuse::FENCES_WITH_OLDER_MARGIN,
-        ];
+        let excuses = [Excuse::FENCES_OF_NAMESAKES, Excuse::FENCE_OF_NEW_CLUSTER, Excuse::FENCES_AFTER_REMOVAL];
         judge_pairs(world, conditions, fence.ttl, self.excuse(world, conditions, excuses), verdicts);
         self.judge_members(world, conditions, fence.ttl, verdicts);
     }

@@ -129,7 +129,6 @@ impl Keys {
             let excuse = first_of([
                 (Excuse::KEY_REPORTED_AS_DROPPED, batch.is_reported),
                 (Excuse::KEY_WITHOUT_ROOM, self.was_full),
-                (Excuse::KEY_WITH_OLDER_MEMBER, conditions.older.since(batch.written_at)),
             ]);
             let missing: Vec<Option<String>> = members.iter().map(|(_, node)| batch.missing_now(node)).collect();
             let together_since = conditions.together_since.map(|since| since.max(batch.written_at));
@@ -206,7 +205,6 @@ fn is_orderly(conditions: &Conditions, at: Instant) -> bool {
     };
     !conditions.rough.since(at)
         && !conditions.cut.since(at)
-        && !conditions.older.since(at)
         && times.len() == ends.len()
         && ends.iter().all(|one| !one.is_abrupt && has_company(one.ended_at))
 }

@@ -9,7 +9,6 @@ use crate::sim::HostId;
 use crate::sim::check::excuses::{Excuse, first_of};
 use crate::sim::check::quiet::spreading_time;
 use crate::types::{Instant, Span};
-use crate::wire::ZONES_VERSION;
 
 /// Checks that a new member belongs to the same cluster as the node that has added it.
 pub(super) fn judge_newcomer(conditions: &Conditions, host: HostId, member: &MemberRef, verdicts: &mut Verdicts) {
@@ -19,8 +18,7 @@ pub(super) fn judge_newcomer(conditions: &Conditions, host: HostId, member: &Mem
     let is_foreign = conditions.instances.iter().all(|own| own.boot != member.boot);
     let is_mixed = is_foreign != conditions.foreign.contains(&host);
     let wrong = is_mixed.then(|| format!("has admitted {}", member.name));
-    let excuse = conditions.older.since(Instant::ZERO).then_some(Excuse::OLDER_MEMBER_JOINS_ANYBODY);
-    verdicts.judge_unless(Promise::ClustersApart, host, wrong, excuse);
+    verdicts.judge(Promise::ClustersApart, host, wrong);
 }
 
 /// Checks that a member that was declared dead has died, or had a reason of its own to seem dead.
@@ -87,18 +85,8 @@ pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut
         };
         let late = lost.iter().find(|lost| holds_up(node, lost)).filter(|_| world.now().since(at) > within);
         let what = |lost: &Instance| format!("holds {} as up after {} ms", world.name(lost.host), within.as_millis());
-        let is_unwatched = promise != Promise::LostZone && late.is_some_and(|lost| may_lack_watchers(world, lost.host));
-        verdicts.judge_unless(promise, host, late.map(what), is_unwatched.then_some(Excuse::CRASH_AMONG_OLDER));
+        verdicts.judge(promise, host, late.map(what));
     }
-}
-
-/// Returns whether all other members in the zone of a host have protocol version 3, and there are three zones or more.
-fn may_lack_watchers(world: &CheckedWorld, host: HostId) -> bool {
-    let zones: std::collections::BTreeSet<_> = world.running().map(|(other, _)| world.zone(other)).collect();
-    let mut beside = world.running().filter(|(other, _)| world.zone(*other) == world.zone(host)).peekable();
-    zones.len() >= 3
-        && beside.peek().is_some()
-        && beside.all(|(_, node)| node.params().newest_protocol == ZONES_VERSION)
 }
 
 /// Returns the promise that applies, the time of the fault and the processes that are lost, if either one process has

@@ -59,9 +59,8 @@ impl Seats {
         let (now, long_ago) = (world.now(), world.now() - ttl * SEATED_AFTER_TTLS);
         let running = || world.hosts().filter_map(|host| conditions.instance(host));
         let seats = running().filter(|one| is_voter(world, one.host)).count() as u32;
-        let is_undisturbed =
-            ![conditions.cut, conditions.rough, conditions.older].iter().any(|last| last.since(long_ago))
-                && conditions.instances.iter().all(|one| one.ended_at.unwrap_or(one.started_at) < long_ago);
+        let is_undisturbed = ![conditions.cut, conditions.rough].iter().any(|last| last.since(long_ago))
+            && conditions.instances.iter().all(|one| one.ended_at.unwrap_or(one.started_at) < long_ago);
         if is_undisturbed && running().all(|one| declared(world, one.host).is_some_and(|all| all.count() <= seats)) {
             running().for_each(|one| _ = self.known.insert(one.host, Known { at: now, by: one.boot, seats }));
         }
@@ -75,9 +74,7 @@ impl Seats {
         let ended =
             conditions.instances.iter().filter(|one| one.ended_at >= Some(known.at) && is_voter(world, one.host));
         let ended: BTreeSet<HostId> = ended.map(|one| one.host).collect();
-        (known.by == instance.boot || has_folder)
-            && ended.len() as u32 * 2 < known.seats
-            && !conditions.older.since(known.at)
+        (known.by == instance.boot || has_folder) && ended.len() as u32 * 2 < known.seats
     }
 
     /// Returns whether the side of a host cannot be told from a new cluster: more voters have started than one of its members

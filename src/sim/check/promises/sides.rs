@@ -51,7 +51,7 @@ impl Sides {
         if self.floors.is_empty() || self.is_void {
             return;
         }
-        self.is_void = conditions.has_namesakes || conditions.older.since(Instant::ZERO);
+        self.is_void = conditions.has_namesakes;
         if conditions.cut_from.is_empty() {
             self.partition = None;
             return;

@@ -214,10 +214,6 @@ impl Replicas {
         received
     }
 
-    pub fn has_reused_generation(&self, member: NodeId) -> bool {
-        self.reused_logs().any(|log| log.owner == member)
-    }
-
     /// Returns the logs that have been those of several processes.
     fn reused_logs(&self) -> impl Iterator<Item = LogId> {
         self.processes.iter().filter(|(_, processes)| processes.len() > 1).map(|(log, _)| *log)

@@ -10,7 +10,6 @@ use crate::sim::swarm::{Act, Deed, SharedDeed, junk, value_within};
 use crate::sim::{Cable, Death, HostId, Latency};
 use crate::state::{SharedOp, SharedWrite, Write};
 use crate::types::{Class, DropReason, MergeRule, Span, Topic};
-use crate::wire::FOLDS_SINCE;
 
 impl Player<'_> {
     /// Performs an action. Returns `None` if the action is impossible at present, such as the crash of a node that is
@@ -75,9 +74,6 @@ impl Player<'_> {
         self.moves += u32::from(moved.is_some());
         let addrs = self.addresses(&seeds);
         self.stage.world.restart(host, addr, &addrs).expect("a good name");
-        if let Some(values) = &mut self.orderly {
-            values.note_restart(self.stage.world.now(), number);
-        }
         self.set_state(number, ProcessState::Up);
         let at = addr.map_or_else(String::new, |addr| format!(" at {addr}"));
         self.script.push_command(&format!("restart n{number}{at}{}", join_option(&seeds)));
@@ -252,25 +248,10 @@ impl Player<'_> {
         let accepted = self.stage.world.write_shared(host, write);
         self.script.push_command(&format!("share n{number} {} {key} {} {verb} {text}", class.name(), rule.name()));
         accepted.ok()?;
-        self.note_orderly_write(number, &key, rule, deed);
+        if let Some(values) = &mut self.orderly {
+            values.note_write(&key, rule, deed);
+        }
         Some(())
-    }
-
-    fn note_orderly_write(&mut self, writer: u32, key: &str, rule: MergeRule, deed: SharedDeed) {
-        let Some(values) = &mut self.orderly else { return };
-        values.note_write(key, rule, deed);
-        let hosts = |state| self.hosts.iter().filter(move |(_, host)| host.state == state).map(|(number, _)| *number);
-        let has_older = hosts(ProcessState::Up).any(|host| self.features.build_of(host).protocol() < FOLDS_SINCE);
-        if !has_older {
-            return;
-        }
-        values.note_writer_among_older(writer, key);
-        if matches!(deed, SharedDeed::Unset | SharedDeed::Remove(_)) {
-            let forgotten_at = self.stage.world.now() + self.plan.config.tombstone_retention.into();
-            for host in hosts(ProcessState::Down).filter(|host| self.features.build_of(*host).has_folder()) {
-                values.note_missed_removal(host, key, forgotten_at);
-            }
-        }
     }
 
     fn step_wall_clock(&mut self, number: u32, by_s: i64) -> Option<()> {

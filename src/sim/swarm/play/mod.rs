@@ -25,7 +25,7 @@ use crate::config::{Limits, Params, ZoneLinks};
 use crate::node::Node;
 use crate::rumors::Order;
 use crate::sim::addresses::address;
-use crate::sim::check::{Check, Checks, Excuse, Quiet, Violation, disquiet};
+use crate::sim::check::{Check, Checks, Quiet, Violation, disquiet};
 use crate::sim::keys::numbered_keys;
 use crate::sim::{Coverage, Death, HostId, Link, Spec};
 use crate::types::{Instant, Span};
@@ -223,20 +223,12 @@ impl<'a> Player<'a> {
     fn check_values(&mut self) {
         let Some(values) = self.orderly.as_ref().filter(|_| self.wrong_value.is_none()) else { return };
         let world = &self.stage.world;
-        let has_reused = |writer: u32| world.observer.0.has_reused_generation(world.id(self.hosts[&writer].id));
-        let mut found = Vec::new();
-        for host in self.hosts.values().filter(|host| host.state == ProcessState::Up) {
-            let Some(node) = world.node(host.id) else { continue };
-            for (key, what) in values.wrong_at(node) {
-                let excuse =
-                    values.writers_among_older(key).any(has_reused).then_some(Excuse::GENERATION_REUSED_AMONG_OLDER);
-                let excuse = excuse.or(values.may_have_returned(node, key).then_some(Excuse::OLD_FOLDER_AMONG_OLDER));
-                found.push((Violation { check: Check::Replicas, at: world.now(), host: Some(host.id), what }, excuse));
-            }
-        }
-        // An excused key must not hide another one.
-        let (wrong, excuse) = found.into_iter().min_by_key(|(_, excuse)| excuse.is_some()).unzip();
-        self.wrong_value = self.stage.world.observer.0.judgements.judge("orderly_value", wrong, excuse.flatten());
+        let mut running = self.hosts.values().filter(|host| host.state == ProcessState::Up);
+        let wrong = running.find_map(|host| {
+            let what = values.first_wrong_at(world.node(host.id)?)?;
+            Some(Violation { check: Check::Replicas, at: world.now(), host: Some(host.id), what })
+        });
+        self.wrong_value = self.stage.world.observer.0.judgements.judge("orderly_value", wrong, None);
     }
 
     /// Lets time pass until `at`.
@@ -410,7 +402,7 @@ impl<'a> Player<'a> {
             Step::LoseZone(zone, death) => self.lose_zone(zone, death),
             Step::RemoveZone(by, zone) => self.remove_zone(by, zone),
             Step::RemoveMissing(by) => self.remove_missing(by),
-            Step::Roll(number, upgrades) => self.roll(number, upgrades),
+            Step::Roll(number) => self.roll(number),
             Step::AddVoter(number) => self.add_voter(number),
             Step::RemoveVoter(number) => self.remove_voter(number),
             Step::InstallKey => self.install_key(),

@@ -60,9 +60,7 @@ impl Player<'_> {
     /// the seed.
     fn found_other_cluster(&mut self, number: u32) -> Option<(HostId, SocketAddr)> {
         let host = self.host_if(number, &[ProcessState::Down])?;
-        let is_new = |build: &Build| build.protocol() == Build::default().protocol();
-        if self.used_as_seeds.contains(&number) || !self.foreign.is_empty() || !self.features.builds.iter().all(is_new)
-        {
+        if self.used_as_seeds.contains(&number) || !self.foreign.is_empty() {
             return None;
         }
         if self.stage.world.node(host).is_some() {

@@ -3,10 +3,10 @@
 
 use super::{PlannedHost, Player, ProcessState, names};
 use crate::node::{Handover, Node};
+use crate::sim::HostId;
 use crate::sim::check::CheckedWorld;
-use crate::sim::swarm::script::{build_options, time};
+use crate::sim::swarm::script::time;
 use crate::sim::swarm::tagged_voters;
-use crate::sim::{Build, HostId};
 use crate::types::{Instant, Phase, Span};
 
 /// An operator gives up waiting after this many probe intervals.
@@ -64,14 +64,9 @@ impl Player<'_> {
         Some(())
     }
 
-    pub(super) fn roll(&mut self, number: u32, upgrades: bool) -> Option<()> {
+    pub(super) fn roll(&mut self, number: u32) -> Option<()> {
         self.are_all_ready().then_some(())?;
-        let host = self.stop(number)?;
-        if upgrades {
-            let build = self.features.build_of(number).with_protocol(u8::MAX);
-            self.stage.world.install(host, build);
-            self.script.push_command(&format!("install n{number}{}", build_options(build)));
-        }
+        self.stop(number)?;
         self.restart(number, None)?;
         self.await_start(number);
         Some(())
@@ -110,12 +105,11 @@ impl Player<'_> {
         Some(())
     }
 
-    /// Returns whether the manual allows a change of the voters: all of them run, all agents can reload their
-    /// configuration, and none is of an older version.
+    /// Returns whether the manual allows a change of the voters: all of them run, and all agents can reload their
+    /// configuration.
     fn may_change_voters(&self) -> bool {
-        let is_new = |node: &Node| node.params().newest_protocol == Build::default().protocol();
         let may_reload = |(number, host): (&u32, &PlannedHost)| match host.state {
-            ProcessState::Up => self.stage.world.node(host.id).is_some_and(is_new),
+            ProcessState::Up => self.stage.world.node(host.id).is_some(),
             ProcessState::Hindered => false,
             ProcessState::Down => !self.voters.contains(number),
         };
@@ -129,8 +123,7 @@ impl Player<'_> {
     }
 
     pub(super) fn add_voter(&mut self, number: u32) -> Option<()> {
-        (self.may_change_voters() && self.features.build_of(number).protocol() == Build::default().protocol())
-            .then_some(())?;
+        self.may_change_voters().then_some(())?;
         self.voters.insert(number);
         self.start(number, number);
         self.await_start(number);

@@ -1,12 +1,12 @@
 //! Draws scenes in which a host changes its role: it moves to another cluster, or a new host takes its name.
 
 use super::{CALM_INTERVALS, Scenes};
+use crate::sim::Death;
 use crate::sim::swarm::plan::SEEDS;
 use crate::sim::swarm::{Act, Step};
-use crate::sim::{Build, Death};
 use crate::types::{Rng, Span};
 
-/// One in this many histories moves a host, unless it has older members, which would follow the host.
+/// One in this many histories moves a host.
 const MOVES_ONE_IN: u32 = 3;
 /// One in this many histories replaces a host.
 const REPLACES_ONE_IN: u32 = 6;
@@ -15,8 +15,7 @@ impl Scenes<'_> {
     /// Sometimes draws the scenes after all others, with the random numbers of `rng`.
     pub fn draw_about_hosts(&mut self, rng: Rng) {
         let others = core::mem::replace(&mut self.rng, rng);
-        let are_all_new = self.features.builds.iter().all(|build| build.protocol() == Build::default().protocol());
-        let is_drawn = [self.rng.below(MOVES_ONE_IN) == 0 && are_all_new, self.rng.below(REPLACES_ONE_IN) == 0];
+        let is_drawn = [self.rng.below(MOVES_ONE_IN) == 0, self.rng.below(REPLACES_ONE_IN) == 0];
         for (scene, is_drawn) in [Self::moved_host, Self::replaced_host].into_iter().zip(is_drawn) {
             let host = self.member();
             if is_drawn && host >= SEEDS {
@@ -41,7 +40,7 @@ impl Scenes<'_> {
             self.add(Step::MoveHost(host, keeps_folder));
             let (other, pause) = (self.member(), self.one_of(&[0, 2, CALM_INTERVALS]));
             if other != host && self.rng.below(2) == 0 {
-                self.add(Step::Roll(other, false));
+                self.add(Step::Roll(other));
             }
             self.wait(pause);
         }

@@ -157,7 +157,7 @@ impl Scenes<'_> {
         let end = self.one_of(&[Act::Crash(host, death), Act::Crash(host, death), Act::Leave(host)]);
         match self.rng.below(8) {
             0 => self.add(Step::Retag(host, tag)),
-            1 => self.add(Step::Roll(host, false)),
+            1 => self.add(Step::Roll(host)),
             _ => {
                 self.add(end);
                 self.pause_briefly();

@@ -145,12 +145,12 @@ impl<'a> Scenes<'a> {
             let loss = self.one_of(&[200, 400]);
             self.add(Act::Loss(loss));
         }
-        let (upgrades, mut order) = (self.rng.below(2) == 0, self.members.clone());
+        let mut order = self.members.clone();
         let first = self.one_of(&[0, order.iter().position(|host| *host == writer).unwrap_or(0)]);
         order.rotate_left(first);
         order.truncate(self.one_of(&[2, 4, usize::MAX]));
         for host in order {
-            self.add(Step::Roll(host, upgrades));
+            self.add(Step::Roll(host));
         }
         if has_loss {
             self.add(Act::Loss(self.plan.within.loss_permille));
@@ -210,7 +210,7 @@ impl<'a> Scenes<'a> {
         self.at = self.at + Span::from(self.plan.config.rumor_retention);
         others.truncate(self.one_of(&[1, 3, usize::MAX]));
         for host in others {
-            self.add(Step::Roll(host, false));
+            self.add(Step::Roll(host));
             self.wait(3);
         }
     }

@@ -42,7 +42,7 @@ impl Scenes<'_> {
         for _ in 0..6 {
             let host = self.member();
             self.write_among(&[host], 2);
-            self.add(Step::Roll(host, false));
+            self.add(Step::Roll(host));
         }
     }
 
@@ -59,7 +59,7 @@ impl Scenes<'_> {
         let is_idle = self.rng.below(2) == 0;
         for wait in [ALONE_AFTER_INTERVALS, CALM_INTERVALS] {
             match self.rng.below(8) {
-                0 | 1 => small.iter().for_each(|host| self.add(Step::Roll(*host, false))),
+                0 | 1 => small.iter().for_each(|host| self.add(Step::Roll(*host))),
                 2 => {
                     let crashed = self.one_of(&[&small[..1], &small[..]]);
                     crashed.iter().for_each(|host| self.add(Act::Crash(*host, Death::Silent)));

@@ -26,7 +26,7 @@ impl Scenes<'_> {
         self.add(Step::Fill(host, 3));
         self.add(Act::Write(host, Class::Normal, Deed::Durable(value), 0, 3));
         let (begin, end) = self.one_of(&[
-            (Step::Roll(host, false), Act::Heal),
+            (Step::Roll(host), Act::Heal),
             (Step::Retag(host, 0), Act::Heal),
             (Act::Crash(host, Death::Refusing).into(), Act::Restart(host, None)),
             (Act::Partition(1 << (host % 64)).into(), Act::Heal),

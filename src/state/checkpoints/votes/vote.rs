@@ -9,9 +9,8 @@ use crate::types::{Instant, Span};
 const CHECKS_IN_SETTLE_TIME: u32 = 4;
 
 impl Votes {
-    /// Handles the request of a member that leads a fold. Votes only if this node has pledged the proposal. `can_fold`
-    /// is `false` while a member of an older protocol version is up.
-    pub fn on_request(&mut self, input: &Input<impl View>, from: Process, request: &Request, can_fold: bool) -> Output {
+    /// Handles the request of a member that leads a fold. Votes only if this node has pledged the proposal.
+    pub fn on_request(&mut self, input: &Input<impl View>, from: Process, request: &Request) -> Output {
         let (proposal, mut output) = (request.proposal, Output::default());
         let is_outdated = input.installed.is_some_and(|installed| installed.era() >= proposal.era());
         if is_outdated || self.leading.is_some() && input.me.id < from.id {
@@ -21,7 +20,7 @@ impl Votes {
         // If the leader falls silent, this node checks whether it has to lead the fold itself.
         output.timer = Some(input.now + self.wait_before_leading(input));
         output.end_era = Some(proposal);
-        if request.members != input.view.members_digest() || !can_fold {
+        if request.members != input.view.members_digest() {
             return output;
         }
         // A return resets the cutoff. It may have brought writes of a process that the leader never sees.

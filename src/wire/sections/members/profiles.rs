@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  0  claim (24 bytes, as in kind 5)      24  boot id u64           32  address (18 bytes)
-//! 50  oldest protocol version spoken u8   51  newest u8             52  name's length u8
+//! 50  always 1                            51  protocol version u8   52  name's length u8
 //! 53  zone's length u8                    54  tags' length u16      56  name, zone, tags
 //! ```
 //! Tags are a sequence of pairs of a key and a value. Each key and each value has a length byte in front.
@@ -20,6 +20,9 @@ use crate::wire::sections::Kind;
 use crate::wire::sections::body::Body;
 use crate::wire::sections::writer::Writer;
 
+/// The version of the protocol that this build speaks. Members of any other version are refused.
+pub const PROTOCOL: u8 = 4;
+
 /// The profile of a member. Its texts are borrowed, and its values are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Profile<'a> {
@@ -29,8 +32,8 @@ pub struct Profile<'a> {
     pub boot: BootId,
     /// The address at which the member receives datagrams.
     pub addr: SocketAddr,
-    /// The oldest and the newest protocol version that the member speaks.
-    pub protocol: (u8, u8),
+    /// The protocol version that the member speaks.
+    pub protocol: u8,
     /// The name of the member. Its hash is the node id of the member.
     pub name: &'a str,
     /// The zone of the member; may be empty.
@@ -53,8 +56,8 @@ impl Profile<'_> {
             claim: RawClaim::new(&self.claim),
             boot: self.boot.as_u64().into(),
             addr: RawAddr::new(self.addr),
-            protocol_min: self.protocol.0,
-            protocol_max: self.protocol.1,
+            one: 1,
+            protocol: self.protocol,
             name_len: self.name.len() as u8,
             zone_len: self.zone.len() as u8,
             tags_len: (self.tags.len() as u16).into(),
@@ -76,8 +79,8 @@ pub struct RawProfile {
     claim: RawClaim,
     boot: U64,
     addr: RawAddr,
-    protocol_min: u8,
-    protocol_max: u8,
+    one: u8,
+    protocol: u8,
     name_len: u8,
     zone_len: u8,
     tags_len: U16,
@@ -138,14 +141,13 @@ fn read(bytes: &[u8]) -> Option<(Profile<'_>, &[u8])> {
         claim,
         boot: BootId::from_u64(raw.boot.get()),
         addr: raw.addr.get()?,
-        protocol: (raw.protocol_min, raw.protocol_max),
+        protocol: raw.protocol,
         name: text(name).filter(|n| !n.is_empty() && n.len() <= NAME_MAX)?,
         zone: text(zone)?,
         tags: Some(tags).filter(|t| tags_are_whole(t))?,
     };
-    let consistent = NodeId::from_name(profile.name) == claim.subject
-        && profile.boot.short() == claim.boot
-        && raw.protocol_min <= raw.protocol_max;
+    let consistent =
+        NodeId::from_name(profile.name) == claim.subject && profile.boot.short() == claim.boot && raw.one == 1;
     consistent.then_some((profile, rest))
 }
 

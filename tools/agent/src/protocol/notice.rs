@@ -16,6 +16,7 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             vec![("asked", (*asked).into()), ("waited_ms", waited.as_millis().into())]
         }
         Notice::OtherCluster { at } | Notice::Unsealed { at } => vec![("at", at.to_string().into())],
+        Notice::OtherProtocol { at, version } => vec![("at", at.to_string().into()), ("version", (*version).into())],
         Notice::UnknownKey { at, key } | Notice::KeyAdopted { at, key } => {
             vec![("at", at.to_string().into()), ("key", key.to_string().into())]
         }

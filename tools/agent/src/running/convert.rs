@@ -17,6 +17,7 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::StillAlive
             | Refusal::TooManySeeds { .. }
             | Refusal::NotJoined
+            | Refusal::BehindFold
             | Refusal::PayloadTooLong { .. }
             | Refusal::RumorsWait { .. }
             | Refusal::TooManyOrigins { .. }
@@ -29,11 +30,14 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::NoSuchKey
             | Refusal::StateFull { .. }
             | Refusal::OtherRule { .. }
-            | Refusal::ClockBehind { .. }
             | Refusal::CounterOverflow
             | Refusal::TooManyWatches { .. },
         ) => Code::Failed,
-        CommandError::QueueFull | CommandError::NoAnswer | CommandError::Stopped => Code::Unreachable,
+        CommandError::QueueFull
+        | CommandError::TooManyRereads
+        | CommandError::SurveyInUse
+        | CommandError::NoAnswer
+        | CommandError::Stopped => Code::Unreachable,
     };
     Failure::new(code, error)
 }

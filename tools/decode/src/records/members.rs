@@ -57,7 +57,7 @@ pub(super) fn profile(profile: &Profile<'_>) -> Record {
         .maybe("accuser", (profile.claim.accuser != 0).then(|| format!("{:08x}", profile.claim.accuser)))
         .maybe("zone", Some(profile.zone).filter(|zone| !zone.is_empty()))
         .maybe("tags", Some(tags).filter(|tags| !tags.is_empty()))
-        .hex("protocol", format_args!("{}-{}", profile.protocol.0, profile.protocol.1))
+        .hex("protocol", profile.protocol)
 }
 
 pub(super) fn hello(hello: &Hello) -> Record {

@@ -116,7 +116,6 @@ fn document(args: &Args, report: &Report) -> Object {
             .with("excused", excused)
             .with("judged", judged)
             .with("page", excuse.page)
-            .with("passage", excuse.passage)
     };
     let mut coverage = serde_json::Map::new();
     for (group, name, n) in report.coverage.rows() {

@@ -82,7 +82,7 @@ impl Surveys {
 
 /// Returns the failure for a call about the survey. A program that embeds the node takes precedence with its own.
 fn refused(error: CommandError) -> Failure {
-    if error != CommandError::QueueFull {
+    if error != CommandError::SurveyInUse {
         return convert::refused(error);
     }
     Failure::new(
