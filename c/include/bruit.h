@@ -140,7 +140,7 @@ typedef enum {
   BRUIT_MISSING_NO_HANDLER = 4,
   // The member had no room for the question.
   BRUIT_MISSING_BUSY = 5,
-  // The member's version of bruit has no questions.
+  // Is never reported.
   BRUIT_MISSING_TOO_OLD = 6,
   // The member has not answered in time, or has declined. It may have handled the question.
   BRUIT_MISSING_SILENT = 7,

@@ -57,7 +57,7 @@ pub enum bruit_question_kind {
     BRUIT_MISSING_NO_HANDLER = 4,
     /// The member had no room for the question.
     BRUIT_MISSING_BUSY = 5,
-    /// The member's version of bruit has no questions.
+    /// Is never reported.
     BRUIT_MISSING_TOO_OLD = 6,
     /// The member has not answered in time, or has declined. It may have handled the question.
     BRUIT_MISSING_SILENT = 7,
@@ -98,7 +98,6 @@ impl bruit_question_event {
             Err(Unanswered::Dead) => bruit_question_kind::BRUIT_MISSING_DEAD,
             Err(Unanswered::NoHandler) => bruit_question_kind::BRUIT_MISSING_NO_HANDLER,
             Err(Unanswered::Busy) => bruit_question_kind::BRUIT_MISSING_BUSY,
-            Err(Unanswered::TooOld) => bruit_question_kind::BRUIT_MISSING_TOO_OLD,
             Err(_) => bruit_question_kind::BRUIT_MISSING_SILENT,
         };
         Self { remaining, ..Self::new(kind, source, answer.unwrap_or_default(), data) }

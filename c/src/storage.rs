@@ -89,7 +89,7 @@ pub unsafe extern "C" fn bruit_wait_stored(node: *const bruit_node, share: f64, 
             return Ok(());
         }
         let unable = node.handle.unable_to_store().map_err(not_done)?.len();
-        let why = "no data folder, a failing disk or an earlier version";
+        let why = "no data folder or a failing disk";
         Err(fail(BRUIT_TIMEOUT, format_args!("{held} of {of} members have the writes on disk; {unable} with {why}")))
     })
 }

@@ -10,7 +10,6 @@ use std::io::BufReader;
 use bruit_agent::protocol::compact::{self, Frame};
 use bruit_agent::protocol::framing::{Line, next_line, parse, peek_publish, refusal};
 use bruit_agent::protocol::hex::text_or_hex;
-use bruit_agent::protocol::later::LaterRequest;
 use bruit_agent::protocol::questions::check_topic;
 use bruit_agent::protocol::{self, NOT_A_REQUEST, REQUEST_MAX, Request};
 use bruit_terminal::failure::Failure;
@@ -40,7 +39,7 @@ pub fn run(input: &[u8]) -> (usize, usize) {
             Err(no) => {
                 refused += 1;
                 assert!(no.cause.starts_with(NOT_A_REQUEST), "{}", no.cause);
-                check_refusal(&LaterRequest::parse(&line).and_then(Result::err).unwrap_or(no));
+                check_refusal(&no);
             }
         }
     }

@@ -87,7 +87,7 @@ class Answer:
     payload: bytes | None
     """None if the answer is missing."""
     missing: str | None
-    """Why it is missing: `dead`, `no_handler`, `busy`, `too_old` or `silent`."""
+    """Why it is missing: `dead`, `no_handler`, `busy` or `silent`."""
 
 
 @dataclass(frozen=True)

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bruit_agent::protocol::later::FullInfo;
 use bruit_agent::protocol::state::asked::WaitHeld;
 use bruit_agent::protocol::state::documents::Held;
+use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{count, micros, named};
@@ -13,9 +13,8 @@ use crate::commands::set::{millis, zone};
 use crate::time::Time;
 
 /// The reasons why a member cannot store a write: as the agent names them, in words, and with the remedy.
-const INABILITIES: [(&str, &str, &str); 3] = [
+const INABILITIES: [(&str, &str, &str); 2] = [
     ("no_folder", "no data folder", "start more agents with --data-dir, or wait for a lower share"),
-    ("older_version", "an earlier version without data folders", "upgrade the older members"),
     ("disk_fails", "a disk that fails", "`bruit doctor` at a member says why its disk fails"),
 ];
 
@@ -55,7 +54,7 @@ impl Holding {
     pub fn judge(&self, held: Option<&Held>, what: &str, see: &str) -> Result<(), Failure> {
         let (Some(held), Some(share)) = (held.filter(|held| !held.met), self.wait) else { return Ok(()) };
         let timeout = self.timeout;
-        if held.ready == Some(false) {
+        if !held.ready {
             let cause = format!("the agent is not ready after {timeout}, and may not know all members of its cluster");
             let advice = format!("{what} is made and will spread, so do not repeat it; see `bruit doctor` and `{see}`");
             return Err(Failure::new(Code::NotMet, cause).advise(advice));
@@ -92,7 +91,7 @@ pub fn warn_if_stranded(client: &mut Client, held: Option<&Held>) {
         return;
     }
     // The write has succeeded, so an error here must not fail the command.
-    if let Ok(FullInfo { stranded: Some(stranded), .. }) = client.ask(&Request::Info {}) {
+    if let Ok(Info { stranded: Some(stranded), .. }) = client.ask(&Request::Info {}) {
         eprintln!(
             "warning: the agent is stranded: it sees {}, and only these have confirmed; to wait for the others, declare voters",
             stranded.seen()
@@ -120,7 +119,8 @@ mod tests {
     fn voters_are_told_apart_from_the_members_of_zones() {
         let zones = [("eu", 3), ("us", 2)].map(|(zone, n)| serde_json::json!({"zone": zone, "held": n, "of": n}));
         let held = serde_json::json!({
-            "met": true, "held": 3, "of": 3, "voters": true, "by_zone": zones, "missing": [], "took_ms": 1, "datagrams": 4
+            "met": true, "held": 3, "of": 3, "voters": true, "by_zone": zones, "missing": [], "took_ms": 1, "datagrams": 4,
+            "ready": true, "stored": false, "unable": []
         });
         let text = text(Some(&serde_json::from_value(held).expect("a document")));
         assert!(text.starts_with("held by 3 of 3 voters (all members: eu 3 of 3, us 2 of 2) after"), "{text}");

@@ -70,12 +70,6 @@ pub fn printable_lines(text: &str) -> String {
     text.replace("\r\n", "\n").replace(|c| is_unprintable(c) && c != '\n' && c != '\t', "\u{fffd}")
 }
 
-/// Returns the text with a replacement for each character that changes its direction. Colours and the ends of lines stay.
-#[deprecated = "use `printable_lines`, which also replaces control characters"]
-pub fn in_order(text: &str) -> String {
-    text.replace(changes_direction, "\u{fffd}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,7 +12,7 @@ pub fn write(key: &Key, bytes: &[u8; 32]) -> Zeroizing<String> {
     // There is room for all of the text. A string that grows would leave copies of the key in memory.
     let mut text = Zeroizing::new(String::with_capacity(128));
     text.push_str(&format!("# key {}\n", key.id()));
-    // Earlier builds cannot read the name of a cipher, so the default one is not written.
+    // The default cipher is not named.
     if key.cipher() != Cipher::Aegis128L {
         text.push_str(key.cipher().name());
         text.push(' ');

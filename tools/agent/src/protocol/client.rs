@@ -9,8 +9,7 @@ use bruit_terminal::output;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::later::LaterRequest;
-use super::request::{NOT_A_REQUEST, Refused, Request};
+use super::request::{Refused, Request};
 use super::sockets::{self, Stream, service};
 
 /// Which agent to talk to.
@@ -40,9 +39,6 @@ impl Control {
 
 /// How long the agent may take to answer. It needs little time, since it answers from memory.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-
-/// The end of the error message for a request that the agent does not know.
-pub const EARLIER: &str = "is of an earlier version, and does not know this request";
 
 /// The most bytes that are read from the socket at once.
 const READ_MAX: usize = 64 << 10;
@@ -139,7 +135,7 @@ impl Client {
         let read = answer.by_ref().take(REFUSAL_MAX).read_to_end(&mut head);
         read.map_err(|error| error.downcast().map_or_else(Failure::from, |Broken(failure)| failure))?;
         if answer.has_ended {
-            answer.client.unless_refused(String::from_utf8_lossy(&head).into_owned())?;
+            Self::unless_refused(String::from_utf8_lossy(&head).into_owned())?;
         }
         Ok(std::io::Cursor::new(head).chain(answer))
     }
@@ -169,13 +165,6 @@ impl Client {
         parse(&self.ask_raw(request)?)
     }
 
-    /// Like [`Client::ask`], with the same errors.
-    #[doc(hidden)]
-    pub fn ask_later<T: DeserializeOwned>(&mut self, request: &LaterRequest) -> Result<T, Failure> {
-        self.send(request)?;
-        parse(&self.line()?)
-    }
-
     /// Like [`Client::ask`], for a request that writes. If no answer comes, the failure says that the outcome is unknown.
     ///
     /// # Errors
@@ -183,7 +172,7 @@ impl Client {
     pub fn ask_to_write<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Failure> {
         self.send(request)?;
         let failure = match self.read_any() {
-            Ok(Next::Line(line)) => return parse(&self.unless_refused(line)?),
+            Ok(Next::Line(line)) => return parse(&Self::unless_refused(line)?),
             Ok(Next::Closed) => self.closed(),
             Ok(Next::Nothing) => self.silent(),
             Err(failure) => failure,
@@ -214,14 +203,13 @@ impl Client {
 
     fn read(&mut self) -> Result<Next, Failure> {
         match self.read_any()? {
-            Next::Line(line) => self.unless_refused(line).map(Next::Line),
+            Next::Line(line) => Self::unless_refused(line).map(Next::Line),
             end @ (Next::Nothing | Next::Closed) => Ok(end),
         }
     }
 
-    fn unless_refused(&self, line: String) -> Result<String, Failure> {
+    fn unless_refused(line: String) -> Result<String, Failure> {
         match serde_json::from_str::<Refused>(&line) {
-            Ok(no) if no.error.starts_with(NOT_A_REQUEST) => Err(earlier(&self.path)),
             Ok(no) => Err(no.into()),
             Err(_) => Ok(line),
         }
@@ -346,13 +334,6 @@ pub fn parse<'a, T: Deserialize<'a>>(line: &'a str) -> Result<T, Failure> {
         Failure::new(Code::Failed, format_args!("cannot parse the agent's answer: {error}"))
             .advise("the agent and this command may have different versions; see `bruit info --json`")
     })
-}
-
-/// Returns the failure for a request that the agent does not know. All requests of this program are valid, so the agent
-/// must be of an earlier version.
-fn earlier(path: &Path) -> Failure {
-    let cause = format!("the agent at {} {EARLIER}", path.display());
-    Failure::new(Code::Failed, cause).advise("restart the agent with this version, or use the `bruit` of its version")
 }
 
 fn silent(path: &Path) -> Failure {

@@ -38,17 +38,17 @@ pub struct Route {
 /// The settings of the other members, compared with those of the agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Comparison {
-    /// How many members had to answer even if they have the same settings. In a small cluster, these are all others.
+    /// How many members were asked.
     pub asked: u32,
     /// How many members have answered that they have the same settings.
     pub same: u32,
-    /// The members that had to answer, but did not.
+    /// The members that did not answer.
     pub silent: Vec<String>,
     /// The members that have not confirmed that they have received the question.
     pub unreached: Vec<String>,
     /// The members with other settings, in groups whose settings are the same.
     pub groups: Vec<Group>,
-    /// Whether so many members differ that further ones may have kept silent.
+    /// Always false.
     pub more_may_differ: bool,
 }
 
@@ -86,6 +86,6 @@ pub struct LongValue {
     pub arrived: u32,
     /// The members that have received short values before and after the long one, but not the long one.
     pub lost: Vec<String>,
-    /// The members that answer, but lack earlier writes of the agent. They cannot confirm later ones.
+    /// Always empty.
     pub behind: Vec<String>,
 }

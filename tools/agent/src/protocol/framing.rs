@@ -56,10 +56,6 @@ pub fn next_line<R: Read>(reader: &mut BufReader<R>, mut prepare: impl FnMut(&R)
 /// # Errors
 /// [`Code::Usage`] if the line is not a request that this agent knows.
 pub fn parse(line: &str) -> Result<Request, Failure> {
-    parse_as(line)
-}
-
-pub(super) fn parse_as<'a, T: Deserialize<'a>>(line: &'a str) -> Result<T, Failure> {
     serde_json::from_str(line).map_err(|error| {
         if line.contains('\0') {
             return Failure::new(Code::Usage, format_args!("{NOT_A_REQUEST}: the line is not text in UTF-8"))

@@ -35,13 +35,11 @@ pub struct Keyring {
     pub members: usize,
     /// All keys that a member or its file has, sorted by id.
     pub keys: Vec<Use>,
-    /// The members that do not say which keys they have, because they have no key file or an earlier version, or
-    /// have not answered.
+    /// The members that do not say which keys they have, because they have no key file, or have not answered.
     pub unknown: Vec<String>,
     /// The ids of keys that an operator has removed lately. A new key must have another id.
     pub removed: Vec<String>,
     /// The members that are dead or cannot be reached. No other field counts them.
-    #[serde(default)]
     pub unreachable: Vec<String>,
 }
 
@@ -50,9 +48,7 @@ pub struct Keyring {
 pub struct Use {
     /// The id of the key.
     pub key: String,
-    /// The name of the cipher for which the key was made. `None` if the agent that answers does not have the key, or has
-    /// an earlier version.
-    #[serde(default)]
+    /// The name of the cipher for which the key was made. `None` if the agent that answers does not have the key.
     pub cipher: Option<String>,
     /// How many members have the key, and so accept datagrams that are encrypted with it.
     pub held: usize,

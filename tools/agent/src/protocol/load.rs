@@ -10,13 +10,10 @@
 //!  publishes  -- count   -->     <-- still running? --                  asks only after 10 s without a rumor
 //!  reports?   -- report  -->     -- question -->                        answers when all have come, and forgets all
 //! ```
-//!
-//! Agents of protocol versions below 4 know no questions. For them, the command writes the run into the attribute
-//! [`RUN_KEY`], with a few of their ids at a time, and each writes its reply into [`REPLY_KEY`].
 
 use std::time::Duration;
 
-use bruit::{NodeId, Sketch};
+use bruit::Sketch;
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
@@ -25,11 +22,7 @@ use serde::{Deserialize, Serialize};
 pub const TOPIC: &str = "load";
 /// The topic of the questions about a run.
 pub const QUESTION_TOPIC: &str = "bruit.load";
-/// The attribute that describes a run to older agents. It belongs to the agent that publishes the rumors.
-pub const RUN_KEY: &str = "bruit.load.run";
-/// The attribute with which an older agent replies to the command that runs a load test.
-pub const REPLY_KEY: &str = "bruit.load.reply";
-/// The time after which a run ends unless its command renews it. Also the time to live of [`RUN_KEY`] and [`REPLY_KEY`].
+/// The time after which a run ends unless its command renews it.
 pub const TTL: Duration = Duration::from_secs(10);
 /// The length of the [`Stamp`] at the start of every payload, in bytes.
 pub const STAMP: usize = 2 * size_of::<u32>();
@@ -46,7 +39,7 @@ pub enum Phase {
     Report,
 }
 
-/// The description of a run, which is one load test. As JSON, this is a question, and the value of [`RUN_KEY`].
+/// The description of a run, which is one load test. As JSON, this is a question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     /// A random number that identifies the load test. The payload of each of its rumors begins with it.
@@ -63,11 +56,6 @@ pub struct Run {
     pub published: Option<u64>,
     /// How long the agents wait for missing rumors before they report.
     pub patience_ms: u64,
-    /// The agents that shall reply now: the upper halves of their ids, each as eight hexadecimal digits.
-    pub asked: String,
-    /// Whether all but the older agents get questions, so that only these shall heed the attribute.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub for_older: bool,
 }
 
 /// A request to lead a run: to begin or renew it, and to ask all agents unless its phase is [`Phase::Count`]. The agent
@@ -91,8 +79,6 @@ pub struct Heard {
     pub name: Option<String>,
     /// Its encoded [`Reply`], as hexadecimal digits. Null if it has not answered.
     pub reply_hex: Option<String>,
-    /// Whether it knows no questions.
-    pub older: bool,
 }
 
 /// Returns the failure for a run that cannot begin because the member `leader` has another one.
@@ -103,20 +89,7 @@ pub fn other_run(leader: &str, ends_within: Duration) -> Failure {
     Failure::new(Code::Failed, cause).advise(advice)
 }
 
-/// Returns the eight hexadecimal digits that stand for an agent in [`Run::asked`].
-pub fn tag(id: NodeId) -> String {
-    format!("{:08x}", id.tag())
-}
-
-impl Run {
-    /// Whether the agent with this id shall reply now.
-    pub fn asks(&self, id: NodeId) -> bool {
-        let tag = tag(id);
-        self.asked.as_bytes().chunks(tag.len()).any(|asked| asked == tag.as_bytes())
-    }
-}
-
-/// An agent's reply during a load test. It is the first line of an answer, or of the value of [`REPLY_KEY`], as JSON.
+/// An agent's reply during a load test. It is the first line of an answer, as JSON.
 /// The rest is an encoded [`Sketch`] of the ages of the rumors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
@@ -132,7 +105,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Returns the value of [`REPLY_KEY`]: this reply on one line, and then the encoded sketch `ages`.
+    /// Returns the answer: this reply on one line, and then the encoded sketch `ages`.
     pub fn encode(&self, ages: &[u8]) -> Vec<u8> {
         let mut value = bruit_terminal::output::json(self).into_bytes();
         value.push(b'\n');
@@ -140,7 +113,7 @@ impl Reply {
         value
     }
 
-    /// Splits the value of [`REPLY_KEY`] into the reply and the encoded sketch of the ages of the rumors. Returns
+    /// Splits an answer into the reply and the encoded sketch of the ages of the rumors. Returns
     /// `None` if the value is not a reply.
     pub fn decode(value: &[u8]) -> Option<(Self, &[u8])> {
         let end = value.iter().position(|byte| *byte == b'\n')?;
@@ -314,26 +287,6 @@ impl Published {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn runs_ask_agents_by_id() {
-        let [a, b, c] = ["a", "b", "c"].map(NodeId::from_name);
-        let asked = [a, b].map(tag).concat();
-        let run = Run {
-            run: 1,
-            phase: Phase::Count,
-            after: 0,
-            last: None,
-            published: None,
-            patience_ms: 0,
-            asked,
-            for_older: false,
-        };
-        assert_eq!([a, b, c].map(|id| run.asks(id)), [true, true, false]);
-        assert!(!Run { asked: String::new(), ..run.clone() }.asks(a));
-        let text = bruit_terminal::output::json(&run);
-        assert_eq!(serde_json::from_str::<Run>(&text).ok(), Some(run));
-    }
 
     #[test]
     fn replies_carry_figures_and_ages() {

@@ -21,8 +21,6 @@ pub mod examination;
 pub mod framing;
 pub mod hex;
 pub mod keyring;
-#[doc(hidden)]
-pub mod later;
 pub mod listing;
 pub mod load;
 #[doc(hidden)]
@@ -39,5 +37,5 @@ pub mod state;
 pub mod status;
 pub mod view;
 
-pub use client::{ANSWER_WITHIN, Client, Control, EARLIER, Next, Sender, line, parse};
+pub use client::{ANSWER_WITHIN, Client, Control, Next, Sender, line, parse};
 pub use request::{Framing, NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder};

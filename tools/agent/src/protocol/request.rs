@@ -50,12 +50,6 @@ pub enum Framing {
     Compact,
 }
 
-impl Framing {
-    fn is_json(&self) -> bool {
-        *self == Self::Json
-    }
-}
-
 /// A request to the agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "cmd", rename_all = "snake_case", deny_unknown_fields)]
@@ -95,8 +89,8 @@ pub enum Request {
         /// The order in which the rumors are sent.
         #[serde(default)]
         order: RumorOrder,
-        /// The form of everything after the first line. The default is not sent, since earlier agents refuse the field.
-        #[serde(default, skip_serializing_if = "Framing::is_json")]
+        /// The form of everything after the first line.
+        #[serde(default)]
         framing: Framing,
     },
     /// Publish rumors at a given rate for a load test. The agent reports its progress as
@@ -127,6 +121,13 @@ pub enum Request {
     RemoveZone {
         /// The name of the zone.
         zone: String,
+    },
+    /// Remove all members that are not up, so that a stranded agent accepts the smaller cluster.
+    RemoveMissing {},
+    /// Ask the voters whether a member may still hold a fence.
+    MayHoldFence {
+        /// The member's name. The agent need not know it.
+        node: String,
     },
     /// Change the agent's own tags, and return all of them.
     Tags {
@@ -257,11 +258,13 @@ mod tests {
             (Request::Leave { timeout_ms: None, delay_ms: None }, r#"{"cmd":"leave"}"#),
             (Request::Remove { node: "a".into() }, r#"{"cmd":"remove","node":"a"}"#),
             (Request::RemoveZone { zone: "a".into() }, r#"{"cmd":"remove_zone","zone":"a"}"#),
+            (Request::RemoveMissing {}, r#"{"cmd":"remove_missing"}"#),
+            (Request::MayHoldFence { node: "a".into() }, r#"{"cmd":"may_hold_fence","node":"a"}"#),
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),
             (
                 Request::Subscribe { topic: None, order: RumorOrder::Origin, framing: Framing::Json },
-                r#"{"cmd":"subscribe","order":"origin"}"#,
+                r#"{"cmd":"subscribe","order":"origin","framing":"json"}"#,
             ),
             (
                 Request::Watch(asked::Watch { prefix: "lo".into(), prefix_hex: None }),

@@ -53,7 +53,6 @@ pub struct Status {
     /// The last events and notices, the newest first.
     pub recent: Vec<Line>,
     /// The seeds that are given by a name, with the results of their last lookups.
-    #[serde(default)]
     pub seed_names: Vec<SeedName>,
 }
 
@@ -91,7 +90,6 @@ pub struct About {
     /// The label of the cluster.
     pub cluster: String,
     /// The second label that the agent accepts, while the cluster changes its label.
-    #[serde(default)]
     pub accept_cluster: Option<String>,
     /// The zone of the agent; may be empty.
     pub zone: String,
@@ -117,7 +115,6 @@ pub struct About {
     /// The agent's fence, which is valid while a majority of the voters answers the agent. Null if it has none.
     pub fence: Option<Fence>,
     /// The data folder. Null if the agent has none, or has not opened it yet.
-    #[serde(default)]
     pub storage: Option<view::Storage>,
 }
 

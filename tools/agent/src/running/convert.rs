@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle};
+use bruit::net::CommandError;
 use bruit::{Phase, Refusal};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -81,11 +81,4 @@ pub fn fence(fence: bruit::net::Fence) -> Fence {
     let remaining = fence.remaining();
     // Round up, so that a valid fence has at least a millisecond left.
     Fence { valid: !remaining.is_zero(), remaining_ms: remaining.as_nanos().div_ceil(1_000_000) as u64 }
-}
-
-/// Returns the sorted names of the members that are up and speak an older version of the protocol.
-pub fn older_members(handle: &Handle) -> Vec<String> {
-    let mut names: Vec<String> = handle.older_members().iter().map(ToString::to_string).collect();
-    names.sort_unstable();
-    names
 }

@@ -8,8 +8,8 @@ use bruit::Event;
 use bruit::net::seeds::Found;
 use bruit_terminal::failure::{Code, Failure};
 
-use crate::protocol::later::Departure;
 use crate::protocol::reloaded::Reloaded;
+use crate::protocol::view::Left;
 
 /// A message to the main thread.
 pub enum Message {
@@ -43,7 +43,7 @@ pub enum Signal {
 }
 
 /// The channel on which a client's thread receives the result of leaving, and a token that [`Message::Leave`] explains.
-pub type LeaveReply = SyncSender<(Departure, SyncSender<()>)>;
+pub type LeaveReply = SyncSender<(Left, SyncSender<()>)>;
 
 /// Makes the main thread reload the configuration, and waits for the result.
 pub fn reload(main: &Sender<Message>) -> Result<Reloaded, Failure> {

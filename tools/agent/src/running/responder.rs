@@ -1,6 +1,5 @@
-//! The thread that takes the questions of `bruit doctor`, of pages and of load tests, also those that older agents put
-//! into attributes, and that reports announced departures. It uses none of the node's queues and watches, so it can
-//! serve the node of a program too.
+//! The thread that takes the questions of `bruit doctor`, of pages and of load tests, and that reports announced
+//! departures. It uses none of the node's queues and watches, so it can serve the node of a program too.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use std::thread::JoinHandle;
 use bruit::QuestionError;
 use bruit::net::{Asked, DEPARTURE_KEY, Handle, Questions};
 
-use crate::protocol::load::{QUESTION_TOPIC, RUN_KEY};
+use crate::protocol::load::QUESTION_TOPIC;
 use crate::running::context;
 use crate::running::examine::{self, examiner::Examiner};
 use crate::running::links::{self, Links};
@@ -57,20 +56,17 @@ pub fn start(
 ) -> io::Result<Responder> {
     let (examiner, (sender, reasons)) = (Arc::clone(examiner), sync_channel(1));
     let handle = &examiner.handle;
-    let mut doctor = (answer(handle, examine::TOPIC)?, handle.follow(examine::QUESTION_KEY));
+    let mut doctor = answer(handle, examine::TOPIC)?;
     let (links, mut of_pages) = (Arc::clone(links), answer(handle, links::TOPIC)?);
-    let of_load = |loads| io::Result::Ok((Arc::clone(loads), answer(handle, QUESTION_TOPIC)?, handle.follow(RUN_KEY)));
+    let of_load = |loads| io::Result::Ok((Arc::clone(loads), answer(handle, QUESTION_TOPIC)?));
     let mut load = loads.map(of_load).transpose()?;
     let (node, mut announcements) = (node.clone(), handle.follow(DEPARTURE_KEY));
     let waker = Waker::from(Arc::new(Doorbell(sender.clone())));
     let work = move || {
         let mut cx = Context::from_waker(&waker);
         loop {
-            while let Some(asked) = next(&mut doctor.0, &mut cx) {
+            while let Some(asked) = next(&mut doctor, &mut cx) {
                 examine::on_question(&examiner, asked);
-            }
-            while let Poll::Ready(Some(change)) = doctor.1.poll_next(&mut cx) {
-                examine::on_attribute(&examiner, &change);
             }
             while let Some(asked) = next(&mut of_pages, &mut cx) {
                 links.on_question(asked);
@@ -78,12 +74,9 @@ pub fn start(
             while let Poll::Ready(Some(change)) = announcements.poll_next(&mut cx) {
                 departures::report(&node, &change);
             }
-            if let Some((loads, questions, runs)) = &mut load {
+            if let Some((loads, questions)) = &mut load {
                 while let Some(asked) = next(questions, &mut cx) {
                     load::on_question(loads, asked);
-                }
-                while let Poll::Ready(Some(change)) = runs.poll_next(&mut cx) {
-                    load::on_attribute(loads, &change);
                 }
             }
             if announcements.has_ended() || reasons.recv() != Ok(Reason::Work) {

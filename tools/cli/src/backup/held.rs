@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::hex::from_hex;
-use bruit_agent::protocol::later::FullInfo;
 use bruit_agent::protocol::listing::read_keys;
 use bruit_agent::protocol::state::asked::{self, Rule};
 use bruit_agent::protocol::state::documents::{Key, Said};
+use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, NOT_STARTED, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
@@ -40,11 +40,11 @@ pub struct HeldKey {
 }
 
 /// Waits until the agent holds the keys of its cluster, and returns its description.
-pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<FullInfo, Failure> {
+pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<Info, Failure> {
     let began = Instant::now();
     loop {
-        match client.ask::<FullInfo>(&Request::Info {}) {
-            Ok(full) if full.info.ready.unwrap_or(full.info.phase == "joined") => return Ok(full),
+        match client.ask::<Info>(&Request::Info {}) {
+            Ok(info) if info.ready => return Ok(info),
             Err(no) if !no.cause.starts_with(NOT_STARTED) => return Err(no),
             Ok(_) | Err(_) => {}
         }
@@ -106,12 +106,9 @@ fn content(key: &Key, now: u64) -> Option<Content> {
         Rule::Set => return Some(Content::Set(key.elements.as_ref()?.iter().map(bytes).collect())),
         Rule::Conflict | Rule::Latest | Rule::Max | Rule::Min => {}
     }
-    // Earlier builds give the time to live only for the last write.
-    let is_earlier_build = key.writers.iter().all(|writer| writer.left_ms.is_none());
-    let of_key = key.ttl_ms.filter(|_| is_earlier_build).map(|ttl| ttl.saturating_sub(key.age_ms.unwrap_or(0)));
     let value = |said, left: Option<u64>| Value {
         bytes: bytes(said),
-        expiry: left.or(of_key).map_or(Expiry::Never, |left| Expiry::At(now.saturating_add(left))),
+        expiry: left.map_or(Expiry::Never, |left| Expiry::At(now.saturating_add(left))),
     };
     let counting = key.writers.iter().filter(|writer| !writer.absent && (key.conflict || writer.said == key.said));
     let mut values: Vec<Value> = counting.map(|writer| value(&writer.said, writer.left_ms)).collect();

@@ -7,7 +7,6 @@ use bruit_agent::protocol::state::asked::{Rule, Set};
 use bruit_agent::protocol::state::spelling::spelled;
 use bruit_agent::protocol::view::Info;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::named;
 use serde::Serialize;
 
 use super::held::{Held, HeldKey};
@@ -19,8 +18,6 @@ use super::{Content, Expiry, Mistakes, Value, rule_name};
 /// Two times of expiry count as equal if they differ by at most this many milliseconds. An export rounds them, and
 /// members know the age of a write only roughly.
 const EXPIRY_TOLERANCE_MS: u64 = 5_000;
-/// The default of `limits.state_value`. Earlier builds do not tell their setting.
-const VALUE_MAX_DEFAULT: usize = 1_024;
 
 /// How many keys of a file an import treats in which way.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -43,15 +40,12 @@ pub struct Step<'a> {
     /// The write must follow all writes of lower rounds. After round 0, a value stands beside the earlier ones.
     round: usize,
     is_new_key: bool,
-    /// Whether the agent knows the field `brief` of a request.
-    brief: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Op<'a> {
     Value(&'a Value),
     Total(i64),
-    Add(i64),
     Insert(&'a [u8]),
     Remove(&'a [u8]),
 }
@@ -107,13 +101,7 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
         needed += Size { keys, entries, bytes: size.bytes.saturating_sub(freed.bytes) };
         let is_new_key = present.is_none();
         *if is_new_key { &mut plan.counts.created } else { &mut plan.counts.changed } += 1;
-        plan.steps.extend(ops.into_iter().map(|(round, op)| Step {
-            entry,
-            op,
-            round,
-            is_new_key,
-            brief: !planner.is_earlier_build(),
-        }));
+        plan.steps.extend(ops.into_iter().map(|(round, op)| Step { entry, op, round, is_new_key }));
     }
     mistakes.check()?;
     // A log has one entry for each key, so each further round of values opens another log, whose header is an entry too.
@@ -141,39 +129,20 @@ impl Value {
 }
 
 impl Planner<'_> {
-    fn is_earlier_build(&self) -> bool {
-        self.info.older_members.is_none()
-    }
-
-    fn value_max(&self) -> usize {
-        self.info.state_value_max.map_or(VALUE_MAX_DEFAULT, |max| max as usize)
+    const fn value_max(&self) -> usize {
+        self.info.state_value_max as usize
     }
 
     /// Says what the limit of a value is, and how to raise it to `needed`.
     fn raise(&self, needed: usize) -> String {
-        if self.is_earlier_build() {
-            let max = self.value_max();
-            return format!(
-                "an agent of an earlier version does not tell whether limits.state_value is above {max}; upgrade it"
-            );
-        }
         format!("limits.state_value is {}; raise it to {needed} at every agent", self.value_max())
-    }
-
-    /// Fails unless the agent can write several contributions to one key.
-    fn permit_several(&self) -> Result<(), String> {
-        match self.info.older_members.as_deref() {
-            None => Err("which an agent of an earlier version cannot write; upgrade it".to_owned()),
-            Some([]) => Ok(()),
-            Some(older) => Err(format!("which cannot be written while older members are up; upgrade {}", named(older))),
-        }
     }
 
     fn ops<'a>(&self, entry: &'a Entry, present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
         let (wanted, held) = (entry.content.rule(), present.and_then(|present| present.content.rule()));
         match (&entry.content, present.map(|present| &present.content)) {
-            (Content::Counter(total), None) => self.counter(*total, None),
-            (Content::Counter(total), Some(Content::Counter(now))) => self.counter(*total, Some(*now)),
+            (Content::Counter(total), Some(Content::Counter(now))) if total == now => Ok(Vec::new()),
+            (Content::Counter(total), None | Some(Content::Counter(_))) => Ok(vec![(0, Op::Total(*total))]),
             (Content::Set(elements), None) => self.set(elements, None),
             (Content::Set(elements), Some(Content::Set(now))) => self.set(elements, Some(now)),
             (Content::Values { values, .. }, None | Some(Content::Values { .. }))
@@ -192,17 +161,6 @@ impl Planner<'_> {
                 wanted.map_or("no rule", rule_name),
             )),
         }
-    }
-
-    fn counter<'a>(&self, total: i64, present: Option<i64>) -> Result<Ops<'a>, String> {
-        if present == Some(total) {
-            return Ok(Vec::new());
-        }
-        if !self.is_earlier_build() {
-            return Ok(vec![(0, Op::Total(total))]);
-        }
-        let difference = total.checked_sub(present.unwrap_or(0));
-        Ok(vec![(0, Op::Add(difference.ok_or("differs by more than 64 bits hold; `bruit unset` the key first")?))])
     }
 
     fn values<'a>(&self, content: &Content, values: &'a [Value], present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
@@ -231,17 +189,9 @@ impl Planner<'_> {
                 let or = if value.bytes.len() + HEAD <= self.value_max() { ", or unset the key first" } else { "" };
                 return Err(format!("has a value of {} bytes, but {}{or}", value.bytes.len(), self.raise(needed)));
             }
-            // The first release describes no clients.
-            if value.expiry != Expiry::Never && self.info.clients.is_none() {
-                return Err("expires, but the shared keys of this agent's version cannot; upgrade it".to_owned());
-            }
             if matches!(value.expiry, Expiry::At(at) if at - self.now > TTL_MAX_MS + EXPIRY_TOLERANCE_MS) {
                 return Err("expires in more than 49 days; give an earlier time, or none".to_owned());
             }
-        }
-        if values.len() > 1 {
-            self.permit_several()
-                .map_err(|why| format!("is a conflict of {} values, {why}, or keep one value", values.len()))?;
         }
         Ok(values.into_iter().map(Op::Value).enumerate().collect())
     }
@@ -256,15 +206,11 @@ impl Planner<'_> {
         let (mut count, mut len) = held.fold((0, SET_HEAD), |(n, len), held| (n + 1, len + PER_ELEMENT + held.len()));
         let mut round = 0;
         for element in elements.iter().filter(|element| present.is_none_or(|present| !present.contains(*element))) {
-            if self.is_earlier_build() && std::str::from_utf8(element).is_err() {
-                return Err("has an element that is not UTF-8, which an agent of an earlier version cannot take".into());
-            }
             let size = PER_ELEMENT + element.len();
             if SET_HEAD + size > self.value_max() {
                 return Err(format!("has an element of {} bytes, but {}", element.len(), self.raise(SET_HEAD + size)));
             }
             if count >= ELEMENTS_MAX || len + size > self.value_max() {
-                self.permit_several().map_err(|why| format!("is a set that needs more than one value, {why}"))?;
                 (round, count, len) = (round + 1, 0, SET_HEAD);
             }
             (count, len) = (count + 1, len + size);
@@ -283,7 +229,7 @@ impl Step<'_> {
 
     /// Whether this write would count twice if another agent made it too.
     pub const fn is_addition(&self) -> bool {
-        matches!(self.op, Op::Total(_) | Op::Add(_))
+        matches!(self.op, Op::Total(_))
     }
 
     /// Whether the write adds to a counter that the cluster does not have.
@@ -295,7 +241,7 @@ impl Step<'_> {
     pub fn request(&self, now: u64) -> Set {
         let (key, key_hex) = payload_fields(self.entry.key.clone());
         let mut set = Set { key: key.unwrap_or_default(), key_hex, rule: self.entry.content.rule(), ..Set::default() };
-        set.brief = self.brief;
+        set.brief = true;
         match self.op {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());
@@ -307,7 +253,6 @@ impl Step<'_> {
                 };
             }
             Op::Total(total) => set.total = Some(total),
-            Op::Add(amount) => set.add = Some(amount),
             Op::Insert(element) => (set.insert, set.insert_hex) = payload_fields(element.to_vec()),
             Op::Remove(element) => (set.remove, set.remove_hex) = payload_fields(element.to_vec()),
         }

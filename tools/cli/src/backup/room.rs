@@ -28,7 +28,7 @@ const LOG_HEADER: usize = 64;
 pub struct Size {
     /// Counts against `limits.state_keys`.
     pub keys: usize,
-    /// The contributions to the keys. They may exceed that limit by three eighths, but not at earlier builds.
+    /// The contributions to the keys. They may exceed that limit by three eighths.
     pub entries: usize,
     /// Counts against `limits.state_bytes`.
     pub bytes: usize,
@@ -80,11 +80,10 @@ fn too_large(why: &str) -> Failure {
 /// Checks that the agent has room for `needed` besides `held`. The agent's own count may be higher than `held`, because
 /// it includes removed keys, which make room when it is needed.
 pub fn check(info: &Info, held: Size, needed: Size) -> Result<(), Failure> {
-    let (keys, eighths) = if info.older_members.is_some() { (held.keys, 11) } else { (held.entries, 8) };
     let headers = if needed.entries > 0 { LOGS * LOG_HEADER } else { 0 };
     let limits = [
-        ("state_keys", keys, needed.keys, 8),
-        ("state_keys", held.entries, needed.entries, eighths),
+        ("state_keys", held.keys, needed.keys, 8),
+        ("state_keys", held.entries, needed.entries, 11),
         ("state_bytes", held.bytes, needed.bytes + headers, 8),
     ];
     let mut short = BTreeMap::new();

@@ -105,8 +105,7 @@ fn text(outcome: &Outcome, paint: Paint) -> String {
             }
         }
         Outcome::Missing(Missing { name, reason }) => {
-            let known =
-                [Unanswered::Dead, Unanswered::NoHandler, Unanswered::Busy, Unanswered::TooOld, Unanswered::Silent];
+            let known = [Unanswered::Dead, Unanswered::NoHandler, Unanswered::Busy, Unanswered::Silent];
             let why = known.iter().find(|known| known.name() == reason).map_or(printable(reason), ToString::to_string);
             format!("{}\n", paint.paint(DOUBTFUL, &format!("{} is missing: {why}", printable(name))))
         }
@@ -127,7 +126,7 @@ fn judge(all: &Answers) -> Result<(), Failure> {
     } else if has(Unanswered::Silent) || has(Unanswered::Busy) {
         "give a longer --timeout, or read the errors of `bruit answer` there"
     } else {
-        "`bruit members` shows their state, and `bruit info` the members of older versions"
+        "`bruit members` shows their state"
     };
     let cause = format!("no answer from {} of {asked}: {}", names.len(), output::named(&names));
     Err(Failure::new(Code::NotMet, cause).advise(advice))

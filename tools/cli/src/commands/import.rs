@@ -73,17 +73,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
     let progress = Line::new("import");
     let limits = || {
-        let info = held::ready(&mut Client::connect(&args.control)?, args.holding.timeout, &progress)?.info;
+        let info = held::ready(&mut Client::connect(&args.control)?, args.holding.timeout, &progress)?;
         Ok(Size::of_store(&info))
     };
     let file = read::file(args.file.as_deref().filter(|path| *path != Path::new("-")), &progress, limits)?;
     let mut client = Client::connect(&args.control)?;
-    let info = held::ready(&mut client, args.holding.timeout, &progress)?.info;
-    let can_wait = info.older_members.is_some();
-    if args.holding.waits().is_some() && !can_wait {
-        return Err(Failure::new(Code::Failed, "the agent is of an earlier version, and cannot wait for an import")
-            .advise("nothing was written; leave out --wait, or restart the agent with this version"));
-    }
+    let info = held::ready(&mut client, args.holding.timeout, &progress)?;
     let names: HashSet<&[u8]> = file.entries.iter().map(|entry| &entry.key[..]).collect();
     let plan = plan::plan(&file, &held::read(&mut client, &progress, |name| names.contains(name))?, &info, now_ms())?;
     let mut held = None;
@@ -92,7 +87,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         // Another agent would add the same differences again, if it got this file before it holds the additions.
         let for_counters =
             WaitHeld { wait: 1.0, timeout_ms: Some(millis(*args.holding.timeout)), ..WaitHeld::default() };
-        let has_added = can_wait && plan.steps.iter().any(Step::is_addition);
+        let has_added = plan.steps.iter().any(Step::is_addition);
         if let Some(waits) = args.holding.waits().or(has_added.then_some(for_counters)) {
             progress.show_text(|| "waiting until the members hold the keys".to_owned());
             client.patience(Some(args.holding.patience()))?;

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bruit_agent::protocol::Request;
-use bruit_agent::protocol::later::FullInfo;
 use bruit_agent::protocol::view::Info;
 use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count, named};
+use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count};
 
 use crate::watch::{self, Show};
 
@@ -22,12 +21,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     watch::show(&args.show, &Request::Info {}, table)
 }
 
-fn standing(doc: &FullInfo) -> String {
-    let standing = match (&doc.info.standing, doc.info.voters) {
-        (Some(standing), Some(voters)) => format!("{standing} ({} of {} voters up)", voters.up, voters.declared),
-        (Some(standing), None) => standing.clone(),
-        (None, _) => "-".to_owned(),
-    };
+fn standing(doc: &Info) -> String {
+    let voters = doc.voters.map(|voters| format!(" ({} of {} voters up)", voters.up, voters.declared));
+    let standing = format!("{}{}", doc.standing, voters.unwrap_or_default());
     match doc.stranded {
         Some(stranded) if stranded.counts_voters => format!("{standing}; stranded"),
         Some(stranded) => format!("stranded ({} up; no voters are declared)", stranded.seen()),
@@ -41,7 +37,7 @@ fn cluster(doc: &Info) -> String {
 }
 
 fn phase(doc: &Info) -> String {
-    let waits = doc.phase == "joined" && doc.ready == Some(false);
+    let waits = doc.phase == "joined" && !doc.ready;
     if waits { "joined, but not ready yet".to_owned() } else { doc.phase.clone() }
 }
 
@@ -75,14 +71,10 @@ fn shared_keys(doc: &Info) -> String {
     if let Some(member) = &folding.waits_for {
         text += &format!("; a fold waits for {member}");
     }
-    if let Some(older) = doc.older_members.as_deref().filter(|older| !older.is_empty()) {
-        text += &format!("; weaker guarantees because of older members: {}", named(older));
-    }
     text
 }
 
-fn table(full: &FullInfo, paint: Paint) -> String {
-    let doc = &full.info;
+fn table(doc: &Info, paint: Paint) -> String {
     let uptime = humantime::format_duration(Duration::from_secs(doc.uptime_s as u64)).to_string();
     let allocations = doc.allocations_after_start.map_or_else(|| "not counted".to_owned(), |n| n.to_string());
     let health = if doc.health == 0 { "0 (healthy)".to_owned() } else { format!("{} (slowed down)", doc.health) };
@@ -96,8 +88,8 @@ fn table(full: &FullInfo, paint: Paint) -> String {
         ("zone", if doc.zone.is_empty() { "-".to_owned() } else { doc.zone.clone() }),
         ("profile", doc.profile.clone()),
         ("phase", phase(doc)),
-        ("members", doc.members.map_or_else(|| "-".to_owned(), |counts| counts.to_string())),
-        ("standing", standing(full)),
+        ("members", doc.members.to_string()),
+        ("standing", standing(doc)),
         ("fence", fence(doc)),
         ("sealed", seal(doc)),
         ("data folder", storage(doc)),
@@ -116,20 +108,18 @@ fn table(full: &FullInfo, paint: Paint) -> String {
                 bytes(doc.socket.send_buffer_bytes)
             ),
         ),
-        ("event loops", doc.loops.unwrap_or(1).to_string()),
+        ("event loops", doc.loops.to_string()),
         ("program", format!("bruit {}, process {}", doc.version, doc.pid)),
     ];
     for (name, value) in facts {
         table.row([Cell::new(DIM, name), value.into()]);
     }
     let mut limits = Table::new(&["limit", ">used", ">max"]);
-    let clients = doc.clients.iter().flat_map(|clients| {
-        [
-            ("control connections", &clients.connections),
-            ("control answer bytes", &clients.answer_bytes),
-            ("control line bytes", &clients.line_bytes),
-        ]
-    });
+    let clients = [
+        ("control connections", &doc.clients.connections),
+        ("control answer bytes", &doc.clients.answer_bytes),
+        ("control line bytes", &doc.clients.line_bytes),
+    ];
     for (name, usage) in doc.limits.0.iter().map(|(name, usage)| (name.as_str(), usage)).chain(clients) {
         // Highlight a limit if at least 80 % of it is used. The node itself warns at the same share (rule R28 in
         // docs/rules.md).

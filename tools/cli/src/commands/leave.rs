@@ -1,6 +1,6 @@
 //! `bruit leave`: makes an agent leave the cluster and end.
 
-use bruit_agent::protocol::later::Departure;
+use bruit_agent::protocol::view::Left;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Next, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
@@ -38,17 +38,15 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
     client.patience(args.timeout.zip(args.delay).map(|(timeout, delay)| *timeout + *delay + ANSWER_WITHIN))?;
     let ms = |time: Time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let departure: Departure =
-        client.ask(&Request::Leave { timeout_ms: args.timeout.map(ms), delay_ms: args.delay.map(ms) })?;
+    let left: Left = client.ask(&Request::Leave { timeout_ms: args.timeout.map(ms), delay_ms: args.delay.map(ms) })?;
     if args.json {
-        return output::print_json(&departure);
+        return output::print_json(&left);
     }
-    let Departure { left, unconfirmed, .. } = departure;
     let mut text = format!("left in {} ms; {} acknowledged", left.took_ms, output::count(left.told, "member"));
     if left.unsent > 0 {
         text += &format!("; up to {} not sent in time", output::count(left.unsent, "rumor"));
     }
-    if unconfirmed {
+    if left.unconfirmed {
         text += "; no member has confirmed that it holds all keys and rumors";
     }
     output::print(&format!("{text}\n"))

@@ -57,7 +57,6 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.filter.is_empty() {
         return watch::show(&args.show, &Request::Members {}, table);
     }
-    // Apply the filters here and not in the agent, because agents of earlier builds refuse requests with filters.
     watch::repeat(&args.show, &Request::Members {}, |line, paint| {
         let mut doc: Members = parse(line)?;
         doc.members.retain(|member| args.filter.matches(member));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bruit_agent::protocol::reloaded::Reloaded;
-use bruit_agent::protocol::{Client, Control, EARLIER, Request};
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 
@@ -27,14 +27,6 @@ pub struct Args {
 pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     client.patience(Some(RELOADED_WITHIN))?;
-    let reloaded: Reloaded = client.ask(&Request::Reload {}).map_err(with_signal)?;
+    let reloaded: Reloaded = client.ask(&Request::Reload {})?;
     if args.json { output::print_json(&reloaded) } else { output::print(&format!("{reloaded}\n")) }
-}
-
-/// Adds the way to reload an agent that does not know the request.
-fn with_signal(failure: Failure) -> Failure {
-    if !failure.cause.ends_with(EARLIER) {
-        return failure;
-    }
-    failure.advise("nothing was reloaded; restart the agent with this version, or send it SIGHUP and read its log")
 }

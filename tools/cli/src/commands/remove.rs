@@ -1,6 +1,5 @@
 //! `bruit remove`: removes a dead member, a lost zone or all missing members from the cluster.
 
-use bruit_agent::protocol::later::LaterRequest;
 use bruit_agent::protocol::view::{Removed, RemovedMissing, RemovedZone};
 use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::Failure;
@@ -33,7 +32,7 @@ pub struct Args {
 pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     if args.missing {
-        let removed: RemovedMissing = client.ask_later(&LaterRequest::RemoveMissing {})?;
+        let removed: RemovedMissing = client.ask(&Request::RemoveMissing {})?;
         if let Some(stranded) = removed.stranded {
             eprintln!("warning: the agent is still stranded with {}; lower `voters` at every agent", stranded.seen());
         }

@@ -56,14 +56,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         let what = args.topic.as_ref().map_or_else(|| "all topics".to_owned(), |topic| format!("`{topic}`"));
         eprintln!("{}", Paint::stderr().paint(DIM, &format!("listening for rumors on {what}")));
     }
-    // Agents of earlier versions do not name their buffer, and ignore the request to unsubscribe.
-    let can_unsubscribe = parse::<serde_json::Value>(&subscribed)?.get("buffer").is_some();
-    let seen = follow(&mut client, &limits, args, can_unsubscribe)?;
+    let seen = follow(&mut client, &limits, args)?;
     limits.require_count(seen, "rumor").map_err(|no| no.advise("`bruit stat` counts the rumors of all topics"))
 }
 
 /// Prints what arrives, until a limit is reached or the agent leaves. Returns the number of rumors.
-fn follow(client: &mut Client, limits: &Limits, args: &Args, can_unsubscribe: bool) -> Result<u64, Failure> {
+fn follow(client: &mut Client, limits: &Limits, args: &Args) -> Result<u64, Failure> {
     let is_terminal = std::io::stdout().is_terminal();
     let mut printer = Printer { args, paint: Paint::stdout(), is_terminal, out: Vec::new(), seen: 0 };
     let mut received = Vec::new();
@@ -75,7 +73,7 @@ fn follow(client: &mut Client, limits: &Limits, args: &Args, can_unsubscribe: bo
             return limits.on_farewell(client).map(|()| printer.seen);
         }
     }
-    if can_unsubscribe && !limits.is_complete(printer.seen) {
+    if !limits.is_complete(printer.seen) {
         // The time has ended while this command was busy, so rumors may wait. The agent sends them, and then closes the
         // connection. If it has ended already, the request fails, and its last lines can still be read.
         let is_asked = client.sender()?.send(b"{\"cmd\":\"unsubscribe\"}\n").is_ok();

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use bruit::Standing;
 use bruit::wire::State;
-use bruit_agent::protocol::later::LaterRequest;
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::view::{FenceOfMember, Info, Members};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Next, Request};
@@ -79,7 +78,7 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
         }
     }
     if let Some(name) = &args.released {
-        let answer: FenceOfMember = client.ask_later(&LaterRequest::MayHoldFence { node: name.clone() })?;
+        let answer: FenceOfMember = client.ask(&Request::MayHoldFence { node: name.clone() })?;
         if answer.may_hold_fence {
             return Ok(Some(Missing::new(format!("{} may still hold a fence", printable(name)))));
         }
@@ -97,7 +96,7 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
         return Ok(Some(Missing::new(state.replace("{}", &doc.own))));
     }
     let Some(wanted) = args.standing else { return Ok(None) };
-    let standing = info.standing.unwrap_or_else(|| "not known to this release".to_owned());
+    let standing = info.standing;
     if standing == wanted.name() {
         return Ok(None);
     }

@@ -568,23 +568,6 @@ fn stopped_agents_do_not_block_clients() {
     assert!(out.stderr.contains("does not answer"), "{}", out.stderr);
 }
 
-/// During a rolling upgrade, new commands meet agents that do not know all requests yet.
-#[test]
-fn earlier_agents_are_named_as_the_cause() {
-    let path = scratch("earlier").join("old.sock");
-    let listener = UnixListener::bind(&path).expect("a free path");
-    let old = std::thread::spawn(move || {
-        let (stream, _) = listener.accept().expect("the command");
-        BufReader::new(&stream).read_line(&mut String::new()).expect("a request");
-        let refusal = r#"{"schema":1,"error":"not a request: unknown variant `status`","code":2,"advice":null}"#;
-        writeln!(&stream, "{refusal}").expect("it reads");
-    });
-    let out = bruit(&["top", "--control", path.to_str().expect("a plain path")], "");
-    old.join().expect("no panic");
-    assert_eq!(out.code, 1, "{out:?}");
-    assert!(out.stderr.contains("is of an earlier version"), "{out:?}");
-}
-
 #[test]
 fn late_clients_learn_why_they_are_refused() {
     let path = scratch("late").join("full.sock");

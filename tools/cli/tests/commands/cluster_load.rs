@@ -94,7 +94,7 @@ fn agents_without_a_report_are_named() {
     let dir = scratch("load-silent");
     let [a, b, c] = cluster(&dir);
     let _d = Agent::start(&dir, "d", &[&a.addr]);
-    // A program that embeds the library, or an agent of an earlier build, is a member but does not count.
+    // A program that embeds the library is a member but does not count.
     let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(16)).expect("valid parameters");
     let addr = "127.0.0.1:0".parse().expect("an address");
     let name = Name::new("plain").expect("a short name");

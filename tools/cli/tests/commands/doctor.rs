@@ -1,14 +1,12 @@
 //! Tests `bruit doctor` with agents on loopback. The tests that need a resolver or a network of their own are in `hosts`.
 
-use std::io::{BufRead, BufReader};
 use std::net::UdpSocket;
-use std::process::Stdio;
 use std::time::Duration;
 
+use bruit::Profile;
 use bruit::net::{Builder, Handle};
-use bruit::{Class, Profile, Write};
 
-use crate::support::{Agent, Outcome, bruit, cluster, command, file_in, scratch, until};
+use crate::support::{Agent, Outcome, bruit, cluster, file_in, scratch, until};
 
 /// Returns the results of one check in the output of `doctor --json`, each as a line `severity: text -> advice`.
 pub fn said(out: &Outcome, check: &str) -> String {
@@ -52,14 +50,12 @@ fn doctor_names_settings_that_differ() {
     let dir = scratch("doctor-settings");
     let config = file_in(&dir, "b.toml", "[protocol]\nfanout = 2\n[limits]\nstate_keys = 99\noutbox = 99\n");
     let a = Agent::start_with(&dir, "a", &[], &["--voters", "3"]);
-    let b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "5", "--config", &config]);
+    let _b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "5", "--config", &config]);
     let builder = Builder::new("program").expect("a name").cluster("test").profile(Profile::Local);
     let bind = "127.0.0.1:0".parse().expect("an address");
     let _program = builder.bind(bind).seed(a.addr.parse().expect("an address")).start().expect("it starts");
     a.wait(&["--members", "3"]);
-    let keys = || b.ask(&["keys", "bruit.doctor", "--json"]).json()["keys"].to_string();
     assert!(said(&a.ask(&["doctor", "--json", "--local"]), "settings").contains("not compared"));
-    assert_eq!(keys(), "[]", "nothing is written while nobody asks");
 
     let out =
         until_said(&a, &["--timeout", "500ms"], "settings", "1 with different settings; 1 did not answer: program");
@@ -72,7 +68,6 @@ fn doctor_names_settings_that_differ() {
         assert!(settings.contains(line), "{line}: {settings}");
     }
     assert!(out.code == 4 && !settings.contains("outbox"), "{settings}");
-    assert_eq!(keys(), "[]", "questions need no keys");
 }
 
 /// Starts a node that joins the agent.
@@ -100,47 +95,6 @@ fn members_that_do_not_answer_are_untested() {
     assert!(a.ask(&["doctor", "--local"]).stdout.contains("untested settings  not compared"));
     let report = until_said(&a, &[], "network", "ok: long datagrams were not tested for 1 member").json();
     assert_eq!(report["checks"][0].as_object().expect("a check").len(), 4, "{report}");
-}
-
-/// Asks the agents for their settings, as an older agent does. The settings in the question are not those of any agent.
-fn ask(asker: &Handle, nonce: u64, sample_max: u32) {
-    let question = format!(r#"{{"nonce":{nonce},"settings":0,"sample_max":{sample_max},"turn_ms":300}}"#);
-    let (key, value) = (b"bruit.doctor.question", Some(question.as_bytes()));
-    asker.write(&Write { key, value, class: Class::Urgent, durable: false, ttl: None }).expect("room");
-}
-
-fn has_reply(asker: &Handle) -> bool {
-    asker.values(b"bruit.doctor.reply").expect("it runs").len() == 1
-}
-
-#[test]
-fn an_agent_outside_of_the_sample_replies_in_its_turn() {
-    let a = Agent::start(&scratch("doctor-turn"), "a", &[]);
-    let asker = asker_at(&a);
-    for nonce in 0..6 {
-        // The sample is so small that the agent is not in it.
-        ask(&asker, nonce, 1_000_000);
-    }
-    until("the agent replies", || has_reply(&asker));
-    let listed = |prefix| a.ask(&["keys", prefix, "--json"]).json()["keys"].to_string();
-    assert!(listed("bruit.").contains("bruit.doctor.question"), "they are shown on request");
-    assert_eq!([listed(""), listed("b")], ["[]", "[]"]);
-}
-
-#[test]
-fn an_agent_replies_while_clients_use_every_watch() {
-    let dir = scratch("doctor-early");
-    let config = file_in(&dir, "a.toml", "[limits]\nwatches = 1\n");
-    let a = Agent::start_with(&dir, "a", &[], &["--config", &config]);
-    let args = ["watch", "x", "--json", "--control", &a.control];
-    let mut watch = command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary runs");
-    let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
-    assert!(lines.next().expect("a line").expect("text").contains("\"subscribed\""));
-
-    let asker = asker_at(&a);
-    ask(&asker, 1, u32::MAX);
-    until("the agent replies", || has_reply(&asker));
-    watch.kill().and_then(|()| watch.wait()).expect("our child");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Tests `bruit ask` and `bruit answer` with real agents, and the requests behind them.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::os::unix::net::UnixListener;
+use std::io::{BufRead, Read};
 use std::path::Path;
 use std::process::Stdio;
 
@@ -211,25 +210,6 @@ fn streams_end_without_an_error_only_if_the_agent_leaves() {
         assert_eq!(end_of(&mut answerer.child.0, PATIENCE), Some(code), "{signal}");
         assert_eq!(streams.each_mut().map(Subscription::end), [Some(code); 2], "{signal}");
     }
-}
-
-#[test]
-fn an_older_agent_is_named_as_the_cause() {
-    let path = scratch("ask-older").join("old.sock");
-    let listener = UnixListener::bind(&path).expect("a socket in our folder");
-    let commands: [&[&str]; 4] =
-        [&["owner", "k"], &["ask", "t"], &["answer", "t", "--", "cat"], &["set", "k", "v", "--mine", "--bound"]];
-    let older = std::thread::spawn(move || {
-        for stream in listener.incoming().take(commands.len()).flatten() {
-            BufReader::new(&stream).read_line(&mut String::new()).expect("a request");
-            writeln!(&stream, r#"{{"schema":1,"error":"not a request: unknown variant","code":2}}"#).expect("it waits");
-        }
-    });
-    for args in commands {
-        let out = bruit(&[&[args[0], "--control", text(&path)], &args[1..]].concat(), "");
-        assert!(out.code == 1 && out.stderr.contains("is of an earlier version"), "{args:?}: {out:?}");
-    }
-    older.join().expect("no panic");
 }
 
 #[test]

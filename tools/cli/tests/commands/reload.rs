@@ -1,8 +1,7 @@
 //! Tests `bruit reload`, and how the commands of a service of systemd reach its agent.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::os::unix::net::UnixListener;
+use std::io::Write;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -108,20 +107,6 @@ fn keys_from_a_pipe_are_read_once() {
     started.args(options).stdin(reader);
     let a = Agent::run(started, text(&control).to_owned());
     assert_eq!(a.ask(&["reload"]).stdout, "reloaded; nothing has changed\n");
-}
-
-#[test]
-fn an_earlier_agent_is_not_taken_for_reloaded() {
-    let socket = scratch("reload-earlier").join("bruit.sock");
-    let listener = UnixListener::bind(&socket).expect("a free path");
-    let earlier = std::thread::spawn(move || {
-        let (mut client, _) = listener.accept().expect("a client");
-        BufReader::new(&client).read_line(&mut String::new()).expect("a request");
-        writeln!(client, r#"{{"schema":1,"error":"not a request: unknown variant `reload`","code":2}}"#)
-    });
-    let out = bruit(&["reload", "--control", text(&socket)], "");
-    assert!(out.code == 1 && out.stderr.contains("nothing was reloaded") && out.stderr.contains("SIGHUP"), "{out:?}");
-    earlier.join().expect("no panic").expect("the client reads");
 }
 
 #[test]

@@ -16,7 +16,6 @@ fn soak(features: Features) -> Outcome {
         fault_every: 1,
         seed: 3,
         features,
-        older: Vec::new(),
         journal: None,
     };
     let outcome = run(&plan, &Line::direct()).expect("the agents run");

@@ -58,9 +58,6 @@ pub struct Args {
     /// How the agents are divided into zones [default: mixed if zones are on]
     #[arg(long, value_name = "LAYOUT")]
     zones: Option<Layout>,
-    /// A program `bruit` of an older version, which every fourth agent runs; may be repeated
-    #[arg(long, value_name = "PATH")]
-    older: Vec<PathBuf>,
     /// Write the faults and the logs of all agents into this file
     #[arg(long, value_name = "FILE")]
     journal: Option<PathBuf>,
@@ -85,7 +82,6 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         fault_every: args.fault_every,
         seed: args.seed,
         features: args.features(),
-        older: args.older.clone(),
         journal: args.journal.clone(),
     };
     let outcome = soak(&plan, &Line::direct())?;
@@ -125,7 +121,7 @@ struct Findings<'a> {
 
 impl Findings<'_> {
     fn table(&self) -> Table {
-        let Self { args, outcome, ref features, judges_counter, judges_memory, allocated, resident } = *self;
+        let Self { outcome, ref features, judges_counter, judges_memory, allocated, resident, .. } = *self;
         let Outcome { rumors, false_deaths, fence_overlaps, agreed_after, counter, counted, .. } = outcome;
         let mut table = Table::new(&["what", ">figure", ">required"]);
         let mut row = |what: &str, figure: String, promised: &str| table.text_row([what, &figure, promised]);
@@ -140,9 +136,6 @@ impl Findings<'_> {
         );
         row("reports of a loss that did not happen", rumors.false_losses.to_string(), "0");
         row("other reports of a loss", rumors.losses.to_string(), "");
-        if !args.older.is_empty() {
-            row("missing or wrongly reported at older agents", rumors.at_older.to_string(), "");
-        }
         row("living members declared dead", false_deaths.len().to_string(), "0");
         if features.has(Feature::Fences) {
             row("valid fences seen during cuts", outcome.fences_seen.to_string(), "");
@@ -169,11 +162,11 @@ impl Findings<'_> {
 
     /// Adds the lines below the table: the features, the faults, examples of errors, and refused requests.
     fn add_details(&self, report: &mut Report) {
-        let Self { args, outcome, features, .. } = self;
+        let Self { outcome, features, .. } = self;
         let Outcome { rumors, false_deaths, fence_overlaps, differences, .. } = outcome;
         let (names, zones) = (features.names(), features::name(&features.layout));
         let on = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        report.line(&format!("features: {on}; zones: {zones}; older programs: {}", args.older.len()));
+        report.line(&format!("features: {on}; zones: {zones}"));
         let acts: Vec<String> = outcome.acts.iter().map(|(act, times)| format!("{act} {times}")).collect();
         report.line(&format!("done: {}", acts.join(", ")));
         for example in rumors
@@ -222,12 +215,11 @@ impl Findings<'_> {
         json!({
             "published": rumors.published, "untold": rumors.unsent, "received": rumors.received, "repeated": rumors.repeated,
             "missing": rumors.missing, "false_losses": rumors.false_losses, "unread": rumors.unread,
-            "missing_after_retention": rumors.missing_after_retention, "losses": rumors.losses, "at_older": rumors.at_older,
+            "missing_after_retention": rumors.missing_after_retention, "losses": rumors.losses,
         }),
     );
         report.key("features", features.names());
         report.key("zones", features::name(&features.layout));
-        report.key("older", args.older.len());
         report.key("fences", json!({ "seen": outcome.fences_seen, "overlaps": fence_overlaps }));
         report.key("kept_keys", outcome.kept_keys);
         report.key("differences", differences.clone());

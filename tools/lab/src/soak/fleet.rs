@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use super::Plan;
 use super::features::Feature;
 use super::process::{Launch, Process, Report, command, output};
-use super::program::Program;
 use super::record::Record;
 use crate::folder::Folder;
 use crate::network::Network;
@@ -30,8 +29,6 @@ pub const FENCE_TTL: Duration = Duration::from_secs(3);
 pub const SHORT_RUMOR_RETENTION: Duration = Duration::from_secs(25);
 /// The seat of the agent that no crash, pause or departure hits.
 pub const FIRST: usize = 0;
-/// One of this many agents is of an older version, if there are older programs.
-const OLDER_ONE_IN: usize = 4;
 
 /// The present state of an agent. `until` is the time at which it runs again.
 #[derive(Debug)]
@@ -61,9 +58,6 @@ pub struct Agent {
     /// apart.
     pub rounds: u32,
     pub is_voter: bool,
-    pub has_fence: bool,
-    /// The index of the agent's program. All but the first are of older versions.
-    program: usize,
     /// The address of its latest instance.
     addr: String,
     seeds: Vec<String>,
@@ -73,14 +67,7 @@ pub struct Agent {
     state: State,
 }
 
-impl Agent {
-    /// Whether the agent is of an older version.
-    pub const fn is_older(&self) -> bool {
-        self.program > 0
-    }
-}
-
-/// All agents, by their seats. A seat is a number that decides the address, the site and the version of an agent.
+/// All agents, by their seats. A seat is a number that decides the address and the site of an agent.
 #[derive(Debug)]
 pub struct Fleet<'a> {
     pub plan: &'a Plan,
@@ -91,7 +78,6 @@ pub struct Fleet<'a> {
     pub instances: HashMap<String, usize>,
     /// The seat of each instance.
     pub seats: Vec<usize>,
-    programs: Vec<Program>,
     /// The number of names that agents have had.
     names: usize,
     reports: Sender<Report>,
@@ -110,23 +96,8 @@ impl<'a> Fleet<'a> {
     /// Starts all agents of a plan.
     ///
     /// # Errors
-    /// If a program or this machine lacks what the features need, or an agent does not start.
+    /// If this machine lacks what the features need, or an agent does not start.
     pub fn start(plan: &'a Plan, reports: Sender<Report>, record: &mut Record) -> Result<Self, Failure> {
-        let paths = [&plan.binary].into_iter().chain(&plan.older);
-        let programs = paths.map(|path| Program::ask(path)).collect::<Result<Vec<_>, _>>()?;
-        let encrypts = plan.features.has(Feature::Encryption);
-        if let Some(program) = programs.iter().find(|program| encrypts && !program.knows("key_file")) {
-            let path = program.path.display();
-            return Err(Failure::because(format_args!(
-                "{path} cannot encrypt; leave it out, or add --without encryption"
-            )));
-        }
-        if plan.agents < plan.older.len() * OLDER_ONE_IN {
-            let needed = plan.older.len() * OLDER_ONE_IN;
-            return Err(Failure::because(format_args!(
-                "every fourth agent is an older one, so give --nodes {needed} or more"
-            )));
-        }
         let network = match plan.features.has(Feature::Cuts).then(Network::unavailable_because) {
             Some(Some(why)) => return Err(Failure::because(format_args!("no cuts: {why}; or add --without cuts"))),
             Some(None) => Some(Network::one_host()?),
@@ -138,42 +109,25 @@ impl<'a> Fleet<'a> {
             voters: VOTERS_MIN,
             instances: HashMap::new(),
             seats: Vec::new(),
-            programs,
             names: 0,
             reports,
             rng: plan.rng("starts"),
             network,
             folder: Folder::make("soak")?,
         };
-        // An older agent votes only if the voters stay the same, since it cannot reload their number.
-        let has_older_voter = !plan.older.is_empty() && fleet.has_fence(1);
-        let voters = [0, 1, if has_older_voter { OLDER_ONE_IN - 1 } else { 2 }];
         for seat in 0..plan.agents {
-            fleet.add(seat, plan.features.has(Feature::Fences) && voters.contains(&seat), record)?;
+            fleet.add(seat, plan.features.has(Feature::Fences) && seat < VOTERS_MIN, record)?;
         }
         Ok(fleet)
     }
 
-    /// Whether the agents of a program have fences.
-    fn has_fence(&self, program: usize) -> bool {
-        let features = &self.plan.features;
-        features.has(Feature::Fences)
-            && self.programs[program].knows("fence_ttl")
-            && (program == 0 || !features.has(Feature::Resizing))
-    }
-
     /// Starts an agent with a new name at a free seat. It gets the key file of the first agent.
     pub fn add(&mut self, seat: usize, is_voter: bool, record: &mut Record) -> Result<(), Failure> {
-        let older = self.plan.older.len();
-        let is_older = older > 0 && seat % OLDER_ONE_IN == OLDER_ONE_IN - 1 && (!is_voter || self.has_fence(1));
-        let program = if is_older { 1 + seat / OLDER_ONE_IN % older } else { 0 };
         let agent = Agent {
             name: format!("soak-{:02}", self.names),
             instance: 0,
             rounds: 0,
             is_voter,
-            has_fence: self.has_fence(program),
-            program,
             addr: String::new(),
             seeds: Vec::new(),
             loops: 1,
@@ -224,7 +178,7 @@ impl<'a> Fleet<'a> {
             settings.push(("tags.role", json!("voter")));
         }
         let seconds = |time: Duration| json!(format!("{}s", time.as_secs()));
-        if agent.has_fence {
+        if features.has(Feature::Fences) {
             let voters = [("voters", json!(self.voters)), ("voter_tag", json!("role=voter"))];
             settings.extend(voters.into_iter().chain([("fence_ttl", seconds(FENCE_TTL))]));
         }
@@ -232,19 +186,20 @@ impl<'a> Fleet<'a> {
             settings.push(("protocol.rumor_retention", seconds(SHORT_RUMOR_RETENTION)));
             settings.push(("protocol.down_retention", json!("40s")));
             settings.push(("protocol.tombstone_retention", json!("60s")));
-            // After this time, older agents declare the members of a zone dead for everybody.
-            settings.extend((!agent.is_older()).then(|| ("zones.down_after", json!("15s"))));
+            settings.push(("zones.down_after", json!("15s")));
         }
         // An agent that reloads meanwhile must not read half a file.
         let (draft, file) = (self.file(seat, "draft"), self.file(seat, "toml"));
-        let written = fs::write(&draft, self.programs[agent.program].config(&settings));
+        // JSON's strings, numbers and lists are TOML too.
+        let config: String = settings.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
+        let written = fs::write(&draft, config);
         written.and_then(|()| fs::rename(&draft, &file)).map_err(Failure::doing(file.display()))
     }
 
-    /// Declares another number of voters in the files of all agents with fences, and makes them reload.
+    /// Declares another number of voters in the files of all agents, and makes them reload.
     pub fn declare_voters(&mut self, voters: usize) -> Result<(), Failure> {
         self.voters = voters;
-        for (seat, agent) in self.agents.iter().filter(|(_, agent)| agent.has_fence) {
+        for (seat, agent) in &self.agents {
             self.configure(*seat)?;
             if let State::Running(process) | State::Paused { process, .. } = &agent.state {
                 process.signal(Signal::SIGHUP)?;
@@ -271,13 +226,10 @@ impl<'a> Fleet<'a> {
         if planned_seeds.is_none() {
             agent.addr = format!("{}:{port}", ip(seat));
         }
-        if agent.is_older() {
-            record.ledger.mark_older(instance);
-        }
         self.configure(seat)?;
         let agent = &self.agents[&seat];
         let launch = Launch {
-            binary: &self.programs[agent.program].path,
+            binary: &self.plan.binary,
             namespace: self.network.as_ref().map(|network| network.namespace(0)),
             name: &agent.name,
             folder: self.folder.path(),

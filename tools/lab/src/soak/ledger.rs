@@ -30,8 +30,6 @@ struct Subscriber {
     presence: Presence,
     /// When the agent had both joined and subscribed.
     since: Option<Duration>,
-    /// Whether the agent is of an older version, whose known faults in the repair of rumors are not judged.
-    is_older: bool,
     /// How often each rumor was received, and when for the first time.
     received: HashMap<Rumor, (u32, Duration)>,
     /// The rumors that were reported as lost, with the time of the report.
@@ -79,9 +77,6 @@ pub struct Verdict {
     pub false_losses: u64,
     /// How many lines of their subscriptions the agents dropped, because this program did not read them in time.
     pub unread: u64,
-    /// How many deliveries were missing, and how many losses were reported wrongly, at agents of older versions. These
-    /// are not part of the other counts.
-    pub at_older: u64,
     /// How many losses were reported rightly.
     pub losses: u64,
     /// One sentence for each of the first errors, such as a rumor that was delivered twice.
@@ -98,11 +93,6 @@ impl Ledger {
     #[must_use]
     pub fn new(retention: Duration) -> Self {
         Self { retention, network: Presence::default(), subscribers: Vec::new(), published: HashMap::new() }
-    }
-
-    /// Records that an instance is of an older version.
-    pub fn mark_older(&mut self, instance: usize) {
-        self.subscribers[instance].is_older = true;
     }
 
     /// Returns when an instance was active.
@@ -171,8 +161,7 @@ impl Ledger {
     /// Whether each running agent has received every rumor that it can get, or a report that the rumor is lost.
     #[must_use]
     pub fn is_complete(&self, now: Duration) -> bool {
-        let mut running =
-            self.subscribers.iter().enumerate().filter(|(_, it)| !it.presence.has_ended() && !it.is_older);
+        let mut running = self.subscribers.iter().enumerate().filter(|(_, it)| !it.presence.has_ended());
         running.all(|(instance, subscriber)| {
             self.published.iter().all(|(rumor, publication)| {
                 !subscriber.lacks(*rumor, publication, instance)
@@ -204,26 +193,21 @@ impl Ledger {
                 {
                     continue;
                 }
-                if subscriber.is_older {
-                    verdict.at_older += 1;
-                } else {
-                    let is_late = self.subscribers[*by].presence.has_ended()
-                        && !self.met_a_holder(subscriber, *rumor, publication, *at + self.retention, GLIMPSE);
-                    verdict.missing += 1;
-                    verdict.missing_after_retention += u64::from(is_late);
-                    // The rarer kind must find room among the examples.
-                    if !is_late || verdict.missing_after_retention <= 2 {
-                        let when = if is_late { "; it was away for the whole retention" } else { "" };
-                        verdict.example(format_args!(
-                            "instance {instance} lacks {rumor:08x?}, which instance {by} published after {at:.1?}{when}"
-                        ));
-                    }
+                let is_late = self.subscribers[*by].presence.has_ended()
+                    && !self.met_a_holder(subscriber, *rumor, publication, *at + self.retention, GLIMPSE);
+                verdict.missing += 1;
+                verdict.missing_after_retention += u64::from(is_late);
+                // The rarer kind must find room among the examples.
+                if !is_late || verdict.missing_after_retention <= 2 {
+                    let when = if is_late { "; it was away for the whole retention" } else { "" };
+                    verdict.example(format_args!(
+                        "instance {instance} lacks {rumor:08x?}, which instance {by} published after {at:.1?}{when}"
+                    ));
                 }
             }
             for (rumor, at) in &subscriber.lost {
                 match self.why_loss_is_false(subscriber, *rumor, *at) {
                     None => verdict.losses += 1,
-                    Some(_) if subscriber.is_older => verdict.at_older += 1,
                     Some(why) => {
                         verdict.false_losses += 1;
                         verdict.example(format_args!(
@@ -255,7 +239,7 @@ impl Ledger {
         until: Duration,
         length: Duration,
     ) -> bool {
-        self.subscribers.iter().enumerate().filter(|(_, holder)| !holder.is_older).any(|(instance, holder)| {
+        self.subscribers.iter().enumerate().any(|(instance, holder)| {
             let received = holder.received.get(&rumor).map(|(_, at)| *at);
             let since = if instance == publication.by { Some(publication.at) } else { received };
             let all = [&subscriber.presence, &holder.presence, &self.network];
@@ -422,14 +406,5 @@ mod tests {
             let verdict = cut_until(healed).verdict(s(100));
             assert_eq!((verdict.missing, verdict.missing_after_retention), (1, late), "healed after {healed} s");
         }
-    }
-
-    #[test]
-    fn older_agents_are_judged_only_for_repetitions() {
-        let mut ledger = two();
-        ledger.mark_older(1);
-        assert_eq!((faults(&ledger), ledger.verdict(s(100)).at_older), ((0, 0, 0), 1));
-        (0..2).for_each(|_| ledger.received(1, (7, 1), s(11)));
-        assert_eq!(faults(&ledger), (1, 0, 0));
     }
 }

@@ -3,7 +3,7 @@
 //! and that all agents are one cluster at the end.
 //!
 //! ```text
-//! features, fleet, program, process     what the agents are, and their processes
+//! features, fleet, process              what the agents are, and their processes
 //! requests, faults/, cut                what happens to them
 //! record, presence                      what has happened
 //! ledger, deaths, fences, agreement     the checks
@@ -20,7 +20,6 @@ mod fleet;
 pub mod ledger;
 pub mod presence;
 mod process;
-mod program;
 mod record;
 mod requests;
 
@@ -79,8 +78,6 @@ pub struct Plan {
     pub seed: u64,
     /// The features of the agents, and the faults besides crashes, pauses and departures.
     pub features: Features,
-    /// Programs of older versions. Every fourth agent runs one of them.
-    pub older: Vec<PathBuf>,
     /// A file for the faults and the lines of the agents' logs, in the order of time.
     pub journal: Option<PathBuf>,
 }

@@ -29,7 +29,7 @@ pub fn of_agent(stat: &Stat) -> Figures {
     Figures {
         with_rumors: named(&stat.received.0, Kind::Rumors.name()),
         kernel_drops: named(&stat.io.0, "kernel_drops"),
-        cpu_us: stat.cpu_us.unwrap_or(0),
+        cpu_us: stat.cpu_us,
         late_p99_us: late.map_or(0, |late| late.p99),
         late_max_us: late.map_or(0, |late| late.max),
         ..traffic(&stat.counters.0)

@@ -2,8 +2,8 @@
 //!
 //! By default, an agent has its socket in `$XDG_RUNTIME_DIR`, which belongs to its user alone. If that variable is not
 //! set, the agent has two sockets: one in this user's own folder inside the temporary folder, and one directly in the
-//! temporary folder. The second one exists because agents of earlier builds had their socket there, and scripts still
-//! look for it there. Every user can create files in the temporary folder, so a client checks who listens before it
+//! temporary folder. The second one has a path that scripts can write without knowing
+//! the user. Every user can create files in the temporary folder, so a client checks who listens before it
 //! sends anything.
 
 use std::env;

@@ -138,7 +138,7 @@ write_request! {
         /// Whether to add the value as a concurrent one, instead of replacing the values that the key has.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub beside: bool,
-        /// Whether the answer lacks the version and the rule. Earlier builds read a whole set to find them.
+        /// Whether the answer lacks the version and the rule.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub brief: bool,
         /// Whether this is an attribute of the agent itself, and not a shared key, which all members may write.

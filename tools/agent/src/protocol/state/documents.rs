@@ -252,26 +252,21 @@ pub struct Waited {
 pub struct Held {
     /// Whether as many members hold the write as the request demanded.
     pub met: bool,
-    /// Whether the agent was ready. If not, it may not know all members yet, and `met` is false. Missing in answers from
-    /// earlier builds.
-    #[serde(default)]
-    pub ready: Option<bool>,
+    /// Whether the agent was ready. If not, it may not know all members yet, and `met` is false.
+    pub ready: bool,
     /// How many members hold the write. If the agent's configuration declares voters, only voters count.
     pub held: u32,
     /// How many members are up, or the number of voters if the agent's configuration declares any.
     pub of: u32,
     /// Whether `held` and `of` count voters.
-    #[serde(default)]
     pub voters: bool,
     /// For each zone, how many members hold the write and how many are up.
     pub by_zone: Vec<HeldInZone>,
     /// The names of the members that do not hold the write, or have not answered.
     pub missing: Vec<String>,
     /// Whether only members were counted that have the write on disk.
-    #[serde(default)]
     pub stored: bool,
     /// Those of the missing members that cannot store it.
-    #[serde(default)]
     pub unable: Vec<Unable>,
     /// How long the request waited, in milliseconds.
     pub took_ms: f64,
@@ -284,7 +279,7 @@ pub struct Held {
 pub struct Unable {
     /// The member's name.
     pub name: String,
-    /// The reason: `no_folder`, `older_version` or `disk_fails`.
+    /// The reason: `no_folder` or `disk_fails`.
     pub why: String,
 }
 

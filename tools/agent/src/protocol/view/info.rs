@@ -18,7 +18,6 @@ pub struct Info {
     /// The cluster's label.
     pub cluster: String,
     /// The second label that the agent accepts, while the cluster changes its label.
-    #[serde(default)]
     pub accept_cluster: Option<String>,
     /// The address at which other members reach the agent.
     pub addr: String,
@@ -30,9 +29,8 @@ pub struct Info {
     pub profile: String,
     /// The phase that the agent is in: `idle`, `joining`, `joined`, `leaving` or `left`.
     pub phase: String,
-    /// Whether the agent is a member that holds the keys of its cluster. Missing in answers from earlier builds.
-    #[serde(default)]
-    pub ready: Option<bool>,
+    /// Whether the agent is a member that holds the keys of its cluster.
+    pub ready: bool,
     /// Seconds since the agent started.
     pub uptime_s: f64,
     /// The local health score, as in Lifeguard; 0 is healthy.
@@ -48,9 +46,8 @@ pub struct Info {
     pub fingerprints: Fingerprints,
     /// How many datagrams one system call sends or receives: several (`mmsg`) or one (`single`).
     pub io: String,
-    /// How many event loops work for the node. Missing in answers from earlier builds, which have one.
-    #[serde(default)]
-    pub loops: Option<u32>,
+    /// How many event loops work for the node.
+    pub loops: u32,
     /// The socket buffers that the kernel granted.
     pub socket: Socket,
     /// Milliseconds since the last round of the node's event loop. More than a second or two means that the loop is
@@ -63,43 +60,33 @@ pub struct Info {
     /// The path of the control socket.
     pub control: String,
     /// The address at which the agent answers HTTP requests. Null if it does not.
-    #[serde(default)]
     pub http: Option<String>,
-    /// How many members are in each state. Missing in answers from earlier builds.
-    #[serde(default)]
-    pub members: Option<Counts>,
-    /// The limits of the control socket, and how much of each limit the clients use. Missing in answers from earlier
-    /// builds.
-    #[serde(default)]
-    pub clients: Option<Clients>,
+    /// How many members are in each state.
+    pub members: Counts,
+    /// The limits of the control socket, and how much of each limit the clients use.
+    pub clients: Clients,
     /// Whether the agent sees a majority of the voters: `majority`, `minority`, or `undeclared` if its configuration
-    /// declares no voters. Missing in answers from earlier builds.
-    #[serde(default)]
-    pub standing: Option<String>,
+    /// declares no voters.
+    pub standing: String,
     /// How many voters the agent sees. Null if its configuration declares none.
-    #[serde(default)]
     pub voters: Option<Voters>,
     /// The agent's fence, which is valid while a majority of the voters answers the agent. Null if it has none.
-    #[serde(default)]
     pub fence: Option<Fence>,
-    /// How the agent encrypts its datagrams. Null if it does not, and missing in answers from earlier builds.
-    #[serde(default)]
+    /// How the agent encrypts its datagrams. Null if it does not.
     pub seal: Option<Seal>,
     /// The id of the key that the agent lacks, if it is locked out of its cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_key: Option<String>,
-    /// The members that are up and speak a version of the protocol below 4. Missing in answers from earlier builds.
-    #[serde(default)]
-    pub older_members: Option<Vec<String>>,
-    /// The setting `limits.state_value`. Missing in answers from earlier builds.
-    #[serde(default)]
-    pub state_value_max: Option<u32>,
+    /// Always empty: all members speak one version of the protocol.
+    pub older_members: Vec<String>,
+    /// The setting `limits.state_value`.
+    pub state_value_max: u32,
     /// The data folder. Null if the agent has none.
-    #[serde(default)]
     pub storage: Option<Storage>,
-    /// The folding of shared keys. Null while the event loop does not answer, and in answers from earlier builds.
-    #[serde(default)]
+    /// The folding of shared keys. Null while the event loop does not answer.
     pub folding: Option<Folding>,
+    /// How much of its cluster the agent sees, if that is half of it or less. Otherwise null.
+    pub stranded: Option<Stranded>,
 }
 
 /// How much of its cluster a stranded agent sees.
@@ -254,8 +241,6 @@ pub struct Socket {
     pub receive_buffer_bytes: u64,
     /// Size of the buffer for datagrams that wait to be sent.
     pub send_buffer_bytes: u64,
-    /// The size of the receive buffer that the agent has asked for: `net.recv_buffer`. Missing in answers from earlier
-    /// builds.
-    #[serde(default)]
-    pub receive_buffer_wanted_bytes: Option<u64>,
+    /// The size of the receive buffer that the agent has asked for: `net.recv_buffer`.
+    pub receive_buffer_wanted_bytes: u64,
 }

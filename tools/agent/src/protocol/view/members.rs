@@ -42,19 +42,13 @@ pub struct Member {
     pub tags: BTreeMap<String, String>,
     /// The smoothed round-trip time in microseconds. Null until a ping has been answered.
     pub rtt_us: Option<u64>,
-    /// Milliseconds since the agent last heard from the member. Null for the agent itself, and if it never has. Missing
-    /// in answers from earlier builds.
-    #[serde(default)]
+    /// Milliseconds since the agent last heard from the member. Null for the agent itself, and if it never has.
     pub last_heard_ms: Option<u64>,
     /// The boot id, which identifies this instance of the member: 16 hexadecimal digits.
     pub boot_id: String,
-    /// Whether the member is in a zone that cannot be reached. Its state is then the last known one. Missing in answers
-    /// from earlier builds.
-    #[serde(default)]
+    /// Whether the member is in a zone that cannot be reached. Its state is then the last known one.
     pub unreachable: bool,
-    /// Whether the member has announced that it will leave. It still takes part in the cluster. Missing in answers from
-    /// earlier builds.
-    #[serde(default)]
+    /// Whether the member has announced that it will leave. It still takes part in the cluster.
     pub leaving: bool,
 }
 
@@ -86,7 +80,6 @@ pub struct Zone {
     /// For how many milliseconds the zone has been unreachable. Null if it can be reached.
     pub unreachable_ms: Option<u64>,
     /// If the zone answers other members but not the agent: a member that reaches it. Otherwise null.
-    #[serde(default)]
     pub through: Option<String>,
     /// The agent's bridges to the zone: the members that receive its rumors, updates and writes, and forward them
     /// inside the zone.

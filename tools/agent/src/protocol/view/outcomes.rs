@@ -27,10 +27,11 @@ pub struct Left {
     /// How many members acknowledged the departure.
     pub told: u32,
     /// How many rumors the agent had accepted, but could not send in time.
-    #[serde(default)]
     pub unsent: u32,
     /// How long leaving took, in milliseconds.
     pub took_ms: u64,
+    /// Whether the agent knew other members, but none has confirmed that it holds all keys and rumors.
+    pub unconfirmed: bool,
 }
 
 /// The answer to `bruit publish --json`.

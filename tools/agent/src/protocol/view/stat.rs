@@ -14,9 +14,8 @@ pub struct Stat {
     pub own: String,
     /// Seconds since the agent started.
     pub uptime_s: f64,
-    /// Microseconds of processor time that the agent's process has used. Missing in answers from earlier builds.
-    #[serde(default)]
-    pub cpu_us: Option<u64>,
+    /// Microseconds of processor time that the agent's process has used.
+    pub cpu_us: u64,
     /// The node's counters.
     pub counters: Pairs<u64>,
     /// The counters of the node's event loop.

@@ -12,7 +12,7 @@ use super::slots::{Pool, Slot, Slots};
 use super::unread::Unread;
 use crate::protocol::Request;
 use crate::protocol::event::Level;
-use crate::protocol::load::{REPLY_KEY, TOPIC};
+use crate::protocol::load::TOPIC;
 use crate::protocol::state::asked::{Set, SetAttributes};
 use crate::running::convert::refused;
 use crate::running::log::Log;
@@ -66,11 +66,12 @@ pub fn needs(request: &Request) -> Needs {
     let needs = |pool, is_load_test| Needs { pool, is_load_test, lists_members: false };
     let listing = |pool| Needs { pool, is_load_test: false, lists_members: true };
     match request {
-        Request::Events {} | Request::Answer(_) | Request::PublishFrames {} => needs(Some(READERS), false),
+        Request::Events {} | Request::Watch(_) | Request::Answer(_) | Request::PublishFrames {} => {
+            needs(Some(READERS), false)
+        }
         Request::View(asked) => needs(asked.follow.then_some(READERS), false),
         Request::Owner(asked) => Needs { lists_members: asked.count > Some(SHORT_LIST), ..needs(None, false) },
         Request::Subscribe { topic, .. } => needs(Some(READERS), topic.as_deref() == Some(TOPIC)),
-        Request::Watch(asked) => needs(Some(READERS), asked.prefix == REPLY_KEY),
         Request::Load(_) | Request::LoadStep(_) => needs(Some(WAITERS), true),
         Request::Set(asked) => needs(asked.wait.map(|_| WAITERS), false),
         Request::Unset(asked) => needs(asked.wait.map(|_| WAITERS), false),
@@ -89,6 +90,8 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Join { .. }
         | Request::Remove { .. }
         | Request::RemoveZone { .. }
+        | Request::RemoveMissing {}
+        | Request::MayHoldFence { .. }
         | Request::Tags { .. }
         | Request::Reload {}
         | Request::SetAttributes(_)

@@ -58,7 +58,7 @@ pub fn remove_key(following: &Following, replica: &Replica, asker: Asker<'_>, ke
             .advise("choose another key with `bruit keyring use ID` first")),
         Err(ClusterKeysError::Unknown(_)) => {
             Err(Failure::new(Code::NotMet, format!("the key {key} may be in use: {}", lacking(&doc, &[])))
-                .advise("upgrade these members, or start them with a key file; a program must call `Handle::keyring`"))
+                .advise("start these members with a key file; a program must call `Handle::keyring`"))
         }
         Err(error) => Err(failed(error)),
     }

@@ -7,10 +7,7 @@ use bruit::net::Handle;
 use bruit_config::AgentProfile;
 use bruit_config::{Compared, Settings};
 
-use super::older::exchange::TURN;
-use super::older::turns::Replying;
 use super::settings::Reply;
-use crate::running::state::surveys::Surveys;
 use crate::running::threads::locked;
 
 /// The default timeout of each step. [`PATIENCE_ROUNDS`] can raise it.
@@ -30,16 +27,13 @@ const LONG_BYTES: usize = 1_024;
 #[derive(Debug)]
 pub struct Examiner {
     pub handle: Handle,
-    pub surveys: Arc<Surveys>,
     pub profile: AgentProfile,
     own: Mutex<Arc<OwnSettings>>,
     pub max_datagram: u32,
     pub long_bytes: usize,
     pub patience: Duration,
-    pub turn: Duration,
-    /// Held during an examination, because all of them use the same attribute for older members.
+    /// Held during an examination, because the node has room for the questions of only one.
     pub running: Mutex<()>,
-    pub replying: Replying,
 }
 
 /// The settings of this agent that are compared with those of others.
@@ -67,20 +61,17 @@ impl Examiner {
     }
 
     /// Creates the examiner of a node that runs with these settings.
-    pub fn new(handle: &Handle, surveys: &Arc<Surveys>, settings: &Settings) -> Self {
+    pub fn new(handle: &Handle, settings: &Settings) -> Self {
         let value_max = settings.limits.state_value as usize;
         let round = settings.protocol.gossip_interval;
         Self {
             handle: handle.clone(),
-            surveys: Arc::clone(surveys),
             profile: settings.profile,
             own: Mutex::new(OwnSettings::new(settings)),
             max_datagram: settings.protocol.max_datagram,
             long_bytes: LONG_BYTES.min(value_max),
             patience: PATIENCE.max(round * PATIENCE_ROUNDS),
-            turn: (round * 2).clamp(TURN.0, TURN.1),
             running: Mutex::default(),
-            replying: Replying::default(),
         }
     }
 }

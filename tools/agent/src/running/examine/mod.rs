@@ -1,10 +1,8 @@
 //! Examines the cluster for `bruit doctor`: compares the settings of the members, and tests the network to them.
 //!
-//! `questions` asks the members and answers them, `older` does both for agents that know no questions, and `routes` asks
-//! the kernel. Without a request, none of them sends anything.
+//! `questions` asks the members and answers them, and `routes` asks the kernel. Without a request, neither sends anything.
 
 pub mod examiner;
-mod older;
 mod questions;
 mod routes;
 mod settings;
@@ -16,19 +14,15 @@ use bruit::Phase;
 use bruit::net::Member;
 use bruit_terminal::failure::{Code, Failure};
 
-use crate::protocol::examination::{Comparison, Examination, Group, LongValue};
-use crate::running::clients::asker::Asker;
+use crate::protocol::examination::{Examination, Group};
 use examiner::Examiner;
-use older::asking::Asking;
-pub use older::exchange::QUESTION_KEY;
-pub use older::replying::on_attribute;
 pub use questions::{TOPIC, on_question};
 
-/// The longest time for which each step waits. The attributes for older members must not expire meanwhile.
+/// The longest time for which each step waits.
 const PATIENCE_MAX: Duration = Duration::from_secs(6);
 
 /// Answers the request `examine`. With `local`, sends nothing to the members.
-pub fn examine(examiner: &Examiner, asker: Asker<'_>, local: bool, timeout_ms: Option<u64>) -> Examination {
+pub fn examine(examiner: &Examiner, local: bool, timeout_ms: Option<u64>) -> Examination {
     let handle = &examiner.handle;
     let mut others = handle.members();
     others.retain(|member| member.state.is_up() && !member.is_self);
@@ -52,20 +46,14 @@ pub fn examine(examiner: &Examiner, asker: Asker<'_>, local: bool, timeout_ms: O
     };
     found.skipped = match reason {
         Some(reason) => Some(reason.to_owned()),
-        None => ask(examiner, asker, others, patience, &mut found).err().map(|no| no.cause),
+        None => ask(examiner, &others, patience, &mut found).err().map(|no| no.cause),
     };
     found.failed = reason.is_none() && found.skipped.is_some();
     found
 }
 
 /// Asks the members, and adds the results to `found`.
-fn ask(
-    examiner: &Examiner,
-    asker: Asker<'_>,
-    others: Vec<Member>,
-    patience: Duration,
-    found: &mut Examination,
-) -> Result<(), Failure> {
+fn ask(examiner: &Examiner, others: &[Member], patience: Duration, found: &mut Examination) -> Result<(), Failure> {
     let _running = match examiner.running.try_lock() {
         Ok(guard) => guard,
         // The mutex protects no data, so a panic cannot have left it inconsistent.
@@ -74,18 +62,10 @@ fn ask(
             return Err(Failure::new(Code::NotMet, "another `bruit doctor` is asking through this agent now"));
         }
     };
-    let names = examiner.handle.older_members();
-    let (older, present): (Vec<_>, Vec<_>) = others.into_iter().partition(|member| names.contains(&member.name));
-    let present = present.iter().map(|member| member.name).collect();
-    let (comparison, long) = questions::examine(examiner, &present, patience)?;
-    let (comparison, long) = (found.settings.insert(comparison), found.long_value.insert(long));
-    if !older.is_empty() {
-        // Declared after the guard, so that the question is withdrawn before the next examination can begin.
-        let mut asking = Asking::new(examiner, asker, &older, patience);
-        let (theirs, reached) = asking.compare()?;
-        add_comparison(comparison, theirs);
-        add_long_value(long, asking.send_long_value(&reached)?);
-    }
+    let names = others.iter().map(|member| member.name).collect();
+    let (comparison, long) = questions::examine(examiner, &names, patience)?;
+    found.long_value = Some(long);
+    let comparison = found.settings.insert(comparison);
     // These members differ only in the defaults of their version, or because they are programs.
     let is_alike = |group: &Group| group.complete && group.differences.is_empty();
     let alike: usize = comparison.groups.iter().filter(|group| is_alike(group)).map(|group| group.members.len()).sum();
@@ -93,33 +73,4 @@ fn ask(
     comparison.groups.retain(|group| !is_alike(group));
     comparison.groups.sort_by(|a, b| a.members.cmp(&b.members));
     Ok(())
-}
-
-/// Adds the comparison with other members.
-fn add_comparison(all: &mut Comparison, more: Comparison) {
-    all.asked += more.asked;
-    all.same += more.same;
-    all.more_may_differ |= more.more_may_differ;
-    add_names(&mut all.silent, more.silent);
-    add_names(&mut all.unreached, more.unreached);
-    for group in more.groups {
-        let alike =
-            all.groups.iter_mut().find(|it| it.complete && group.complete && it.differences == group.differences);
-        match alike {
-            Some(alike) => add_names(&mut alike.members, group.members),
-            None => all.groups.push(group),
-        }
-    }
-}
-
-/// Adds the result of the long value at other members.
-fn add_long_value(all: &mut LongValue, more: LongValue) {
-    all.arrived += more.arrived;
-    add_names(&mut all.lost, more.lost);
-    add_names(&mut all.behind, more.behind);
-}
-
-fn add_names(all: &mut Vec<String>, more: Vec<String>) {
-    all.extend(more);
-    all.sort();
 }

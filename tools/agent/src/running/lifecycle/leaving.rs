@@ -10,7 +10,6 @@ use bruit_terminal::failure::Failure;
 
 use super::agent::Agent;
 use crate::protocol::event::Level;
-use crate::protocol::later::Departure;
 use crate::protocol::view::Left;
 use crate::running::convert;
 use crate::running::inbox::{LeaveReply, Message, Signal};
@@ -131,7 +130,7 @@ impl Agent {
     }
 
     /// Waits for `delay` after announcing the departure, and then leaves the cluster within `timeout`.
-    fn leave(&self, delay: Duration, timeout: Duration) -> Departure {
+    fn leave(&self, delay: Duration, timeout: Duration) -> Left {
         let hurry = if delay.is_zero() {
             departures::announce_immediate(&self.shared.cx.handle);
             None
@@ -145,7 +144,7 @@ impl Agent {
     }
 
     /// Leaves the cluster within `timeout`. A second signal ends this early.
-    fn leave_now(&self, timeout: Duration) -> Departure {
+    fn leave_now(&self, timeout: Duration) -> Left {
         // Tell systemd only after the delay, because systemd kills a service that takes too long to stop after this
         // report.
         systemd::leaving();
@@ -159,7 +158,7 @@ impl Agent {
                 self.stop_node();
             }
             let (unsent, took_ms) = (handle.unsent_rumors(), convert::millis(start.elapsed()));
-            Departure { left: Left { schema: 1, left, told, unsent, took_ms }, unconfirmed: handover.is_unconfirmed }
+            Left { schema: 1, left, told, unsent, took_ms, unconfirmed: handover.is_unconfirmed }
         };
         let give_up = |why: &str| {
             self.log.say(Level::Warn, &format!("ending before enough members have acknowledged the departure: {why}"));
@@ -198,7 +197,7 @@ impl Agent {
 }
 
 /// Passes the result of leaving to the thread that serves a client, and waits until that thread has written it.
-fn answer_leave(reply: &LeaveReply, left: Departure) {
+fn answer_leave(reply: &LeaveReply, left: Left) {
     let (token, written) = sync_channel(1);
     if reply.try_send((left, token)).is_ok() {
         // The thread drops the token after it has written the answer, which ends this call.

@@ -45,7 +45,7 @@ use crate::running::page::Page;
 use crate::running::responder;
 use crate::running::shared::Shared;
 use crate::running::state::replica::Replica;
-use crate::running::state::watchers::{OWN_WATCHES, Watchers};
+use crate::running::state::watchers::Watchers;
 use crate::running::system::children::Children;
 use crate::running::system::event_program::EventProgram;
 use crate::running::threads::{no_thread, thread};
@@ -96,13 +96,12 @@ impl Agent {
     }
 }
 
-/// Returns the settings of the node: those of the user, with room for the agent's own watches and topics.
+/// Returns the settings of the node: those of the user, with room for the agent's own topics.
 fn with_own_needs(settings: &Settings) -> Settings {
     // Each client needs a connection, so clients cannot exhaust a limit far above the number of connections. Such a
     // limit is not raised, since it may be the highest valid one.
     let raised = |limit: u32, own| if limit as usize > 2 * CONNECTIONS_MAX { limit } else { limit + own };
     let mut settings = settings.clone();
-    settings.limits.watches = raised(settings.limits.watches, OWN_WATCHES);
     settings.limits.topics = raised(settings.limits.topics, OWN_TOPICS);
     settings
 }
@@ -145,7 +144,7 @@ pub(super) fn assemble(
         tags: tags::Editor::new(&cx.handle),
         following: Arc::new(Following::new(&cx, settings.key_file.as_deref())),
         loads: Arc::new(Loads::new(&cx.handle, &subscriptions)),
-        examiner: Arc::new(Examiner::new(&cx.handle, &replica.surveys, settings)),
+        examiner: Arc::new(Examiner::new(&cx.handle, settings)),
         links: Arc::new(Links::new(&cx, settings)),
         page: Page::new(listening.http.is_some(), settings.http_values),
         subscriptions,

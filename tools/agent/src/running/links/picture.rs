@@ -42,8 +42,6 @@ pub enum Part {
     Reported,
     /// It is a program without the agent's parts. Its node answers calls, but makes none.
     NoAgent,
-    /// Its protocol version has no questions, so it neither answers calls nor makes any.
-    TooOld,
     /// It is dead, or its zone is unreachable.
     Down,
     /// It has not answered, not even through other members.

@@ -61,7 +61,6 @@ fn reach(asker: &Asker, members: &mut [Tested], request: &Request) -> Vec<(Route
         match outcome {
             Some(Ok(answer)) => reached.push((*route, answer)),
             Some(Err(Unanswered::NoHandler)) => members[route.to].part = Part::NoAgent,
-            Some(Err(Unanswered::TooOld)) => members[route.to].part = Part::TooOld,
             Some(Err(Unanswered::Dead)) => members[route.to].part = Part::Down,
             Some(Err(_)) | None => silent.push(route.to),
         }

@@ -35,7 +35,6 @@ fn narrow(handle: &Handle, mut members: Vec<Member>) -> Vec<Member> {
     let suspicions = handle.suspicions().unwrap_or_default();
     let accusers: HashSet<_> = suspicions.iter().flat_map(|suspicion| &suspicion.accusers).collect();
     let unreachable: HashSet<_> = handle.unreachable_members().into_iter().collect();
-    let older: HashSet<_> = handle.older_members().into_iter().collect();
     // The order is the same in each round, so that the picture stands still. It differs between agents, so that their
     // rounds do not all use the same members.
     let chance = |member: &Member| BuildHasherDefault::<DefaultHasher>::default().hash_one((handle.id(), member.id));
@@ -47,7 +46,7 @@ fn narrow(handle: &Handle, mut members: Vec<Member>) -> Vec<Member> {
     };
     members.sort_by_cached_key(|member| (urgency(member).unwrap_or(u8::MAX), chance(member)));
     let urgent = members.iter().take(1 + PROBLEMS_MAX).filter(|member| urgency(member).is_some()).count();
-    members[urgent..].sort_by_key(|member| (member.state != State::Alive, older.contains(&member.name)));
+    members[urgent..].sort_by_key(|member| member.state != State::Alive);
     spread(members, urgent, |member| &member.zone)
 }
 

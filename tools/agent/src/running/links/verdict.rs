@@ -123,7 +123,7 @@ mod tests {
             (Silent, Some(Silent), 1, [Hears, Deaf], "one direction is broken"),
             (Silent, Some(Silent), 0, [Deaf, Deaf], "both are broken"),
             (Unsure, Some(Unsure), 0, [Unknown, Unknown], "no call may have been sent"),
-            (Unsure, None, 0, [Unknown, Unknown], "an older member"),
+            (Unsure, None, 0, [Unknown, Unknown], "a member that makes no calls"),
             (Silent, None, 0, [Unknown, Unknown], "it may have been paused"),
             (Down, Some(Down), 0, [Unknown, Unknown], "a refutation may be on its way"),
         ];

@@ -147,17 +147,7 @@ mod tests {
     #[test]
     fn unread_rumors_of_others_do_not_complete_a_run() {
         let publisher = NodeId::from_u64(1);
-        let asked = String::new();
-        let run = Run {
-            run: 1,
-            phase: Phase::Report,
-            after: 0,
-            last: Some(9),
-            published: Some(9),
-            patience_ms: 0,
-            asked,
-            for_older: false,
-        };
+        let run = Run { run: 1, phase: Phase::Report, after: 0, last: Some(9), published: Some(9), patience_ms: 0 };
         let mut count = Count::new(Figures::default(), publisher, &run);
         count.learn(&run);
         let begin = Instant::now();

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use bruit::Question;
 use bruit::net::Answers;
-use bruit::{Question, Unanswered};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
@@ -33,9 +33,9 @@ pub fn lead(stream: &Stream, loads: &Loads, step: &Step) -> std::io::Result<()> 
         Err(no) => return send_document(&mut out, &Refused::from(&no)),
     };
     for answer in answers.into_iter().flatten() {
-        let (name, older) = (Some(answer.from.to_string()), answer.result == Err(Unanswered::TooOld));
+        let name = Some(answer.from.to_string());
         let reply_hex = answer.result.ok().map(|reply| to_hex(&reply));
-        send_document(&mut out, &Heard { schema: 1, name, reply_hex, older })?;
+        send_document(&mut out, &Heard { schema: 1, name, reply_hex })?;
     }
     send_document(&mut out, &Heard { schema: 1, ..Heard::default() })
 }

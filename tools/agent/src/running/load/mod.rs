@@ -1,17 +1,16 @@
 //! Takes part in load tests of the whole cluster; [`crate::protocol::load`] describes the exchange.
 //!
-//! `leading` asks the other agents, and `publish` sends the rumors. `answering` is the side of the others, and `older` the
-//! same for a command that knows no questions. Both count through `part`. While there is no run, no thread exists.
+//! `leading` asks the other agents, and `publish` sends the rumors. `answering` is the side of the others, which
+//! count through `part`. While there is no run, no thread exists.
 
 mod answering;
 mod count;
 mod leading;
-mod older;
 mod part;
 mod publish;
 
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bruit::net::{Asked, Delivery, Handle};
@@ -23,7 +22,6 @@ pub use answering::on_question;
 use count::Count;
 pub use count::cpu_us;
 pub use leading::lead;
-pub use older::{on_attribute, write};
 pub use publish::publish;
 
 /// The data with which this agent takes part in load tests.
@@ -35,8 +33,6 @@ pub struct Loads {
     led: Mutex<Option<(u32, Instant)>>,
     /// The queue of the thread that answers questions, while there is one.
     questions: Mutex<Option<Sender<(Asked, Run)>>>,
-    following: Mutex<older::Following>,
-    changed: Condvar,
     /// The numbers that this agent counts in the present load test, if there is one.
     count: Mutex<Option<Count>>,
 }
@@ -49,8 +45,6 @@ impl Loads {
             subscriptions: Arc::clone(subscriptions),
             led: Mutex::default(),
             questions: Mutex::default(),
-            following: Mutex::default(),
-            changed: Condvar::new(),
             count: Mutex::default(),
         }
     }

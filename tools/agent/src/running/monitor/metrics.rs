@@ -121,8 +121,8 @@ impl Scrape {
         let memory = info.memory_bytes as u64;
         let help = "The memory that the node allocated at its start.";
         out.gauge("bruit_allocated", help, Some(&Unit::Bytes), memory)?;
-        let help = "Members that are up and speak an older protocol, which weakens the guarantees of shared keys.";
-        out.gauge("bruit_older_members", help, None, self.snapshot.older.len() as u64)?;
+        let help = "Always 0: all members speak one version of the protocol.";
+        out.gauge("bruit_older_members", help, None, 0)?;
         let waits = u64::from(self.snapshot.fold_waits_for.is_some());
         out.gauge("bruit_fold_waits", "Whether a fold of the shared keys waits for a member.", None, waits)?;
         let stranded = u64::from(self.snapshot.stranded.is_some());

@@ -365,16 +365,6 @@ fn of_shared_keys(snapshot: &Snapshot, found: &mut Found) {
         let text = format!("The shared keys need a fold to make room, and it waits for {member}");
         found.add(Severity::Warning, "fold_waits", text, snapshot.stranded.map_or(folds::REMEDY, |it| it.remedy()));
     }
-    if !snapshot.older.is_empty() {
-        let (have, older) = (have(&snapshot.older), named(&snapshot.older));
-        found.add(
-            Severity::Warning,
-            "older_members",
-            format!("Shared keys have weaker guarantees, because {have} an older version of the protocol: {older}"),
-            "After a partition or a restart, an addition may count twice, a write may be lost, and a removed value may \
-             come back. Upgrade these members",
-        );
-    }
 }
 
 fn have(members: &[String]) -> String {

@@ -9,7 +9,6 @@ use bruit::{NodeId, SeenVoters};
 
 use super::keys_in_conflict::KeysInConflict;
 use crate::protocol::view::{Storage, Stranded};
-use crate::running::convert;
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
 use crate::running::threads::locked;
@@ -43,9 +42,6 @@ pub struct Snapshot {
     pub suspicions: Vec<Suspicion>,
     /// The shared keys that are in conflict.
     pub conflicts: Vec<String>,
-    /// The members that are up and speak an older version of the protocol.
-    pub older: Vec<String>,
-    /// The data folder, if the agent has one.
     pub storage: Option<Storage>,
     /// The member for which a fold of the shared keys waits.
     pub fold_waits_for: Option<String>,
@@ -75,7 +71,6 @@ impl Snapshot {
         Self {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { conflicts.still(shared) } else { conflicts.last() },
-            older: convert::older_members(handle),
             storage: storage::described(handle),
             fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
             stranded: handle.stranded().map(Into::into),

@@ -17,7 +17,7 @@ use crate::protocol::view::{
 use crate::protocol::{Framing, Request, RumorOrder, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
-use crate::running::convert::{fence, millis, older_members, phase, refused, zone};
+use crate::running::convert::{fence, millis, phase, refused, zone};
 use crate::running::membership::{departures, standing};
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
@@ -106,7 +106,7 @@ pub fn info(shared: &Shared) -> Info {
         boot_id: info.boot.to_string(),
         cluster: info.cluster,
         accept_cluster: shared.accept_cluster(),
-        ready: Some(shared.cx.handle.is_ready()),
+        ready: shared.cx.handle.is_ready(),
         addr: info.addr.to_string(),
         bind: info.local_addr.to_string(),
         zone: info.zone,
@@ -122,28 +122,29 @@ pub fn info(shared: &Shared) -> Info {
             state: fingerprint(info.state_fingerprint),
         },
         io: info.io.name().to_owned(),
-        loops: Some(shared.loops as u32),
+        loops: shared.loops as u32,
         socket: Socket {
             receive_buffer_bytes: info.recv_buffer as u64,
             send_buffer_bytes: info.send_buffer as u64,
-            receive_buffer_wanted_bytes: Some(shared.recv_buffer as u64),
+            receive_buffer_wanted_bytes: shared.recv_buffer as u64,
         },
         since_last_round_ms: millis(info.since_last_round),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),
         control: shared.control.display().to_string(),
         http: shared.http.map(|addr| addr.to_string()),
-        members: Some(Counts::of(shared.cx.handle.members().iter().map(|member| member.state.name()))),
-        clients: Some(clients(shared)),
-        standing: Some(standing),
+        members: Counts::of(shared.cx.handle.members().iter().map(|member| member.state.name())),
+        clients: clients(shared),
+        standing,
         voters,
         fence: shared.has_fence.then(|| fence(shared.cx.handle.fence())),
         seal: shared.following.sealing().map(|sealing| seal(&sealing, shared.cx.handle.adopted_key())),
         missing_key: shared.cx.handle.missing_key().map(|key| key.to_string()),
-        older_members: Some(older_members(&shared.cx.handle)),
-        state_value_max: Some(shared.value_max),
+        older_members: Vec::new(),
+        state_value_max: shared.value_max,
         storage: storage::described(&shared.cx.handle),
         folding: if answers { folds::described(&shared.cx.handle) } else { None },
+        stranded: shared.cx.handle.stranded().map(Into::into),
     }
 }
 
@@ -188,7 +189,7 @@ pub fn stat(shared: &Shared) -> Stat {
         schema: 1,
         own: handle.name().to_string(),
         uptime_s: handle.info().uptime.as_millis() as f64 / 1e3,
-        cpu_us: Some(load::cpu_us()),
+        cpu_us: load::cpu_us(),
         counters: stats.counters.into_iter().collect(),
         io: stats.io.into_iter().collect(),
         drops: stats.drops.into_iter().map(|(reason, n)| (reason.name(), n)).collect(),

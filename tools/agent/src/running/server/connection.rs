@@ -15,7 +15,6 @@ use super::holder::Holder;
 use super::publishing::Publisher;
 use super::{answering, answers, asking, attached, setting, subscribing, views};
 use crate::protocol::framing::{self, Line, parse, refusal};
-use crate::protocol::later::{Departure, FullInfo, LaterRequest};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked;
 use crate::protocol::state::documents::Key;
@@ -112,7 +111,7 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             }
             Ok(Request::Conflicts {}) => send_keys(&mut out, shared, state::conflicts(&shared.replica)).map(|()| true),
             Ok(request) => send_answer(&mut out, &request, shared, &gate.monitor, Asker::new(stream)).map(|()| true),
-            Err(no) => send(&mut out, &answer_later(&line, shared).unwrap_or_else(|| refusal(&no))).map(|()| true),
+            Err(no) => send(&mut out, &refusal(&no)).map(|()| true),
         };
         if !goes_on.unwrap_or(false) {
             return;
@@ -127,13 +126,13 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
         Ok(Request::Status {}) => send_document(out, &waiting.status()),
         Ok(Request::Reload {}) => send(out, &document(waiting.reload())),
         Ok(Request::Leave { .. }) => {
-            let left = Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0 };
-            let sent = send_document(out, &Departure { left, unconfirmed: false });
+            let left = Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0, unconfirmed: false };
+            let sent = send_document(out, &left);
             waiting.end();
             sent
         }
-        Err(no) if LaterRequest::parse(line).is_none() => send(out, &refusal(&no)),
-        Ok(_) | Err(_) => send(out, &refusal(&waiting.refusal())),
+        Err(no) => send(out, &refusal(&no)),
+        Ok(_) => send(out, &refusal(&waiting.refusal())),
     }
 }
 
@@ -175,17 +174,17 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
     match request {
         Request::Members {} => output::json(&answers::members(shared)),
         Request::Zones {} => document(answers::zones(shared)),
-        Request::Info {} => {
-            output::json(&FullInfo { info: answers::info(shared), stranded: cx.handle.stranded().map(Into::into) })
-        }
+        Request::Info {} => output::json(&answers::info(shared)),
         Request::Stat {} => output::json(&answers::stat(shared)),
         Request::Status {} => output::json(&monitor::status(shared, monitor)),
         Request::Examine { local, timeout_ms } => {
-            output::json(&examine::examine(&shared.examiner, asker, *local, *timeout_ms))
+            output::json(&examine::examine(&shared.examiner, *local, *timeout_ms))
         }
         Request::Join { addrs } => document(answers::join(shared, addrs)),
         Request::Remove { node } => document(removal::member(&cx.handle, node)),
         Request::RemoveZone { zone } => document(removal::zone(&cx.handle, zone)),
+        Request::RemoveMissing {} => document(removal::missing(&cx.handle)),
+        Request::MayHoldFence { node } => document(answers::fence_of(shared, node)),
         Request::Tags { set, unset } => document(tags::change(&shared.tags, set, unset)),
         Request::Set(asked) => document(state::set(replica, asker, asked)),
         Request::SetAttributes(asked) => document(state::set_attributes(replica, asker, asked)),
@@ -222,15 +221,6 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         | Request::Watch(_)
         | Request::Leave { .. } => refusal(&Failure::new(Code::Usage, "this request does not have a single answer")),
     }
-}
-
-/// Returns the answer to a line that names a [`LaterRequest`].
-fn answer_later(line: &str, shared: &Shared) -> Option<String> {
-    Some(match LaterRequest::parse(line)? {
-        Ok(LaterRequest::RemoveMissing {}) => document(removal::missing(&shared.cx.handle)),
-        Ok(LaterRequest::MayHoldFence { node }) => document(answers::fence_of(shared, &node)),
-        Err(no) => refusal(&no),
-    })
 }
 
 /// Returns an answer as one line of JSON. If the request was refused, the line contains the reason.
@@ -359,10 +349,9 @@ fn leave(
     if shared.main.send(Message::Leave { timeout, delay, reply }).is_err() {
         return Ok(());
     }
-    let Ok((departure, written)) = outcome.recv() else { return Ok(()) };
-    let Departure { left, .. } = &departure;
+    let Ok((left, written)) = outcome.recv() else { return Ok(()) };
     let result = if left.left {
-        send(out, &output::json(&departure))
+        send(out, &output::json(&left))
     } else {
         let mut cause =
             format!("ended after {} ms, before enough members had acknowledged the departure", left.took_ms);

@@ -6,7 +6,7 @@ use bruit_terminal::failure::Failure;
 use crate::protocol::view::{Folding, Stranded};
 
 /// The advice while a fold waits for a member.
-pub const REMEDY: &str = "Start that member or repair the network to it, and upgrade it if it has an earlier version. If it \
+pub const REMEDY: &str = "Start that member or repair the network to it. If it \
                           is gone for good, pass its name or id to `bruit remove`; otherwise the wait ends after protocol.down_retention. \
                           If it is up, its store may have no room for the fold: raise limits.state_keys and limits.state_bytes";
 

@@ -90,7 +90,7 @@ impl<'a> Waiting<'a> {
         let missing = surveyed.members.iter().filter(|(_, progress)| !holds(&surveyed, progress));
         Ok(Held {
             met: is_enough((held, of)) && (self.is_ready || self.asked.wait == 0.0),
-            ready: Some(self.is_ready),
+            ready: self.is_ready,
             held,
             of,
             voters: voters.is_some(),
@@ -110,7 +110,6 @@ impl<'a> Waiting<'a> {
 const fn name(why: Inability) -> &'static str {
     match why {
         Inability::NoFolder => "no_folder",
-        Inability::OlderVersion => "older_version",
         _ => "disk_fails",
     }
 }

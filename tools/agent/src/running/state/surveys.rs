@@ -1,7 +1,6 @@
 //! Asks the other members which writes they hold. A node can run only one such survey at a time, so requests take
 //! turns.
 
-use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, TryLockError};
 use std::time::{Duration, Instant};
 
@@ -19,44 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 #[derive(Debug, Default)]
 pub struct Surveys(Mutex<()>);
 
-/// The members that have answered a survey about a write.
-#[derive(Debug, Default)]
-pub struct Holders {
-    /// The members that have all of the owner's writes up to this one.
-    pub hold: BTreeSet<NodeId>,
-    /// The members whose latest answer lacks one of these writes.
-    pub lack: BTreeSet<NodeId>,
-}
-
-impl Holders {
-    fn of(surveyed: &Surveyed) -> Self {
-        let mut holders = Self::default();
-        for (id, progress) in &surveyed.members {
-            if let Some(progress) = progress {
-                let holds = progress.complete >= surveyed.coverage.version;
-                if holds { &mut holders.hold } else { &mut holders.lack }.insert(*id);
-            }
-        }
-        holders
-    }
-}
-
 impl Surveys {
-    /// Asks all members whether they hold a write of this node, which is given by its generation and version. Waits
-    /// until all `awaited` members hold it, but not longer than `timeout`.
-    pub fn holders(
-        &self,
-        handle: &Handle,
-        asker: Asker<'_>,
-        (generation, version): (u32, u64),
-        awaited: &BTreeSet<NodeId>,
-        timeout: Duration,
-    ) -> Result<Holders, Failure> {
-        let turn = self.turn(handle, asker, Instant::now() + timeout)?;
-        let enough = |surveyed: &Surveyed| awaited.is_subset(&Holders::of(surveyed).hold);
-        Ok(Holders::of(&turn.survey(Some((handle.id(), generation, version)), enough)?))
-    }
-
     /// Waits until no other survey runs. The next request can start when the returned guard is dropped.
     pub(super) fn turn<'a>(&'a self, handle: &'a Handle, asker: Asker<'a>, end: Instant) -> Result<Turn<'a>, Failure> {
         loop {
@@ -71,7 +33,7 @@ impl Surveys {
             }
             if Instant::now() >= end {
                 return Err(Failure::new(Code::NotMet, "another request to all members is still running").advise(
-                    "an agent runs only one `set --wait`, `trace`, `views`, `doctor` or `reset-state` at a time; try again \
+                    "an agent runs only one `set --wait`, `trace`, `views` or `reset-state` at a time; try again \
                      later",
                 ));
             }

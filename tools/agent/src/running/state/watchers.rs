@@ -6,15 +6,10 @@ use std::sync::Mutex;
 use bruit::net::CommandError;
 use bruit::{Event, NodeId, Refusal, StateRef};
 
-use crate::protocol::load::REPLY_KEY;
 use crate::protocol::state::is_hidden;
 use crate::running::clients::lines::{Waiting, Writer};
 use crate::running::context::Context;
 use crate::running::threads::locked;
-
-/// The number of watches that the agent reserves in addition to `limits.watches`: one for the replies of older agents
-/// in a load test.
-pub const OWN_WATCHES: u32 = 1;
 
 /// An event or a change that may concern the watched keys.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +51,7 @@ impl Waiting for Update {
 #[derive(Debug)]
 pub struct Watchers {
     cx: Context,
-    /// The most prefixes that clients may watch, besides [`REPLY_KEY`].
+    /// The most prefixes that clients may watch.
     prefixes_max: u32,
     all: Mutex<Watching>,
     /// The prefixes that the node watches now. The lock is held while they are being changed.
@@ -87,7 +82,7 @@ impl Watchers {
     pub fn add(&self, prefix: &[u8], updates: Writer<Update>) -> Result<u64, CommandError> {
         let mut all = locked(&self.all);
         let prefixes = all.list.iter().map(|one| one.prefix.as_slice()).chain([prefix]);
-        let counted: BTreeSet<&[u8]> = prefixes.filter(|prefix| *prefix != REPLY_KEY.as_bytes()).collect();
+        let counted: BTreeSet<&[u8]> = prefixes.collect();
         if counted.len() > self.prefixes_max as usize {
             return Err(CommandError::Refused(Refusal::TooManyWatches { max: self.prefixes_max }));
         }

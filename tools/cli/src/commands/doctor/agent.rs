@@ -47,15 +47,7 @@ pub fn checks(status: &Status) -> Vec<Check> {
         ("limits", &["limit", "table_full", "setting_too_small"], with_node("no limit is nearly reached".into())),
         (
             "state",
-            &[
-                "conflict",
-                "diverged",
-                "state_incomplete",
-                "older_members",
-                "fold_waits",
-                "write_dropped",
-                "more_writes_dropped",
-            ],
+            &["conflict", "diverged", "state_incomplete", "fold_waits", "write_dropped", "more_writes_dropped"],
             with_node("no shared key is in conflict".into()),
         ),
         ("storage", &["store_failed", "files_lost", "file_damaged", "bad_key_file"], with_node(storage)),

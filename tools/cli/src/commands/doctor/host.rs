@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use bruit::net::Options;
 use bruit_agent::protocol::view::Info;
 use bruit_terminal::output::bytes;
 
@@ -13,8 +12,8 @@ use super::Check;
 pub fn checks(info: &Info, pid: Option<u32>) -> Vec<Check> {
     let read = |path: &str| fs::read_to_string(path).ok();
     let most = read("/proc/sys/net/core/rmem_max").and_then(|text| text.trim().parse().ok());
-    let wanted = info.socket.receive_buffer_wanted_bytes.unwrap_or(Options::default().recv_buffer as u64);
-    let clients = info.clients.as_ref().map_or(0, |clients| u64::from(clients.connections.max));
+    let wanted = info.socket.receive_buffer_wanted_bytes;
+    let clients = u64::from(info.clients.connections.max);
     let limits = pid.and_then(|pid| read(&format!("/proc/{pid}/limits")));
     let clock = read("/sys/devices/system/clocksource/clocksource0/current_clocksource");
     [

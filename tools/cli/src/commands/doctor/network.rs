@@ -45,7 +45,7 @@ fn of_route(route: &Route, max_datagram: u32) -> Check {
 }
 
 fn of_long_value(long: &LongValue, others: u32) -> Vec<Check> {
-    let LongValue { bytes, arrived, lost, behind } = long;
+    let LongValue { bytes, arrived, lost, .. } = long;
     let mut checks = Vec::new();
     if !lost.is_empty() {
         let lost = named(lost);
@@ -53,16 +53,8 @@ fn of_long_value(long: &LongValue, others: u32) -> Vec<Check> {
             format!("long datagrams do not reach {lost}: short values arrived, but one of {bytes} bytes did not");
         checks.push(Check::critical(CHECK, text, format!("{LET_THROUGH}. `bruit reset-state` does not help")));
     }
-    if !behind.is_empty() {
-        let text = format!("earlier writes of this agent are missing at {}; long datagrams may be lost", named(behind));
-        checks.push(Check::warning(
-            CHECK,
-            text,
-            format!("{LET_THROUGH}. If such datagrams pass, run `bruit doctor` on those members"),
-        ));
-    }
     let reached = format!("a value of {bytes} bytes has reached {arrived} of {}", count(others, "other member"));
-    let untested = (others as usize).saturating_sub(*arrived as usize + lost.len() + behind.len());
+    let untested = (others as usize).saturating_sub(*arrived as usize + lost.len());
     if untested > 0 {
         let text = format!("long datagrams were not tested for {}; {reached}", count(untested, "member"));
         let advice = "Only agents that answer can be tested. Programs that embed the library do not answer";

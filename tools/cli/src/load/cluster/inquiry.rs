@@ -9,12 +9,11 @@ use std::time::{Duration, Instant};
 use bruit_agent::protocol::hex::from_hex;
 use bruit_agent::protocol::load::{self, Heard, Phase, Publishing, Reply, Run, Step, TTL};
 use bruit_agent::protocol::view::{Info, Members, Stat};
-use bruit_agent::protocol::{Client, Control, NOT_A_REQUEST, Next, Refused, Request, line, parse};
+use bruit_agent::protocol::{Client, Control, Next, Request, line, parse};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::progress::Line;
 
 use super::member::{Host, Replies, Silent, no_answer};
-use super::older::{Older, check_no_other};
 
 /// If the publishing agent sends no progress report for this long, the load test fails.
 const TELLS_WITHIN: Duration = Duration::from_secs(10);
@@ -31,16 +30,12 @@ pub struct Inquiry<'a> {
     lead: Lead,
     /// The agent that publishes.
     pub info: Info,
-    /// The exchange with older agents, if there are any.
-    older: Option<Older>,
 }
 
 /// The run, and the connection over which it is renewed.
 struct Lead {
     client: Client,
     run: Run,
-    /// Whether the agent knows questions. If not, it asks all others as older agents.
-    has_questions: bool,
     renewed: Instant,
 }
 
@@ -50,40 +45,18 @@ impl Lead {
         Request::LoadStep(Step { run: Run { phase: Phase::Count, ..self.run.clone() }, end })
     }
 
-    /// Reserves the agent for the run, and finds out whether it knows questions.
+    /// Reserves the agent for the run.
     fn begin(mut client: Client, run: Run) -> Result<Self, Failure> {
-        let step = Request::LoadStep(Step { run: Run { phase: Phase::Count, ..run.clone() }, end: false });
-        client.sender()?.send(line(&step).as_bytes())?;
-        let refused = match client.answer_within(TELLS_WITHIN)? {
-            Next::Line(said) => serde_json::from_str::<Refused>(&said).ok(),
-            Next::Closed => return Err(client.closed()),
-            Next::Nothing => return Err(client.silent()),
-        };
-        match refused {
-            Some(no) if !no.error.starts_with(NOT_A_REQUEST) => Err(no.into()),
-            refused => Ok(Self { client, run, has_questions: refused.is_none(), renewed: Instant::now() }),
-        }
-    }
-
-    /// Renews the run if that is due, and returns whether it was.
-    fn renew(&mut self) -> Result<bool, Failure> {
-        let is_due = self.renewed.elapsed() >= RENEW_EVERY;
-        if is_due {
-            self.renewed = Instant::now();
-            if self.has_questions {
-                self.client.ask_raw(&self.step(false))?;
-            }
-        }
-        Ok(is_due)
+        client.patience(Some(TELLS_WITHIN))?;
+        client.ask_raw(&Request::LoadStep(Step { run: Run { phase: Phase::Count, ..run.clone() }, end: false }))?;
+        Ok(Self { client, run, renewed: Instant::now() })
     }
 }
 
 impl Drop for Lead {
     fn drop(&mut self) {
-        if self.has_questions {
-            // If this fails, the run expires by itself.
-            let _ = self.client.ask_raw(&self.step(true));
-        }
+        // If this fails, the run expires by itself.
+        let _ = self.client.ask_raw(&self.step(true));
     }
 }
 
@@ -100,10 +73,9 @@ impl<'a> Inquiry<'a> {
             let cause = format!("`{}` has not joined the cluster yet: it is {}", info.name, info.phase);
             return Err(Failure::new(Code::Failed, cause).advise("use `bruit wait --members N` to wait for it"));
         }
-        check_no_other(&mut client, &info, None)?;
         let first = Publishing { rumors: 1, ..publishing };
         client.sender()?.send(line(&Request::Load(first)).as_bytes())?;
-        let first = published(&mut client, |_| Ok(())).map_err(|no| too_old(no, &info))?;
+        let first = published(&mut client, |_| Ok(()))?;
         let run = Run {
             run: publishing.run,
             phase: Phase::Prepare,
@@ -111,10 +83,8 @@ impl<'a> Inquiry<'a> {
             last: None,
             published: None,
             patience_ms: u64::try_from(patience.as_millis()).unwrap_or(u64::MAX),
-            asked: String::new(),
-            for_older: false,
         };
-        Ok(Self { control, lead: Lead::begin(client, run)?, info, older: None })
+        Ok(Self { control, lead: Lead::begin(client, run)?, info })
     }
 
     /// Returns all other members that are up.
@@ -135,16 +105,16 @@ impl<'a> Inquiry<'a> {
     /// If another run begins at the same time.
     pub fn prepare(&mut self, hosts: Vec<Host>) -> Result<(Vec<Host>, Vec<Silent>), Failure> {
         let replies = self.ask(hosts, "asking agents")?;
-        // Look for another run again, because two commands may have begun at the same time. All agents know of this run
-        // by now, so at least one of the two commands finds the other run and fails.
-        check_no_other(&mut self.lead.client, &self.info, Some(self.lead.run.run))?;
-        self.older.iter_mut().try_for_each(Older::begin_counting)?;
         Ok((replies.answers.into_iter().map(|(host, ..)| host).collect(), replies.silent))
     }
 
     /// Renews the run, if that was done more than [`RENEW_EVERY`] ago.
     pub fn renew(&mut self) -> Result<(), Failure> {
-        if self.lead.renew()? { self.older.iter_mut().try_for_each(Older::announce) } else { Ok(()) }
+        if self.lead.renewed.elapsed() >= RENEW_EVERY {
+            self.lead.renewed = Instant::now();
+            self.lead.client.ask_raw(&self.lead.step(false))?;
+        }
+        Ok(())
     }
 
     /// Waits until the publisher sends no more rumors, so that the reports do not compete with them. Stops waiting if
@@ -180,26 +150,11 @@ impl<'a> Inquiry<'a> {
 
     /// Asks these agents to take part or to report, as the phase of the load test requires.
     fn ask(&mut self, hosts: Vec<Host>, what: &str) -> Result<Replies, Failure> {
-        let (line, mut replies, has_questions) = (Line::new(what), Replies::default(), self.lead.has_questions);
-        let (mut older, present): (Vec<_>, Vec<_>) =
-            hosts.into_iter().partition(|host| host.is_older || !has_questions);
-        if !present.is_empty() {
-            older.extend(self.put_question(present, &line, &mut replies)?);
-        }
-        if !older.is_empty() {
-            let run = Run { for_older: has_questions, ..self.lead.run.clone() };
-            let exchange = self.older.take().map_or_else(|| Older::new(self.control, run.clone()), Ok)?;
-            self.older.insert(exchange).ask((&run, older), &line, &mut replies, || self.lead.renew())?;
-        }
-        Ok(replies)
-    }
-
-    /// Makes the agent ask all others, and adds the outcome at `hosts` to `replies`. Returns the hosts that are too old.
-    fn put_question(&mut self, hosts: Vec<Host>, progress: &Line, replies: &mut Replies) -> Result<Vec<Host>, Failure> {
+        let (progress, mut replies) = (Line::new(what), Replies::default());
         let mut client = Client::connect(self.control)?;
         client.sender()?.send(line(&Request::LoadStep(Step { run: self.lead.run.clone(), end: false })).as_bytes())?;
         let mut waiting: BTreeMap<String, Host> = hosts.into_iter().map(|host| (host.name.clone(), host)).collect();
-        let (all, mut older, mut silent) = (waiting.len(), Vec::new(), Vec::new());
+        let (all, mut silent) = (waiting.len(), Vec::new());
         while !waiting.is_empty() {
             self.renew()?;
             let heard: Heard = match client.next_within(Some(RENEW_EVERY))? {
@@ -212,7 +167,6 @@ impl<'a> Inquiry<'a> {
             match heard.reply_hex.as_deref().and_then(from_hex).as_deref().and_then(Reply::decode) {
                 Some((reply, _)) if reply.run != self.lead.run.run => return Err(load::other_run(&name, TTL)),
                 Some((reply, ages)) => replies.add(host, reply, ages.to_vec()),
-                None if heard.older => older.push(host.older()),
                 None => silent.push(host),
             }
             progress.tell((all - waiting.len()) as u32, all as u32);
@@ -223,7 +177,7 @@ impl<'a> Inquiry<'a> {
             let named = |host: Host| Silent { why: host.gone(&members).unwrap_or_else(no_answer), name: host.name };
             replies.silent.extend(silent.into_iter().map(named));
         }
-        Ok(older)
+        Ok(replies)
     }
 }
 
@@ -247,14 +201,4 @@ pub fn published(
         }
         tell(&told)?;
     }
-}
-
-/// If `no` says that the agent does not know [`Request::Load`], returns a failure that explains that the agent's build
-/// is too old. Otherwise returns `no` unchanged.
-fn too_old(no: Failure, info: &Info) -> Failure {
-    if !no.cause.contains("unknown variant") {
-        return no;
-    }
-    Failure::new(Code::Failed, format_args!("`{}` is of an earlier build, which cannot run load tests", info.name))
-        .advise("name an agent of this build with --control")
 }

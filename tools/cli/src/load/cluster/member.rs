@@ -1,6 +1,5 @@
 //! The agents that take part in a load test, and the reasons why one does not report.
 
-use bruit::NodeId;
 use bruit_agent::protocol::load::Reply;
 use bruit_agent::protocol::view::{Member, Members};
 
@@ -9,23 +8,13 @@ use bruit_agent::protocol::view::{Member, Members};
 pub struct Host {
     /// The agent's name.
     pub name: String,
-    /// The agent's id.
-    pub id: NodeId,
     boot: String,
-    /// Whether it is asked through attributes.
-    pub is_older: bool,
 }
 
 impl Host {
     /// Returns the host for a member, if that is up.
     pub fn new(member: &Member) -> Option<Self> {
-        let id = NodeId::from_u64(u64::from_str_radix(&member.id, 16).ok()?);
-        is_up(member).then(|| Self { name: member.name.clone(), id, boot: member.boot_id.clone(), is_older: false })
-    }
-
-    /// Returns the same host, to be asked through attributes.
-    pub fn older(self) -> Self {
-        Self { is_older: true, ..self }
+        is_up(member).then(|| Self { name: member.name.clone(), boot: member.boot_id.clone() })
     }
 
     /// Returns the reason why the agent cannot reply any more, if the list of members shows one.
@@ -77,5 +66,5 @@ fn is_up(member: &Member) -> bool {
 
 /// Returns the reason for an agent of which nothing else is known.
 pub fn no_answer() -> String {
-    "no answer; it is stopped, or of an earlier build, or a program without an agent".to_owned()
+    "no answer; it is stopped, or a program without an agent".to_owned()
 }

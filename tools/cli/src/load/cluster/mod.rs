@@ -7,7 +7,6 @@
 mod hosts;
 mod inquiry;
 mod member;
-mod older;
 
 use std::time::{Duration, Instant};
 
@@ -100,7 +99,7 @@ fn number() -> u32 {
 fn nobody(silent: &[Silent]) -> Failure {
     let first = silent.first().map_or_else(String::new, |one| format!("; `{}`: {}", one.name, one.why));
     Failure::new(Code::NotMet, format_args!("none of {} agents has reported{first}", silent.len()))
-        .advise("run agents of this release; `bruit views` shows which agents answer at all")
+        .advise("`bruit views` shows which agents answer at all")
 }
 
 /// Makes the agent that `control` names publish all rumors. Shows the progress.

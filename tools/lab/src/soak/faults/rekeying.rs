@@ -83,12 +83,6 @@ impl Fault for Rekeying {
                 }
             }
             Stage::Remove => {
-                // An agent of an older version stays locked out if it misses both steps.
-                for seat in scene.seats(|seat| scene.fleet.agents[&seat].is_older()) {
-                    if keys(scene.fleet, seat)?.is_none_or(|keys| keys.first() != Some(&self.new)) {
-                        return Ok(false);
-                    }
-                }
                 if accepts(scene, "remove_key", &self.old)? {
                     scene.record.act("replace the key", &self.new);
                     return Ok(true);

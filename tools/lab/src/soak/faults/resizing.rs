@@ -36,7 +36,7 @@ pub fn begin(scene: &mut Scene<'_, '_>) -> Result<Option<Box<dyn Fault>>, Failur
     let (adds, kind) = (scene.rng.below(2) == 0, scene.rng.below(3));
     let leaver = |scene: &mut Scene<'_, '_>, is_voter: bool| {
         let agents = &scene.fleet.agents;
-        let fits = |seat| seat != FIRST && agents[&seat].is_voter == is_voter && !agents[&seat].is_older();
+        let fits = |seat| seat != FIRST && agents[&seat].is_voter == is_voter;
         scene.pick(&scene.seats(fits)).map(Step::Remove)
     };
     let (old_voter, old_member) = (leaver(scene, true), leaver(scene, false));
@@ -97,10 +97,10 @@ fn remove(seat: usize, scene: &mut Scene<'_, '_>) -> Result<bool, Failure> {
     Ok(has_ended)
 }
 
-/// Whether all running members with fences have the declared number of voters, and count `known` voters if that is
+/// Whether all running members have the declared number of voters, and count `known` voters if that is
 /// given. Agents that are not running read the number when they run again.
 fn all_count(known: Option<usize>, scene: &mut Scene<'_, '_>) -> Result<bool, Failure> {
-    for seat in scene.seats(|seat| scene.fleet.agents[&seat].has_fence) {
+    for seat in scene.seats(|_| true) {
         let Some(info) = scene.fleet.info(seat)?.filter(|info| info["phase"] == "joined") else { continue };
         if info["voters"]["declared"] != scene.fleet.voters
             || known.is_some_and(|known| info["voters"]["known"] != known)

@@ -27,7 +27,7 @@ use crate::running::clients::slots::{Slot, Slots};
 use crate::running::log::Log;
 use crate::running::monitor;
 use crate::running::threads::thread;
-use request::{Head, Refusal};
+use request::{Refusal, Request};
 use response::Response;
 
 /// The most connections at the same time. A further one displaces the oldest, so health checks always have room.
@@ -123,7 +123,7 @@ fn displaced() -> String {
 }
 
 fn answer(stream: &TcpStream, server: &Server, slot: &Slot) {
-    let (method, request) = request::read_head(stream, Instant::now() + ASKS_WITHIN);
+    let (method, request) = request::read(stream, Instant::now() + ASKS_WITHIN);
     let response = match request {
         Ok(Some(request)) => {
             slot.touch();
@@ -157,7 +157,8 @@ fn linger(stream: &TcpStream, patience: Duration) {
     }
 }
 
-fn respond(Head { request, query, is_from_other_site }: &Head, server: &Server, stream: &TcpStream) -> Response {
+fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
+    let Request { query, is_from_other_site, .. } = request;
     // These documents have values, or make the agent ask other members.
     let is_for_page = page::Route::of(&request.path).is_some();
     if (is_for_page || request.path == targets::PATH) && *is_from_other_site {

@@ -31,12 +31,6 @@ pub struct Request {
     pub host: Option<String>,
     /// Whether the `Accept` header asks for OpenMetrics.
     pub prefers_open_metrics: bool,
-}
-
-/// A request with the parts that only the agent reads.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Head {
-    pub request: Request,
     /// The query, without the `?`. Empty if there is none.
     pub query: String,
     /// Whether a browser says that a page of another origin has caused the request.
@@ -61,17 +55,12 @@ fn refuse<T>(status: u16, why: impl Into<String>) -> Result<T, Refusal> {
 ///
 /// Also returns the method that decides the form of the answer, since a refusal of `HEAD` has no content either.
 pub fn read(stream: &TcpStream, end: Instant) -> (Method, Result<Option<Request>, Refusal>) {
-    let (method, head) = read_head(stream, end);
-    (method, head.map(|head| Some(head?.request)))
-}
-
-pub(super) fn read_head(stream: &TcpStream, end: Instant) -> (Method, Result<Option<Head>, Refusal>) {
     let mut head = vec![0; HEAD_MAX];
     let request = read_into(&mut head, stream, end);
     (if head.trim_ascii_start().starts_with(b"HEAD ") { Method::Head } else { Method::Get }, request)
 }
 
-fn read_into(head: &mut [u8], stream: &TcpStream, end: Instant) -> Result<Option<Head>, Refusal> {
+fn read_into(head: &mut [u8], stream: &TcpStream, end: Instant) -> Result<Option<Request>, Refusal> {
     let (mut reader, mut len) = (stream, 0);
     loop {
         let left = end.saturating_duration_since(Instant::now());
@@ -87,7 +76,7 @@ fn read_into(head: &mut [u8], stream: &TcpStream, end: Instant) -> Result<Option
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => continue,
             Err(_) => return Ok(None),
         }
-        if let Some(request) = parse_head(&head[..len])? {
+        if let Some(request) = parse(&head[..len])? {
             return Ok(Some(request));
         }
         if len == HEAD_MAX {
@@ -102,10 +91,6 @@ fn read_into(head: &mut [u8], stream: &TcpStream, end: Instant) -> Result<Option
 /// # Errors
 /// If the request is malformed, or if its method is not answered.
 pub fn parse(head: &[u8]) -> Result<Option<Request>, Refusal> {
-    Ok(parse_head(head)?.map(|head| head.request))
-}
-
-fn parse_head(head: &[u8]) -> Result<Option<Head>, Refusal> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut headers);
     match parsed.parse(head) {
@@ -140,9 +125,12 @@ fn parse_head(head: &[u8]) -> Result<Option<Head>, Refusal> {
     let prefers_open_metrics = accept::prefers_open_metrics(&accepts.join(","));
     let mut sites = parsed.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("sec-fetch-site"));
     let host = authority.map(str::to_owned).or(host);
-    Ok(Some(Head {
+    Ok(Some(Request {
         is_from_other_site: sites.any(|header| matches!(header.value, b"cross-site" | b"same-site")),
-        request: Request { method, path: path.to_owned(), host, prefers_open_metrics },
+        method,
+        path: path.to_owned(),
+        host,
+        prefers_open_metrics,
         query: query.to_owned(),
     }))
 }
@@ -166,15 +154,14 @@ mod tests {
         parse(head.as_bytes()).map_or_else(|refusal| refusal.status, |request| if request.is_some() { 200 } else { 0 })
     }
 
-    fn get(host: &str, path: &str, query: &str) -> Head {
-        let request =
-            Request { method: Method::Get, path: path.into(), host: Some(host.into()), prefers_open_metrics: false };
-        Head { request, query: query.into(), is_from_other_site: false }
+    fn get(host: &str, path: &str, query: &str) -> Request {
+        let (path, host, query) = (path.into(), Some(host.into()), query.into());
+        Request { method: Method::Get, path, host, prefers_open_metrics: false, query, is_from_other_site: false }
     }
 
     #[test]
     fn valid_requests_are_parsed() {
-        let request = parse_head(b"GET /metrics?x=1 HTTP/1.1\r\nHost: a:1\r\n\r\n").expect("valid").expect("complete");
+        let request = parse(b"GET /metrics?x=1 HTTP/1.1\r\nHost: a:1\r\n\r\n").expect("valid").expect("complete");
         assert_eq!(request, get("a:1", "/metrics", "x=1"));
         assert_eq!(status("HEAD / HTTP/1.0\r\n\r\n"), 200, "HTTP/1.0 needs no host");
     }
@@ -183,7 +170,7 @@ mod tests {
     fn a_url_as_the_target_names_the_host() {
         let cases = [("http://b:2/healthz?x", "b:2", "/healthz", "x"), ("HTTP://[::1]?a/b", "[::1]", "/", "a/b")];
         for (target, host, path, query) in cases {
-            let request = parse_head(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes());
+            let request = parse(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes());
             assert_eq!(request, Ok(Some(get(host, path, query))));
         }
     }

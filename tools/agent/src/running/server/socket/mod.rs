@@ -23,8 +23,8 @@ use unix::{Bound, make_folder};
 #[cfg(windows)]
 use windows::{Bound, make_folder};
 
-/// The control sockets of an agent. Usually there is one. There can be a second one, for clients that only know the
-/// default path of earlier builds, and one for a service of systemd. The files of the sockets are removed when the agent ends.
+/// The control sockets of an agent. Usually there is one. There can be a second one, directly in the
+/// temporary folder, and one for a service of systemd. The files of the sockets are removed when the agent ends.
 #[derive(Debug, Default)]
 pub struct Sockets(Mutex<Vec<Endpoint>>);
 
