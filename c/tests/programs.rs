@@ -13,6 +13,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use engine::net::{Builder, Delivery, Incoming};
@@ -21,14 +22,30 @@ use engine::{Order, Profile, Topic};
 /// The time limit for each step. Nothing comes close to it.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// The folder that has the static and the shared library.
+///
+/// Cargo tells no test where the library of its package is, so this asks cargo. After `cargo test --workspace`, the same
+/// packages have the same features here, and nothing is built again.
+static LIBRARY_FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
+    let profile = if cfg!(debug_assertions) { "test" } else { "release" };
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["test", "--no-run", "--workspace", "--test", env!("CARGO_CRATE_NAME"), "--profile", profile]);
+    let output = cargo.args(["--locked", "--message-format", "json-render-diagnostics"]).output().expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<serde_json::Value>();
+    let library = messages
+        .map(|message| message.expect("cargo writes JSON"))
+        .find(|message| message["manifest_path"] == env!("CARGO_MANIFEST_PATH") && message["target"]["name"] == "bruit")
+        .expect("cargo names the library");
+    Path::new(library["filenames"][0].as_str().expect("a path")).parent().expect("a folder").to_owned()
+});
+
 /// Compiles a program from files of this package, with all warnings.
 fn compile(name: &str, sources: &[&str], libraries: &[&str]) -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let compiler = std::env::var("CC").unwrap_or_else(|_| "cc".to_owned());
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    // Cargo puts the library beside the tests that depend on it.
-    let tests = std::env::current_exe().expect("a path");
-    let built = tests.parent().expect("a folder").display();
+    let built = LIBRARY_FOLDER.display();
     let mut command = Command::new(&compiler);
     command.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-pedantic", "-g", "-I"]).arg(package.join("include"));
     command.args(sources.iter().map(|source| package.join(source))).arg("-o").arg(&program);
