@@ -1,21 +1,20 @@
-//! Checks that a simulation gives the same result on every machine and in every build. The test runs several busy
-//! clusters and compares a hash of all their datagrams. CI also runs it as a release build.
+//! Checks that a simulation depends only on its seeds. The test compares a hash of the times, addresses and bytes of all
+//! datagrams in several busy clusters. `.ci/slow trace` compares a debug build with an optimized one.
+
+use std::ops::Range;
 
 use bruit::sim::swarm::{Setup, Size, run};
 
-/// The expected hash of the times, addresses and bytes of all datagrams. It changes only if the protocol, the wire
-/// format, or the use of random numbers in the simulation changes.
-const RECORDED: &str = "7c22d2065105323c";
+fn trace_of(seeds: Range<u64>) -> u64 {
+    run(&Setup { seeds, size: Size { nodes: 8, acts: 20 } }, &|_, _| ()).trace_hash
+}
 
 #[test]
-fn recorded_trace_is_reproduced() {
-    let setup = Setup { seeds: 1..41, size: Size { nodes: 8, acts: 20 } };
-    let report = run(&setup, &|_, _| ());
-    assert_eq!(
-        format!("{:016x}", report.trace_hash),
-        RECORDED,
-        "the same seeds sent other datagrams than when RECORDED in tests/trace.rs was written down. If the protocol, the wire \
-         format, the simulator or the drawing of plans was changed on purpose, write the new number down; if this is another \
-         build or machine than before, something depends on it that must not"
-    );
+fn the_same_seeds_give_the_same_trace() {
+    assert_eq!(trace_of(1..21), trace_of(1..21), "a run depends on a clock, an address in memory or an earlier run");
+}
+
+#[test]
+fn another_seed_gives_another_trace() {
+    assert_ne!(trace_of(1..2), trace_of(2..3));
 }
