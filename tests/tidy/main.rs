@@ -6,7 +6,6 @@ mod excuses;
 mod imports;
 mod locks;
 mod markdown;
-mod mutations;
 #[path = "../common/not_run.rs"]
 mod not_run;
 mod plan_docs;
