@@ -1,15 +1,11 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/{kubernetes,mixed-versions,load}.md on a real Kubernetes with three nodes.
-# Usage: kubernetes.sh BRUIT RELEASED_BRUIT, with a static program and the program of the commit below.
-# shellcheck source-path=SCRIPTDIR disable=SC2317 # `check` and `within` call the functions.
+# Runs the commands of docs/{kubernetes,load}.md on a real Kubernetes with three nodes.
+# Usage: kubernetes.sh BRUIT, with a static program.
+# shellcheck source-path=SCRIPTDIR disable=SC2329 # `check` and `within` call the functions.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/kubernetes-cluster.sh"
-released_commit=0b3c6fcf released_program=${2:-}
 
 prepare() {
-    [ -f "$released_program" ] || { echo "usage: $0 BRUIT RELEASED_BRUIT" >&2; exit 2; }
-    install "$released_program" "$1/released"
-    git -C "$(dirname "$0")" show "$released_commit:contrib/kubernetes/statefulset.yaml" >"$1/released.yaml"
     "$1/contrib/container/image.sh" "$1/bruit.tar" "$1/bin/bruit"
     fetch_kubernetes "$1"
 }
@@ -79,8 +75,9 @@ never_pulls() {
 image() {
     local manifest
     for manifest in contrib/{kubernetes/*,load/kubernetes}.yaml; do check "$manifest never pulls" never_pulls "$manifest"; done
-    check "the released manifest would" fails never_pulls released.yaml
-    contrib/container/image.sh other.tar released 2>said || true
+    sed /imagePullPolicy/d contrib/kubernetes/statefulset.yaml >pulling.yaml
+    check "a manifest without that policy would" fails never_pulls pulling.yaml
+    contrib/container/image.sh other.tar /bin/bash 2>said || true
     check "a program that needs libraries gets no image" has_said 'is linked dynamically'
     contrib/container/image.sh bin/bruit bin/bruit 2>said || true
     check "the archive does not replace the program" has_said 'would replace the program'
@@ -164,31 +161,9 @@ restart_everything() {
     check "the shared key has survived" is_whole 3 first
 }
 
-remove_cluster() {
-    kubectl delete -f contrib/kubernetes/statefulset.yaml --cascade=foreground >/dev/null
-    kubectl delete pvc --all >/dev/null
-}
-
-# The released manifest needs the lines for the key too, and cannot start without a pull policy.
-deploy_released() {
-    pack_image bruit '{User: "65532:65532", Entrypoint: ["/bruit"]}' released /bruit >released.tar
-    load_image released.tar
-    sed -E 's/^( +)#(- |  )/\1\2/; s/^( +)image: .*/&\n\1imagePullPolicy: Never/' released.yaml | quietly kubectl apply -f - &&
-        quietly kubectl rollout status statefulset/bruit --timeout 10m && all_pods 3 sees 3
-}
-
 upgrade() {
-    check "the released program runs from its own manifest" deploy_released
-    check "it has no label" all_pods 3 shows info '.cluster == "default"'
-    check "a shared key is written" write_key released
-    load_image bruit.tar
-    namespace=default check "it is upgraded, and its label is changed" works mixed-versions 'Upgrade a StatefulSet without a label' 1
-    check "it gets volumes" works mixed-versions 'Upgrade a StatefulSet without a label' 2
-    check "all agents have the new label alone, and a data folder" \
-        all_pods 3 shows info '.cluster == "bruit.default" and .accept_cluster == null and .storage != null'
-    check "the shared key has survived" is_whole 3 released
     check "the pods restart one after the other" works kubernetes Upgrade 1
-    check "the shared key has survived" is_whole 3 released
+    check "the shared key has survived" is_whole 3 first
     check "no container has failed" no_container_has_failed
 }
 
@@ -228,7 +203,7 @@ lose_node() {
     check "the agent of a lost node is declared dead" quietly ask "$witness" wait --members 1 --state dead --timeout 2m
     check "its volume is given up" works kubernetes 'Lose a node' 1
     check "its pod is replaced" works kubernetes 'Lose a node' 2
-    check "the new pod has the shared key" within 300 is_whole 3 released
+    check "the new pod has the shared key" within 300 is_whole 3 first
 }
 
 isolate "${1:-}" "${debian_packages[@]}"
@@ -241,7 +216,6 @@ deploy
 resize
 replace_key
 restart_everything
-remove_cluster
 upgrade
 load_job
 daemon_set

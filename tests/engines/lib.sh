@@ -7,7 +7,7 @@ set -euo pipefail
 export LC_ALL=C
 passed=0 failed=0
 
-# Ends the test with the exit code that `.ci/run` reports as "not run".
+# Fails the test with an exit code of its own, since this machine lacks something.
 not_run() {
     echo "this machine cannot run the test: $*" >&2
     exit 77

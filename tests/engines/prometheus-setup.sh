@@ -75,10 +75,10 @@ configure() { printf '%s\n' "$@" >>"agents/$cluster.toml"; }
 # Usage: with_key_and_voters COUNT
 with_key_and_voters() { configure 'key_file = "/run/test/agents/key"' "voters = $1" 'fence_ttl = "5s"'; }
 
-# Usage: [program=PROGRAM] start HOST FLAG... Starts an agent, and waits until it answers.
+# Usage: start HOST FLAG... Starts an agent, and waits until it answers.
 start() {
     # shellcheck disable=SC2016
-    on_host "$1" sh -c 'echo $$ >"$0"; exec "$@"' "agents/n$1.pid" "${program:-bruit}" agent \
+    on_host "$1" sh -c 'echo $$ >"$0"; exec "$@"' "agents/n$1.pid" bruit agent \
         --config "agents/$cluster.toml" --control "/run/test/agents/n$1.sock" "${@:2}" >>"agents/$cluster-n$1.log" 2>&1 &
     within 120 get "$1" /healthz
 }
@@ -113,10 +113,10 @@ never_says() { ! says "$@"; }
 # Usage: logs HOST PATTERN
 logs() { grep -Eq "$2" "agents/$cluster-n$1.log"; }
 
-# Usage: stream HOST PAUSE. Publishes urgent rumors until the test ends, with the command that agents of both versions know.
+# Usage: stream HOST PAUSE. Publishes urgent rumors until the test ends.
 stream() {
     while sleep "$2"; do
-        bruit-released publish beats --class urgent --control "agents/n$1.sock" || true
+        bruit publish beats --class urgent --control "agents/n$1.sock" || true
     done >/dev/null 2>&1 &
 }
 

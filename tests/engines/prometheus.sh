@@ -1,21 +1,14 @@
 #!/usr/bin/env bash
 # Runs the alerts and the dashboard's queries of contrib on a real Prometheus.
-# Usage: prometheus.sh BRUIT RELEASED_BRUIT [STORY]
+# Usage: prometheus.sh BRUIT [STORY]
 #
 # Each function below is the story of one small cluster: a fault, its alerts, and the remedy of docs/monitoring.md. The rules
 # wait for up to 15 minutes, so all stories run at the same time. With the name of a story, only that one runs.
-# shellcheck source-path=SCRIPTDIR disable=SC2317 # `run_clusters` and `claim` call the functions.
+# shellcheck source-path=SCRIPTDIR disable=SC2329 # `run_clusters` and `claim` call the functions.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/prometheus-setup.sh"
-released=${2:-} story=${3:-}
-if [ -z "${ENGINE_FOLDER:-}" ] && { [ ! -f "$released" ] || [ ! -x "$released" ]; }; then
-    echo "usage: $0 BRUIT RELEASED_BRUIT [STORY], with the paths of the present program and that of commit 0b3c6fcf" >&2
-    exit 2
-fi
-prepare() {
-    install "$released" "$1/bin/bruit-released"
-    echo "$story" >"$1/story"
-}
+story=${2:-}
+prepare() { echo "$story" >"$1/story"; }
 isolate "${1:-}" prometheus nftables strace curl jq
 
 targets[healthy]='1 2 3 4 5 6'
@@ -50,14 +43,14 @@ upgrade() {
     local n
     with_key_and_voters 4
     configure 'join = ["n16", "n17"]'
-    for n in 16 17 18 19; do program=bruit-released start "$n"; done
-    claim "Prometheus scrapes the released agents" all_see 4
+    for n in 16 17 18 19; do start "$n"; done
+    claim "Prometheus scrapes the agents" all_see 4
     stream 16 1
     sleep 1m
     claim "rumors arrive at them" has "count(bruit_rumors_new_total{JOB} > 0) == 3"
     for n in 19 18 17 16; do restart "$n"; done
     sleep 12m
-    claim "rumors arrive at the new agents" has "count(rate(bruit_rumor_age_seconds_count{JOB, class='urgent'}[5m]) > 0.5) == 3"
+    claim "rumors arrive at the restarted agents" has "count(rate(bruit_rumor_age_seconds_count{JOB, class='urgent'}[5m]) > 0.5) == 3"
     claim "no alert fires, not even BruitRumorsLate" never_fired '.*'
 }
 

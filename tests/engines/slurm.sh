@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs contrib/load/slurm.sh on a real Slurm with 18 nodes, as a user without privileges. Usage: slurm.sh BRUIT
-# shellcheck source-path=SCRIPTDIR disable=SC2317 # `check` and `within` call the functions.
+# shellcheck source-path=SCRIPTDIR disable=SC2329 # `check` and `within` call the functions.
 . "$(dirname "$0")/lib.sh"
 isolate "${1:-}" slurmctld slurmd slurm-client munge
 

@@ -56,8 +56,8 @@ warns() { eventually says "$1" "journalctl -u bruit -o cat -p $2..$2" "$3"; }
 # Usage: new_host N [NAME]. Boots a new host, and installs the program, the unit and the file of "Deploy".
 new_host() {
     make_host "$1" && boot "$@" &&
-        install "${program:-bin/bruit}" "hosts.d/$1/local/bin/bruit" &&
-        cp "${unit:-contrib/systemd/bruit.service}" "hosts.d/$1/etc/systemd/system/bruit.service" &&
+        install bin/bruit "hosts.d/$1/local/bin/bruit" &&
+        cp contrib/systemd/bruit.service "hosts.d/$1/etc/systemd/system/bruit.service" &&
         from_manual operations '# /etc/bruit.toml;' >"hosts.d/$1/etc/bruit.toml"
 }
 

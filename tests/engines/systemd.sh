@@ -1,21 +1,11 @@
 #!/usr/bin/env bash
 # Follows docs/{operations,encryption,changes}.md on hosts with a real systemd, with contrib/systemd/bruit.service.
-# Usage: systemd.sh BRUIT RELEASED_BRUIT, where the second program is that of the commit below.
-# shellcheck source-path=SCRIPTDIR disable=SC2317,SC2016 # `check` calls the functions, and the hosts expand the variables.
-released_commit=0b3c6fcf
+# Usage: systemd.sh BRUIT
+# shellcheck source-path=SCRIPTDIR disable=SC2329,SC2016 # `check` calls the functions, and the hosts expand the variables.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/systemd-hosts.sh"
 . "$(dirname "$0")/systemd-steps.sh"
 
-released_program=${2:-}
-if [ $$ != 1 ] && { [ ! -f "$released_program" ] || [ ! -x "$released_program" ]; }; then
-    echo "usage: $0 BRUIT RELEASED_BRUIT, with the paths of the present program and that of commit $released_commit" >&2
-    exit 2
-fi
-prepare() {
-    install -D "$released_program" "$1/released/bruit"
-    git -C "$(dirname "$0")" show "$released_commit:contrib/systemd/bruit.service" >"$1/released/bruit.service"
-}
 isolate "${1:-}" systemd systemd-container curl passwd procps
 
 # Deploy
@@ -337,26 +327,16 @@ real_time() {
     check "it has the priority, and locked memory" runs_in_real_time
 }
 
-# The released manual had users edit the unit.
-edit_released_unit() {
-    on "$1" 'sed -i s/^#Supplementary/Supplementary/ /etc/systemd/system/bruit.service; systemctl daemon-reload'
-}
-
-# The first agent of the released unit counts as started only when a second one runs.
-grant_and_start_released() { edit_released_unit "$1" && on "$1" systemctl start --no-block bruit; }
 runs_new_program() { on "$1" 'cmp "/proc/$(systemctl show --value -p MainPID bruit)/exe" bruit; test -d /var/lib/bruit/'; }
 
 upgrade() {
-    program=released/bruit unit=released/bruit.service start_anew 1 2 3
-    check "the released program runs with its unit, encrypted" encrypt_new_cluster grant_and_start_released
+    start_anew 1 2 3
+    check "an encrypted cluster runs" encrypt_new_cluster grant_key
     check "it takes keys" write_keys
-    check "the edit of the unit moves to a drop-in" each grant_key
     mkdir new
     cp bin/bruit contrib/systemd/bruit.service new
-    scp new/* host-3:
-    on 3 'install bruit /usr/local/bin; cp bruit.service /etc/systemd/system; systemctl daemon-reload'
-    check "the new unit does not claim to reload a released agent" refuses 3 'systemctl reload bruit' failed
-    check "the journal says what to do" warns 3 err 'restart the agent with this version'
+    # One more byte tells the new program from the one that runs.
+    echo >>new/bruit
     check "the hosts are upgraded one by one" \
         quietly env -C new timeout 300 bash -c "$(from_manual changes 'scp bruit bruit.service')"
     check "all run the new program, with a data folder" each runs_new_program
