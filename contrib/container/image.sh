@@ -7,6 +7,7 @@
 #   docker load -i bruit.tar
 #   docker run --hostname a -v bruit-a:/var/lib/bruit bruit agent --data-dir /var/lib/bruit
 #
+# The program looks names up only in /etc/hosts and DNS.
 # The image has nothing but the program. It has no shell, so `on_event` cannot run programs. To reach the control socket
 # from outside, mount a folder at /run/bruit that the user 65532 may write to.
 set -euo pipefail
