@@ -132,3 +132,19 @@ fn invented_profiles_are_replaced() {
         assert!(is_true(&world) && world.all_see(4) && failures(&world) == 0, "{generation}");
     }
 }
+
+#[test]
+fn a_node_with_another_protocol_version_is_refused_with_a_notice() {
+    for version in [1, 2, 3, bruit::wire::PROTOCOL + 1] {
+        let (mut world, hosts) = joined(5, 2, &params(Profile::Lan, 8));
+        let (at, boot): (SocketAddr, _) = (([10, 99, 99, 99], 77).into(), boot(&world, hosts[0]));
+        let alive = claim(&world, hosts[0], Incarnation::new(1, 0), State::Alive, hosts[0]);
+        let claim = bruit::wire::Claim { subject: bruit::NodeId::from_name("other"), ..alive };
+        let profile = WireProfile { claim, boot, addr: at, protocol: version, name: "other", zone: "", tags: &[] };
+        forge(&mut world, hosts[0], hosts[1], |writer| profile.write(writer));
+        world.run_for(Span::secs(1));
+        assert!(world.all_see(2) && sum(&world, |counters| counters.members_refused) == 1, "version {version}");
+        let expected = Notice::OtherProtocol { at, version };
+        assert!(world.notices(hosts[1]).any(|(_, notice)| notice == expected), "version {version}");
+    }
+}

@@ -350,8 +350,4 @@ const fn untested(now: Instant) -> Stage {
 }
 
 #[cfg(test)]
-mod tests {
-    
-    
-    
-}
+mod tests {}

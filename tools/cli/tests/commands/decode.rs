@@ -61,7 +61,7 @@ fn profile(name: &str, boot: BootId) -> Profile<'_> {
         claim: claim(name, boot, State::Alive),
         boot,
         addr: "127.0.0.1:4101".parse().expect("an address"),
-        protocol: (1, 1),
+        protocol: bruit::wire::PROTOCOL,
         name,
         zone: "eu",
         tags: b"\x04role\x05cache",
