@@ -68,7 +68,7 @@ fn seqlock_reads_are_never_torn() {
         }
     });
     let mut read = [0; 2];
-    seqlock::read(&lock.0, || seqlock::load(&lock.1, &mut read)).expect("the writer ends");
+    seqlock::read(&lock.0, || seqlock::load(&lock.1, &mut read));
     assert_eq!(read[0], read[1]);
     writer.join().unwrap();
 }

@@ -19,12 +19,11 @@ const IS_V4: u64 = 1 << 16;
 pub(crate) struct Advertised {
     version: AtomicU64,
     words: [AtomicU64; WORDS],
-    first: SocketAddr,
 }
 
 impl Advertised {
     pub(crate) fn new(addr: SocketAddr) -> Self {
-        let advertised = Self { version: AtomicU64::new(0), words: Default::default(), first: addr };
+        let advertised = Self { version: AtomicU64::new(0), words: Default::default() };
         advertised.set(addr);
         advertised
     }
@@ -44,11 +43,7 @@ impl Advertised {
 
     pub(crate) fn get(&self) -> SocketAddr {
         let mut words = [0; WORDS];
-        if seqlock::read(&self.version, || seqlock::load(&self.words, &mut words)).is_none() {
-            // The event loop has ended while it stored a change, so the present address cannot be read. Return the
-            // address that the node had at its start.
-            return self.first;
-        }
+        seqlock::read(&self.version, || seqlock::load(&self.words, &mut words));
         let [high, low, rest] = words;
         let (ip, port) = (Ipv6Addr::from(u128::from(high) << 64 | u128::from(low)), rest as u16);
         match ip.to_ipv4_mapped() {

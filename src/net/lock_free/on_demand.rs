@@ -21,6 +21,22 @@ pub(crate) struct OnDemand {
     words: Box<[AtomicU64]>,
 }
 
+/// A write that ends also if the source of its values panics, so that no reader waits for ever.
+struct Writing<'a>(&'a AtomicU64);
+
+impl<'a> Writing<'a> {
+    fn begin(version: &'a AtomicU64) -> Self {
+        seqlock::begin(version);
+        Self(version)
+    }
+}
+
+impl Drop for Writing<'_> {
+    fn drop(&mut self) {
+        seqlock::end(self.0);
+    }
+}
+
 impl OnDemand {
     /// Allocates room for `capacity` words. The list is empty at first.
     pub(crate) fn new(capacity: usize) -> Self {
@@ -50,7 +66,7 @@ impl OnDemand {
     /// Replaces the list, and answers all requests so far. Only one thread may call this.
     pub(crate) fn publish(&self, mut values: impl Iterator<Item = u64>) {
         let requested = self.requested.load(SeqCst);
-        seqlock::begin(&self.version);
+        let writing = Writing::begin(&self.version);
         let mut len = 0;
         for (word, value) in self.words.iter().zip(&mut values) {
             word.store(value, Relaxed);
@@ -58,13 +74,13 @@ impl OnDemand {
         }
         debug_assert!(values.next().is_none(), "each value has a word");
         self.len.store(len, Relaxed);
-        seqlock::end(&self.version);
+        drop(writing);
         self.answered.store(requested, Release);
     }
 
-    /// Returns the list that was published last. It is empty if the writer panicked during a publication.
+    /// Returns the list that was published last.
     pub(crate) fn read(&self) -> Vec<u64> {
         let copy = || self.words[..self.len.load(Relaxed) as usize].iter().map(|word| word.load(Relaxed)).collect();
-        seqlock::read(&self.version, copy).unwrap_or_default()
+        seqlock::read(&self.version, copy)
     }
 }

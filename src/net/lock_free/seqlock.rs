@@ -8,14 +8,17 @@
 //! look at the version.
 
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use core::time::Duration;
 
 use super::atomic::{AtomicU64, fence, spin_loop, yield_now};
 
-/// The number of attempts before a reader gives up. The writer needs well under a microsecond for a record, so this
-/// many failures show that something is wrong. The reader then gets `None` instead of waiting for ever.
+/// The number of attempts before a reader begins to sleep. The writer needs well under a microsecond for a record, so
+/// this many failures show that it was preempted.
 const TRIES: usize = 1_000;
+/// A reader with a higher priority than the writer lets it run only by sleeping.
+const SLEEP: Duration = Duration::from_micros(100);
 
-/// Marks the beginning of a write. There must be only one writer.
+/// Marks the beginning of a write. There must be only one writer, and it must reach [`end`], since readers wait for that.
 pub(crate) fn begin(version: &AtomicU64) {
     debug_assert_eq!(version.load(Relaxed) & 1, 0, "the last write has ended");
     version.store(version.load(Relaxed) | 1, Relaxed);
@@ -47,18 +50,20 @@ pub(crate) fn try_read<T>(version: &AtomicU64, read: impl FnOnce() -> T) -> Opti
     undisturbed(version, seen).then_some(value)
 }
 
-/// Calls `read` until no write disturbs it. Returns `None` when every attempt was disturbed. This waits for the
-/// writer, so an event loop calls [`try_read`] instead.
-pub(crate) fn read<T>(version: &AtomicU64, mut read: impl FnMut() -> T) -> Option<T> {
-    for i in 0..TRIES {
+/// Calls `read` until no write disturbs it. This waits for the writer, so an event loop calls [`try_read`] instead.
+pub(crate) fn read<T>(version: &AtomicU64, mut read: impl FnMut() -> T) -> T {
+    let mut tries = 0;
+    loop {
         if let Some(value) = try_read(version, &mut read) {
-            return Some(value);
+            return value;
         }
-        // The scheduler may have suspended the writer in the middle of a write, so let the writer use this processor
-        // core after some attempts.
-        if i % 64 == 63 { yield_now() } else { spin_loop() }
+        tries += 1;
+        match tries {
+            TRIES.. => std::thread::sleep(SLEEP),
+            _ if tries.is_multiple_of(64) => yield_now(),
+            _ => spin_loop(),
+        }
     }
-    None
 }
 
 /// Stores `values` into the first words, one value in each.
@@ -84,11 +89,25 @@ mod tests {
     #[test]
     fn unfinished_writes_are_never_read() {
         let version = AtomicU64::new(0);
-        assert_eq!(read(&version, || 1), Some(1));
+        assert_eq!(try_read(&version, || 1), Some(1));
         begin(&version);
-        assert_eq!(read(&version, || 1), None);
+        assert_eq!(try_read(&version, || 1), None);
         end(&version);
-        assert_eq!(read(&version, || 1), Some(1));
+        assert_eq!(try_read(&version, || 1), Some(1));
+    }
+
+    #[test]
+    fn a_reader_outlasts_a_preempted_writer() {
+        let (version, mut reads) = (AtomicU64::new(0), 0);
+        let disturbed_for_long = || {
+            reads += 1;
+            if reads <= TRIES + 10 {
+                begin(&version);
+                end(&version);
+            }
+            reads
+        };
+        assert_eq!(read(&version, disturbed_for_long), TRIES + 11);
     }
 
     #[test]
@@ -103,6 +122,6 @@ mod tests {
             }
             reads
         });
-        assert_eq!(got, Some(3));
+        assert_eq!(got, 3);
     }
 }
