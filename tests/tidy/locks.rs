@@ -49,3 +49,15 @@ fn an_event_loop_takes_no_lock() {
     let permitted = PERMITTED.map(|(name, word, _)| (name.to_owned(), word));
     assert_eq!(found, permitted, "use a queue, a mailbox or a latch, or add the reason why no loop waits");
 }
+
+/// On macOS, the first lock of a mutex allocates.
+#[test]
+fn an_event_loop_is_not_the_first_to_lock_a_mutex() {
+    let net = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/net");
+    for (file, plain) in [("channels/calls.rs", 0), ("wakeups/mailbox.rs", 0), ("lock_free/queue.rs", 1)] {
+        let text = std::fs::read_to_string(net.join(file)).expect("the file exists");
+        let code = text.split("\nmod tests {").next().unwrap_or_default();
+        let made = code.matches("Mutex::new(").count() + code.matches("Mutex::default(").count();
+        assert_eq!(made, plain, "{file}: make each mutex with `ready_mutex`");
+    }
+}

@@ -15,7 +15,7 @@ use super::deliveries::Reread;
 use super::lent::Lent;
 use super::shared::Shared;
 use crate::net::error::CommandError;
-use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
+use crate::net::lock_free::queue::{Outlet, Queue, ready_mutex, to_loop};
 use crate::net::wakeups::mailbox::Mailbox;
 use crate::node::{Input, Node};
 use crate::types::{Instant, Refusal};
@@ -148,7 +148,7 @@ impl Caller {
 
     /// Like [`Caller::call`], but runs `work` until it has a result.
     pub(crate) fn call_in_steps<R: Send + 'static>(&self, work: impl Work<Option<R>>) -> Result<R, CommandError> {
-        let job = Mutex::new(Job { work: Some(work), result: None });
+        let job = ready_mutex(Job { work: Some(work), result: None });
         let call = Arc::new(Call { answered: Mailbox::new(1), job });
         let result = self.send_and_wait(&(Arc::clone(&call) as _)).map(|()| {
             let mut job = locked(&call.job);

@@ -11,6 +11,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::atomic::{AtomicBool, AtomicU64};
 
+/// Returns a mutex that an event loop may lock. On macOS, a mutex allocates when it is first locked, so that happens here.
+pub(crate) fn ready_mutex<T>(value: T) -> Mutex<T> {
+    let mutex = Mutex::new(value);
+    drop(mutex.lock());
+    mutex
+}
+
 /// The reason why an item was not queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rejected {
@@ -47,7 +54,7 @@ impl<T> Slot<T> {
 impl<T> Queue<T> {
     pub(crate) fn new(capacity: usize) -> Self {
         debug_assert!(capacity > 0);
-        let slots = (0..capacity as u64).map(|at| Slot { turn: AtomicU64::new(2 * at), item: Mutex::new(None) });
+        let slots = (0..capacity as u64).map(|at| Slot { turn: AtomicU64::new(2 * at), item: ready_mutex(None) });
         let (tail, head) = (AtomicU64::new(0), AtomicU64::new(0));
         Self { slots: slots.collect(), tail, head, is_closed: AtomicBool::new(false) }
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::doorbell::{Doorbell, Source, sleep_until};
 use crate::net::lock_free::atomic::AtomicBool;
-use crate::net::lock_free::queue::Queue;
+use crate::net::lock_free::queue::{Queue, ready_mutex};
 
 /// The reason why a reader has got no item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl<T> Mailbox<T> {
             queue: Queue::new(capacity),
             doorbell: Doorbell::default(),
             has_ended: AtomicBool::new(false),
-            last: Mutex::new(None),
+            last: ready_mutex(None),
         }
     }
 
