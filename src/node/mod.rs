@@ -301,9 +301,15 @@ impl Node {
     /// Writes the next datagram into `buf`, and returns its length and its destination. Returns `None` when there is
     /// nothing left to send.
     ///
-    /// `buf` must have at least [`Params::max_datagram`] bytes.
+    /// # Panics
+    /// If `buf` has fewer than [`Params::max_datagram`] bytes, also while there is nothing to send.
     #[must_use]
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut [u8]) -> Option<Transmit> {
+        let (len, needed) = (buf.len(), self.cx.params.max_datagram);
+        assert!(
+            len >= needed,
+            "the buffer for poll_transmit has {len} bytes; give it Params::max_datagram(), which is {needed}"
+        );
         self.set_now(now);
         if self.has_nothing_to_send() { None } else { self.next_transmit(buf) }
     }

@@ -274,3 +274,14 @@ fn forgetting_silent_seeds_founds_a_cluster() {
     node.forget_silent_seeds(at(60));
     assert_eq!(run(&mut node, at(61)), Phase::Joined);
 }
+
+#[test]
+#[should_panic = "the buffer for poll_transmit has 1024 bytes"]
+fn a_short_buffer_is_a_mistake_of_the_program() {
+    let (addr, boot) = (([10, 0, 0, 1], 4100).into(), bruit::BootId::from_u64(1));
+    let identity =
+        bruit::Identity { name: "a".parse().expect("a name"), cluster: "c", addr, boot, zone: "", tags: &[] };
+    let now = bruit::Instant::ZERO;
+    let mut node = bruit::Node::new(params(Profile::Lan, 8), &identity, 1, now).expect("a good identity");
+    let _ = node.poll_transmit(now, &mut [0; 1_024]);
+}
