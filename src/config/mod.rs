@@ -239,7 +239,7 @@ pub struct Config {
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub lag_tolerance: Duration,
     /// Whether a node whose timers fire late postpones its death verdicts by this delay, repeats its probes, and raises
-    /// its health score. Default: yes. If switched off, a node that is short of CPU time declares others dead although
+    /// its health score. Pauses below [`Config::pause_to_forgive`] postpone each probe and verdict only once. Default: yes. If switched off, a node that is short of CPU time declares others dead although
     /// their answers wait in its socket.
     pub lag_grace: bool,
     /// Whether the kernel's report that no process listens on a port (ICMP port unreachable) starts a probe at once.

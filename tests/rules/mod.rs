@@ -33,4 +33,5 @@ mod storms;
 mod support;
 mod suspension;
 mod tags;
+mod throttling;
 mod world;

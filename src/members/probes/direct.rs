@@ -89,7 +89,8 @@ impl Members {
         if self.end_if_proven_alive(cx, index) {
             return;
         }
-        if let Some(until) = self.pauses.grace(now) {
+        let was_restarted = self.probes.get(index).is_some_and(|probe| probe.was_restarted);
+        if let Some(until) = self.pauses.wait_until(now, was_restarted) {
             // Answers may have been lost while this node was paused. So its earlier pings do not count.
             self.restart_probe(cx, index, until);
             return;
@@ -168,7 +169,7 @@ impl Members {
         self.probe(cx, target);
         if let Some(index) = self.table.get(target).probe {
             if let Some(probe) = self.probes.get_mut(index.into()) {
-                probe.needs_ack = needs_ack;
+                (probe.needs_ack, probe.was_restarted) = (needs_ack, true);
             }
             let due = grace_until.max(now + self.topology().ack_timeout(cx, target));
             cx.arm(Timer::ProbeInFlight(u32::from(index)), due);

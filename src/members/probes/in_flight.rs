@@ -49,6 +49,8 @@ pub struct Probe {
     pub asks_about_zone: bool,
     /// Whether this node's host has received an ICMP message that the target's port is unreachable.
     pub port_closed: bool,
+    /// Whether the probe has begun again, because this node was paused.
+    pub was_restarted: bool,
     /// The number of helpers that were asked, including those of a retry.
     asked_count: u8,
     /// The index in `asked` at which the helpers of the latest attempt begin. A probe may retry once with other
@@ -82,6 +84,7 @@ impl Probe {
         asks_about_zone: false,
         timeout: Span::ZERO,
         port_closed: false,
+        was_restarted: false,
         asked: [MemberSlot::FIRST; 2 * HELPERS_MAX],
         asked_count: 0,
         last_group: 0,
@@ -95,7 +98,7 @@ impl Probe {
         (self.began_at, self.timeout, self.later_pings_at) = (now, timeout, [Instant::ZERO; 2]);
         (self.stage, self.asked_second_group, self.accuses_far, self.port_closed) =
             (ProbeStage::Direct, false, false, false);
-        (self.needs_ack, self.asks_about_zone) = (false, false);
+        (self.needs_ack, self.asks_about_zone, self.was_restarted) = (false, false, false);
         (self.asked_count, self.last_group, self.nacked, self.port_closed_at) = (0, 0, 0, 0);
     }
 

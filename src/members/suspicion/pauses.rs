@@ -1,4 +1,7 @@
 //! Keeps a node whose process was paused from accusing others: their answers may still wait in its socket.
+//!
+//! A pause delays a verdict, but short ones never prevent it. Under a quota of processor time, one pause follows the other,
+//! and nearly all timers fire late. So each probe and each verdict waits for only one of them.
 
 use crate::bounded::MemberSlot;
 use crate::config::Params;
@@ -36,6 +39,12 @@ impl Pauses {
         (now < self.grace_until).then_some(self.grace_until)
     }
 
+    /// Returns until when a probe or a verdict has to wait. One that `has_waited` does so again only after a pause of
+    /// `pause_to_forgive`, in which the socket may have overflowed.
+    pub(in crate::members) fn wait_until(&self, now: Instant, has_waited: bool) -> Option<Instant> {
+        if has_waited && now >= self.reads_old_until { None } else { self.grace(now) }
+    }
+
     /// Whether the datagrams that the node reads now may have waited in the socket for longer than `pause_to_forgive`,
     /// because the process was paused.
     ///
@@ -62,7 +71,9 @@ impl Members {
     pub(crate) fn on_lag(&mut self, cx: &mut Context, lag: Span) {
         self.pauses.note_lag(cx.now(), &cx.params, lag);
         cx.counters.lag_extensions += 1;
-        if cx.is_member() && self.roster.up_count() > 1 {
+        // Timeouts that outlast the pause are long enough.
+        let outlasts_it = cx.params.ack_floor * self.health.score() >= lag;
+        if cx.is_member() && self.roster.up_count() > 1 && !outlasts_it {
             self.health.worsen(1);
         }
         if lag >= cx.params.pause_to_forgive && cx.phase() == Phase::Joined {

@@ -67,6 +67,8 @@ pub struct Suspicion {
     pub evidence: Evidence,
     /// The number of hosts, this one and its helpers, that got an ICMP port unreachable for the suspect.
     pub closed_port_reports: u8,
+    /// Whether the timer was last put off because this node was paused.
+    pub has_waited: bool,
     /// The accusers, each as the upper 32 bits of its id, as in a claim. A collision only delays declaring the suspect
     /// dead.
     accusers: [u32; ACCUSERS_MAX],
@@ -80,6 +82,7 @@ impl Suspicion {
         since: Instant::ZERO,
         evidence: Evidence::Hearsay,
         closed_port_reports: 0,
+        has_waited: false,
         accusers: [0; ACCUSERS_MAX],
         accuser_count: 0,
     };

@@ -263,7 +263,11 @@ impl Members {
     /// - Two of its accusers are alive, if the cluster has enough members.
     pub(crate) fn on_suspicion_timer(&mut self, cx: &mut Context, record: NonZeroU16) {
         let now = cx.now();
-        if let Some(until) = self.pauses.grace(now) {
+        let wait_until = self.pauses.wait_until(now, self.suspicions.get(Some(record)).has_waited);
+        if let Some(suspicion) = self.suspicions.get_mut(Some(record)) {
+            suspicion.has_waited = wait_until.is_some();
+        }
+        if let Some(until) = wait_until {
             cx.arm(Timer::Suspicion(record), until);
             return;
         }
