@@ -99,6 +99,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         Refusal::NotRunning
         | Refusal::UnknownMember
         | Refusal::StillAlive
+        | Refusal::NotDeadYet
         | Refusal::TooManySeeds { .. }
         | Refusal::NotJoined
         | Refusal::BehindFold

@@ -111,6 +111,8 @@ pub(crate) enum Timer {
     Zones,
     /// Probe the predecessor in the ring of members, if no ping from it has arrived for a while.
     Predecessor,
+    /// Continue the check whether this node still reaches a majority of the members.
+    CutOff,
     /// Send hellos to the addresses of members that have just died or left.
     Greet,
     /// Take the next step towards being ready, or of handing the replicated state over before this node stops.
@@ -164,7 +166,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover AgeCheck HeldRumors Emptying Sweeps
+    RumorHandover AgeCheck HeldRumors Emptying Sweeps CutOff
 }
 
 impl Context {

@@ -60,6 +60,7 @@ use repair::listings::ProfileExchange;
 use repair::reconnect::Reconnect;
 use sealing::Sealer;
 use sealing::unopened::Unopened;
+use suspicion::cut_off::CutOff;
 use suspicion::health::Health;
 use suspicion::pauses::Pauses;
 use suspicion::records::Suspicions;
@@ -100,6 +101,7 @@ pub(crate) struct Members {
     pub pauses: Pauses,
     /// The time at which the last authentic datagram from any member arrived.
     pub heard_anybody_at: Instant,
+    pub cut_off: CutOff,
     pub admission: Admission,
     pub refusals: Refusals,
     pub probes: Probes,
@@ -180,6 +182,7 @@ impl Members {
             probe_phase: ProbePhase::ALONE,
             ping_margin: PingMargin::UNMEASURED,
             heard_anybody_at: now,
+            cut_off: CutOff::default(),
             reconnect: Reconnect::default(),
             admission: Admission::new(now),
             refusals: Refusals::new(params),

@@ -89,6 +89,7 @@ impl Node {
             Timer::Gossip => self.on_gossip_timer(),
             Timer::Settle => self.members.on_settle_timer(&mut self.cx),
             Timer::Reconnect => self.members.on_reconnect_timer(&mut self.cx),
+            Timer::CutOff => self.on_cut_off_timer(),
             Timer::Greet => self.members.on_greet_timer(&mut self.cx),
             Timer::StateCheck => self.on_state_check_timer(),
             Timer::RumorHandover => self.continue_rumor_handover(),

@@ -78,6 +78,8 @@ pub enum Refusal {
     UnknownMember,
     /// Only a member that is dead or in an unreachable zone can be removed, and this one is up.
     StillAlive,
+    /// Some members do not answer, but have not been declared dead yet. Removing the missing members would leave them out.
+    NotDeadYet,
     /// The list of addresses to join through is full, and none of them can be replaced yet. If several addresses were
     /// passed, those before the first one without room were added.
     TooManySeeds {
@@ -173,6 +175,9 @@ impl fmt::Display for Refusal {
         match self {
             Self::NotRunning => f.write_str("the node has left; start a new one to come back"),
             Self::UnknownMember => f.write_str("no member has this id; list the members to see their ids"),
+            Self::NotDeadYet => {
+                f.write_str("some members do not answer, but are not declared dead yet; try again when they are")
+            }
             Self::StillAlive => f.write_str(
                 "the member is not dead, and only dead members can be removed; let it leave, or stop it first",
             ),

@@ -6,6 +6,7 @@
 
 mod admit;
 mod capacity;
+mod cut_off;
 mod detection;
 mod families;
 mod fast_suspicion;

@@ -212,6 +212,7 @@ impl Members {
             return;
         }
         cx.counters.probes_failed += 1;
+        self.check_if_cut_off(cx, &probe);
         self.health.worsen(health_penalty(cx, &probe));
         self.end_probe(cx, index);
         if self.table.at(probe.target).is_none_or(|m| m.boot != probe.boot || !m.state.is_up()) {

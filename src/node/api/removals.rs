@@ -57,6 +57,9 @@ impl Node {
         };
         *removal = match *removal {
             Removal::Checking { .. } if zone.is_none() => {
+                if self.members.suspicions.len() > 0 || self.members.cut_off.reached().is_some() {
+                    return Err(Refusal::NotDeadYet);
+                }
                 self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;
                 Removal::Removing { next: 0, removed: 0 }
             }

@@ -24,7 +24,23 @@ impl Node {
         let is_recent = self.cx.now() < self.members.missing.latest_at() + self.cx.params.down_retention;
         let matters =
             is_recent || self.fences.is_some() || self.snapshots.is_some() || self.states.store.has_shared_keys();
-        if matters && self.cx.phase() == Phase::Joined { self.minority() } else { None }
+        let in_table = if matters { self.minority() } else { None };
+        if self.cx.phase() == Phase::Joined { in_table.or_else(|| self.cut_off()) } else { None }
+    }
+
+    /// Returns the numbers if most members do not answer, although they have not been declared dead yet.
+    fn cut_off(&self) -> Option<Stranded> {
+        let of = self.members.reachable_count().saturating_add(self.members.missing.count());
+        self.members.cut_off.reached().map(|up| Stranded { up, of, counts_voters: false })
+    }
+
+    /// Continues the check whether this node is cut off. Such a node has slowed its probes, so this also reports the result.
+    pub(in crate::node) fn on_cut_off_timer(&mut self) {
+        let was_cut_off = self.cut_off().is_some();
+        self.members.on_cut_off_timer(&mut self.cx);
+        if was_cut_off || self.cut_off().is_some() {
+            self.review_stranding();
+        }
     }
 
     /// Accepts the smaller cluster: removes all members that are dead, in an unreachable zone, or forgotten but still
@@ -34,7 +50,7 @@ impl Node {
     /// voters, this node stays [stranded](Node::stranded) until their number is [lowered](Node::set_voters) too.
     ///
     /// # Errors
-    /// If this node is no member, or has no room at all for the entry that informs the others.
+    /// If this node is no member, if some members are silent but not dead yet, or if it has no room at all for the entry that informs the others.
     pub fn remove_missing(&mut self, now: Instant) -> Result<(), Refusal> {
         self.remove_at_once(now, None).map(drop)
     }

@@ -15,6 +15,7 @@ pub fn refused(error: CommandError) -> Failure {
             Refusal::NotRunning
             | Refusal::UnknownMember
             | Refusal::StillAlive
+            | Refusal::NotDeadYet
             | Refusal::TooManySeeds { .. }
             | Refusal::NotJoined
             | Refusal::BehindFold
