@@ -12,9 +12,6 @@ use crate::types::{BootId, Instant, Span};
 
 /// The maximum number of members that have to confirm that they hold the state.
 const HOLDERS_MAX: usize = 3;
-/// The wait for a confirmation of the rumors ends after this many thousandths of the time limit. Rumors that are sent count
-/// as handed over even without one, and a caller with the same limit must learn that in time.
-const CONFIRMATION_PERMILLE: u64 = 900;
 
 /// The status of a handover, see [`Node::hand_over`](crate::Node::hand_over).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -23,10 +20,10 @@ pub enum Handover {
     /// The handover is in progress.
     Running,
     /// Another member holds all keys that this node holds, or this node holds none that would outlive their owners.
-    /// The rumors of this node are sent, or have expired.
+    /// A member has the rumors of this node, or they have expired, or this node is the whole cluster.
     Done,
-    /// No other member has confirmed in time that it holds the keys, or [rumors are unsent](crate::Node::unsent_rumors).
-    /// They may be lost when this node stops.
+    /// No other member has confirmed in time that it holds the keys and the rumors. They
+    /// may be lost when this node stops.
     Failed,
 }
 
@@ -42,16 +39,9 @@ impl Handing {
     /// `last_rumor` is the sequence number of its last rumor.
     pub fn new(now: Instant, within: Span, has_keys: bool, writes: u64, last_rumor: u64) -> Self {
         let (until, status) = (now + within, if has_keys { Handover::Running } else { Handover::Done });
-        let confirmed_by = now + within.permille(CONFIRMATION_PERMILLE);
         Self {
             keys: KeyHandover { status, began_at: now, until, heard_at: now, holders: ArrayVec::new(), writes },
-            rumors: RumorHandover {
-                status: Handover::Running,
-                last: last_rumor,
-                until,
-                confirmed_by,
-                sent_at: Instant::EARLIEST,
-            },
+            rumors: RumorHandover { status: Handover::Running, last: last_rumor, until, sent_at: now },
         }
     }
 
@@ -149,6 +139,17 @@ impl KeyHandover {
     }
 }
 
+/// The knowledge about rumors that this node has sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirmation {
+    /// A member has them, or none needs them.
+    Held,
+    /// A member may yet confirm them.
+    Awaited,
+    /// No member has answered that it has them.
+    Missing,
+}
+
 /// The wait until this node's rumors have reached another member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RumorHandover {
@@ -156,33 +157,26 @@ pub(crate) struct RumorHandover {
     /// The sequence number of the last rumor that was published before the handover began.
     last: u64,
     until: Instant,
-    confirmed_by: Instant,
-    /// The last time at which rumors were unsent.
+    /// The last time at which rumors were unsent, or else the beginning of the handover.
     sent_at: Instant,
 }
 
 impl RumorHandover {
-    /// Returns until when to wait at most, or ends the wait. `is_unsent` and `is_unconfirmed` get the sequence number of
-    /// the last rumor. The latter also gets the time since which all are sent.
-    pub fn next(
-        &mut self,
-        now: Instant,
-        is_member: bool,
-        is_unsent: impl FnOnce(u64) -> bool,
-        is_unconfirmed: impl FnOnce(u64, Instant) -> bool,
-    ) -> Option<Instant> {
-        let (until, result) = if is_unsent(self.last) {
+    /// Returns the sequence number of the last rumor, and the time since which all rumors up to it are sent.
+    pub const fn sent(&self) -> (u64, Instant) {
+        (self.last, self.sent_at)
+    }
+
+    /// Returns until when to wait at most, or ends the wait. `confirmation` is `None` while rumors are unsent.
+    pub fn next(&mut self, now: Instant, is_member: bool, confirmation: Option<Confirmation>) -> Option<Instant> {
+        if confirmation.is_none() {
             self.sent_at = now;
-            (self.until, Handover::Failed)
-        } else if is_unconfirmed(self.last, self.sent_at) {
-            (self.confirmed_by, Handover::Done)
-        } else {
-            (now, Handover::Done)
-        };
-        if now < until && is_member {
-            return Some(until);
         }
-        self.status = result;
+        self.status = match confirmation {
+            None | Some(Confirmation::Awaited) if now < self.until && is_member => return Some(self.until),
+            None | Some(Confirmation::Awaited | Confirmation::Missing) => Handover::Failed,
+            Some(Confirmation::Held) => Handover::Done,
+        };
         None
     }
 }
@@ -196,17 +190,18 @@ mod tests {
     }
 
     #[test]
-    fn only_unsent_rumors_fail_the_handover() {
+    fn only_confirmed_rumors_are_handed_over() {
         let cases = [
-            (999, true, true, Handover::Running, "they may still be sent"),
-            (1_000, true, true, Handover::Failed, "the time is over"),
-            (899, false, true, Handover::Running, "a confirmation may still come"),
-            (900, false, true, Handover::Done, "they are sent, though not confirmed"),
-            (0, false, false, Handover::Done, "they are confirmed"),
+            (999, None, Handover::Running, "they may still be sent"),
+            (1_000, None, Handover::Failed, "the time is over"),
+            (999, Some(Confirmation::Awaited), Handover::Running, "a confirmation may still come"),
+            (1_000, Some(Confirmation::Awaited), Handover::Failed, "they are sent, but not confirmed"),
+            (0, Some(Confirmation::Missing), Handover::Failed, "nobody answers"),
+            (0, Some(Confirmation::Held), Handover::Done, "they are confirmed"),
         ];
-        for (now, is_unsent, is_unconfirmed, expected, why) in cases {
+        for (now, confirmation, expected, why) in cases {
             let mut handing = Handing::new(at(0), Span::secs(1), false, 0, 5);
-            handing.rumors.next(at(now), true, |_| is_unsent, |_, _| is_unconfirmed);
+            handing.rumors.next(at(now), true, confirmation);
             assert_eq!(handing.status(), expected, "{why}");
         }
     }

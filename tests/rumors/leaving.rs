@@ -70,6 +70,33 @@ fn a_handover_repairs_a_lost_last_rumor() {
 }
 
 #[test]
+fn a_rumor_that_nobody_has_is_not_handed_over() {
+    // After the longer cut, the publisher has declared the others dead.
+    for cut_for in [0, 40] {
+        let (mut world, hosts) = slow_cluster(3, 0);
+        world.network.partition(&[&hosts[..1], &hosts[1..]]);
+        world.run_for(Span::secs(cut_for));
+        publish(&mut world, hosts[0], Class::Urgent);
+        world.run_for(Span::secs(3));
+        assert_eq!(hand_over(&mut world, hosts[0], Span::secs(5)).0, Some(Handover::Failed), "{cut_for} s");
+        world.network.heal();
+        world.run_until(Span::secs(20), |world| receipts(world) == 2).expect("it is still retained");
+        assert_eq!(hand_over(&mut world, hosts[0], Span::secs(5)).0, Some(Handover::Done), "{cut_for} s");
+    }
+}
+
+#[test]
+fn a_handover_asks_for_the_confirmation_of_an_earlier_rumor() {
+    let (mut world, hosts) = slow_cluster(40, 0);
+    for host in &hosts[..8] {
+        publish(&mut world, *host, Class::Urgent);
+        world.run_for(Span::secs(5));
+        let (status, took) = hand_over(&mut world, *host, Span::secs(5));
+        assert!(status == Some(Handover::Done) && took < Span::millis(50), "{status:?} after {took:?}");
+    }
+}
+
+#[test]
 fn a_leave_without_a_handover_sends_one_more_round() {
     let (mut world, hosts) = slow_cluster(8, 0);
     publish(&mut world, hosts[0], Class::Normal);

@@ -19,7 +19,7 @@ impl Node {
     /// [`Node::handover`] returns [`Handover::Running`]. That takes at most the time `within`. The node stays a member.
     ///
     /// Shared and durable keys usually take two round trips, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s
-    /// while nobody answers. Recent rumors take until they are sent and a member has confirmed them in a gossip round.
+    /// while nobody answers. Recent rumors take until they are sent and a member has confirmed them.
     /// With neither, the handover takes no time.
     ///
     /// [`Input::Leave`]: crate::Input::Leave
@@ -169,9 +169,10 @@ impl Node {
     pub(in crate::node) fn continue_rumor_handover(&mut self) {
         let Self { cx, members, rumors, access, .. } = self;
         let Some(mut handover) = cx.life.handover.as_ref().map(|handing| handing.rumors) else { return };
-        let is_unsent = |last| rumors.unsent_up_to(cx, members, last, 1) > 0;
-        let is_unconfirmed = |last, sent_at| rumors.awaits_confirmation(cx, members, last, sent_at);
-        match handover.next(cx.now(), cx.is_member(), is_unsent, is_unconfirmed) {
+        let (last, sent_at) = handover.sent();
+        let is_sent = rumors.unsent_up_to(cx, members, last, 1) == 0;
+        let confirmation = is_sent.then(|| rumors.confirmation(cx, members, last, sent_at));
+        match handover.next(cx.now(), cx.is_member(), confirmation) {
             Some(until) => cx.arm(Timer::RumorHandover, until.min(cx.now() + CHECK_EVERY)),
             None => cx.disarm(Timer::RumorHandover),
         }

@@ -1,6 +1,8 @@
 //! Tracks whether this node's own rumors would outlive it: which are not sent yet, and which another member holds.
 
+use crate::bounded::MemberSlot;
 use crate::context::Context;
+use crate::life::handover::Confirmation;
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::types::Instant;
@@ -17,10 +19,15 @@ pub(in crate::rumors) struct Confirmed {
     sequence: u64,
     /// The last time at which a member still lacked some.
     lacked_at: Instant,
+    /// The highest watermark of any member, even if it does not retain these rumors any more.
+    arrived: u64,
+    /// The last time at which a member was asked for its digest.
+    asked_at: Instant,
 }
 
 impl Confirmed {
-    pub(in crate::rumors) const NONE: Self = Self { sequence: 0, lacked_at: Instant::EARLIEST };
+    pub(in crate::rumors) const NONE: Self =
+        Self { sequence: 0, lacked_at: Instant::EARLIEST, arrived: 0, asked_at: Instant::EARLIEST };
 }
 
 impl Rumors {
@@ -29,6 +36,7 @@ impl Rumors {
         if !self.is_own(cx, digest.origin, digest.boot) {
             return;
         }
+        self.confirmed.arrived = self.confirmed.arrived.max(digest.complete);
         if digest.kept > 0 {
             self.confirmed.sequence = self.confirmed.sequence.max(digest.complete);
         }
@@ -63,13 +71,38 @@ impl Rumors {
         for_push.map(drop).chain(for_rounds.map(drop)).take(max).count() as u32
     }
 
-    /// Whether a member may yet confirm this node's rumors up to the sequence number `last`, or request some again.
-    /// `sent_at` is the last time at which some were unsent.
-    pub(crate) fn awaits_confirmation(&self, cx: &Context, members: &Members, last: u64, sent_at: Instant) -> bool {
-        let Some(own) = self.origins.find(cx.me.id, cx.me.boot.tag()) else { return false };
-        // Digests go to random members, and only for a while. So there may never be a confirmation.
-        let active_at = sent_at.max(self.origins.get(own).last_published).max(self.confirmed.lacked_at);
-        let may_come = cx.params.rumor_digests && members.roster.up_len() > 0;
-        self.confirmed.sequence < last && may_come && cx.now() < active_at + members.settle_time()
+    /// Says what is known of this node's rumors up to the sequence number `last`, all of which have been sent since `sent_at`.
+    /// Asks a member if nobody has confirmed them.
+    pub(crate) fn confirmation(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        last: u64,
+        sent_at: Instant,
+    ) -> Confirmation {
+        let Some(own) = self.origins.find(cx.me.id, cx.me.boot.tag()) else { return Confirmation::Held };
+        let (now, published_at) = (cx.now(), self.origins.get(own).last_published);
+        let has_others = members.roster.up_len() > 0 || members.missing.count() > 0;
+        let is_needed = cx.params.rumor_digests && has_others && now < published_at + cx.params.rumor_retention;
+        if !is_needed || self.confirmed.sequence >= last {
+            return Confirmation::Held;
+        }
+        let active_at = sent_at.max(self.confirmed.lacked_at);
+        if self.confirmed.arrived >= last {
+            // A member that cannot supply them may have joined since, so others get the time to request them.
+            let is_settled = now >= active_at.max(published_at) + members.settle_time();
+            return if is_settled { Confirmation::Held } else { Confirmation::Awaited };
+        }
+        if members.roster.up_len() == 0 || now >= active_at + members.settle_time() + cx.params.ack_ceiling * 2 {
+            return Confirmation::Missing;
+        }
+        let mut peer = [MemberSlot::NONE];
+        if now >= self.confirmed.asked_at + cx.params.gossip_interval
+            && members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1
+        {
+            self.confirmed.asked_at = now;
+            self.request_own_digest(cx, members, peer[0]);
+        }
+        Confirmation::Awaited
     }
 }

@@ -62,6 +62,14 @@ impl Rumors {
         self.request_page(cx, members);
     }
 
+    /// Begins a walk whose first page shows which of this node's own rumors a member has, unless another walk is under way.
+    pub(in crate::rumors) fn request_own_digest(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
+        if self.walks.peer().is_none() {
+            self.walks.begin(slot, members.table.get(slot).boot, cx.rng.next_u32(), cx.me.id, true);
+            self.request_page(cx, members);
+        }
+    }
+
     /// Requests the next page of digests from the peer. Ends the walk if the peer is no longer up, or does not answer.
     fn request_page(&mut self, cx: &mut Context, members: &Members) {
         let Some((peer, boot)) = self.walks.peer() else { return };
