@@ -2,11 +2,12 @@
 //! of two and the next.
 //!
 //! The bits of a number give its bucket: the exponent and the first five bits of the mantissa. So the width of a bucket
-//! is at most a 32nd of any number in it, and its middle is within a 64th (1.6 %) of each. Magnitudes below 2^-24
-//! (6e-8) count as zero. Magnitudes of 2^40 (1.1e12) and more count in the last bucket below 2^40. Merging two sketches
-//! adds their counts, so sketches can be merged in any order.
+//! is at most a 32nd of any number in it, and its middle is within a 64th (1.6 %) of each. Only the powers of two that
+//! occur take room. Merging two sketches adds their counts, so sketches can be merged in any order.
 
 use core::fmt;
+
+use arrayvec::ArrayVec;
 
 use super::exact_sum::ExactSum;
 
@@ -14,22 +15,29 @@ use super::exact_sum::ExactSum;
 const PER_OCTAVE: usize = 1 << MANTISSA_BITS;
 /// The number of bits of the mantissa that select a bucket.
 const MANTISSA_BITS: u32 = 5;
-/// The binary exponents that have buckets. Smaller magnitudes count as zero, larger ones in the last bucket.
-const EXPONENTS: core::ops::Range<i32> = -24..40;
-/// The number of buckets for positive numbers. There are as many for negative ones.
-const SIDE_BUCKETS: usize = (EXPONENTS.end - EXPONENTS.start) as usize * PER_OCTAVE;
-/// The index of the bucket for zero. Negative numbers come before it, the largest magnitudes first.
-const ZERO: usize = SIDE_BUCKETS;
+/// The bucket for zero, and for the subnormal numbers. Negative numbers come before it, the largest magnitudes first.
+pub(super) const ZERO: usize = 1 << (11 + MANTISSA_BITS);
 /// The number of all buckets.
-pub(super) const BUCKETS: usize = 2 * SIDE_BUCKETS + 1;
+pub(super) const BUCKETS: usize = 2 * ZERO;
+/// The number of octaves that a sketch has room for.
+const OCTAVES_MAX: usize = 129;
 
-const _: () = assert!(EXPONENTS.start >= -1_022 && EXPONENTS.end <= 1_024, "only normal numbers have buckets");
+/// The counts of the numbers with one sign and one binary exponent.
+#[derive(Clone, Copy)]
+struct Octave {
+    /// The first bucket, divided by [`PER_OCTAVE`].
+    number: u16,
+    counts: [u32; PER_OCTAVE],
+}
 
-/// A summary of many numbers in 16 KiB: their count, their sum, the smallest and the largest, and quantiles with a
+/// A summary of many numbers in 17 KiB: their count, their sum, the smallest and the largest, and quantiles with a
 /// relative error of at most [`Sketch::RELATIVE_ERROR`].
 #[derive(Clone)]
 pub struct Sketch {
-    pub(in crate::averaging) counts: [u32; BUCKETS],
+    /// In ascending order.
+    octaves: ArrayVec<Octave, OCTAVES_MAX>,
+    /// Whether some numbers are in no bucket, because there was no room for their octave.
+    pub(super) is_overfull: bool,
     pub(in crate::averaging) count: u64,
     pub(in crate::averaging) sum: ExactSum,
     pub(in crate::averaging) min: f64,
@@ -55,17 +63,20 @@ impl Default for Sketch {
 }
 
 impl Sketch {
-    /// The largest relative error of a quantile, for magnitudes between 2^-24 and 2^40.
+    /// The largest relative error of a quantile.
     pub const RELATIVE_ERROR: f64 = 1.0 / (2 * PER_OCTAVE) as f64;
-    /// Quantiles treat numbers whose magnitude is below this value as zero.
-    pub const SMALLEST: f64 = 1.0 / (1_u64 << -EXPONENTS.start) as f64;
-    /// Quantiles do not distinguish numbers of this magnitude and above.
-    pub const LARGEST: f64 = (1_u64 << EXPONENTS.end) as f64;
 
     /// Creates an empty sketch.
     #[must_use]
     pub fn new() -> Self {
-        Self { counts: [0; BUCKETS], count: 0, sum: ExactSum::default(), min: f64::INFINITY, max: f64::NEG_INFINITY }
+        Self {
+            octaves: ArrayVec::new(),
+            is_overfull: false,
+            count: 0,
+            sum: ExactSum::default(),
+            min: f64::INFINITY,
+            max: f64::NEG_INFINITY,
+        }
     }
 
     /// Adds a number. Returns `false` and changes nothing if it is not finite.
@@ -73,19 +84,36 @@ impl Sketch {
         if !number.is_finite() {
             return false;
         }
-        let count = &mut self.counts[bucket_of(number)];
-        *count = count.saturating_add(1);
+        self.add_to_bucket(bucket_of(number), 1);
         self.count += 1;
         self.sum.add(number);
         // Adding 0.0 turns -0.0 into 0.0, so that a sketch does not distinguish the two zeros.
         (self.min, self.max) = (self.min.min(number + 0.0), self.max.max(number + 0.0));
-        debug_assert!(self.counts[bucket_of(self.min)] > 0 && self.counts[bucket_of(self.max)] > 0);
         true
+    }
+
+    pub(super) fn add_to_bucket(&mut self, bucket: usize, count: u32) {
+        let number = (bucket / PER_OCTAVE) as u16;
+        let at = self.octaves.partition_point(|octave| octave.number < number);
+        let is_new = self.octaves.get(at).is_none_or(|octave| octave.number != number);
+        if is_new && self.octaves.try_insert(at, Octave { number, counts: [0; PER_OCTAVE] }).is_err() {
+            self.is_overfull = true;
+            return;
+        }
+        let held = &mut self.octaves[at].counts[bucket % PER_OCTAVE];
+        *held = held.saturating_add(count);
+    }
+
+    /// Returns the buckets that are not empty, in order, each with its count.
+    pub(super) fn buckets(&self) -> impl Iterator<Item = (usize, u32)> {
+        let all = self.octaves.iter().flat_map(|octave| (usize::from(octave.number) * PER_OCTAVE..).zip(octave.counts));
+        all.filter(|(_, count)| *count > 0)
     }
 
     /// Adds all numbers of another sketch.
     pub fn merge(&mut self, other: &Self) {
-        self.counts.iter_mut().zip(other.counts).for_each(|(count, other)| *count = count.saturating_add(other));
+        other.buckets().for_each(|(bucket, count)| self.add_to_bucket(bucket, count));
+        self.is_overfull |= other.is_overfull;
         self.count += other.count;
         self.sum.merge(&other.sum);
         (self.min, self.max) = (self.min.min(other.min), self.max.max(other.max));
@@ -123,9 +151,11 @@ impl Sketch {
     }
 
     /// Returns the `q`-quantile: the smallest number such that at least a share `q` of all numbers is less or equal.
-    /// The relative error is at most [`Sketch::RELATIVE_ERROR`] for magnitudes from [`Sketch::SMALLEST`] to
-    /// [`Sketch::LARGEST`]. If `q` selects the smallest or the largest of all numbers, as 0 and 1 do, the result is
-    /// exact. Returns `None` if there are no numbers, or if `q` is outside `0..=1`.
+    /// The relative error is at most [`Sketch::RELATIVE_ERROR`]. If `q` selects the smallest or the largest of all
+    /// numbers, as 0 and 1 do, the result is exact.
+    ///
+    /// Returns `None` if there are no numbers, or if `q` is outside `0..=1`. Other quantiles than the extremes are also `None`
+    /// if the numbers have more than 129 different binary exponents, each sign counted apart.
     #[must_use]
     pub fn quantile(&self, q: f64) -> Option<f64> {
         if self.count == 0 || !(0.0..=1.0).contains(&q) {
@@ -138,48 +168,39 @@ impl Sketch {
         if rank == self.count {
             return Some(self.max);
         }
+        if self.is_overfull {
+            return None;
+        }
         let mut counted = 0;
-        let reaches_rank = |count: &u32| {
+        let reaches_rank = |(_, count): &(usize, u32)| {
             counted += u64::from(*count);
             counted >= rank
         };
         // If the counts of some buckets have saturated, the search may not reach the rank. The result is then the
         // largest number.
-        let bucket = self.counts.iter().position(reaches_rank);
-        Some(bucket.map_or(self.max, |bucket| middle_of(bucket).clamp(self.min, self.max)))
+        let bucket = self.buckets().find(reaches_rank);
+        Some(bucket.map_or(self.max, |(bucket, _)| middle_of(bucket).clamp(self.min, self.max)))
     }
 }
 
-/// Returns the index of the bucket for a number.
+/// Returns the index of the bucket for a finite number.
 pub(super) fn bucket_of(number: f64) -> usize {
-    let bits = number.abs().to_bits();
-    let exponent = (bits >> 52) as i32 - 1_023;
-    if exponent < EXPONENTS.start {
-        return ZERO;
+    let from_zero = (number.abs().to_bits() >> (52 - MANTISSA_BITS)) as usize;
+    match number {
+        _ if !number.is_normal() => ZERO,
+        ..0.0 => ZERO - 1 - from_zero,
+        _ => ZERO + from_zero,
     }
-    let from_zero = if exponent < EXPONENTS.end {
-        let fine = bits >> (52 - MANTISSA_BITS) & (PER_OCTAVE as u64 - 1);
-        (exponent - EXPONENTS.start) as usize * PER_OCTAVE + fine as usize
-    } else {
-        SIDE_BUCKETS - 1
-    };
-    if number < 0.0 { ZERO - 1 - from_zero } else { ZERO + 1 + from_zero }
 }
 
 /// Returns the number in the middle of a bucket.
 fn middle_of(bucket: usize) -> f64 {
-    let of = |nth: usize| {
-        let (octave, fine) = (nth / PER_OCTAVE, nth % PER_OCTAVE);
-        let begin = f64::from_bits(((octave as i32 + EXPONENTS.start + 1_023) as u64) << 52);
-        begin * (1.0 + (fine as f64 + 0.5) / PER_OCTAVE as f64)
-    };
-    let number = match bucket.cmp(&ZERO) {
+    let of = |from_zero: usize| f64::from_bits((2 * from_zero as u64 + 1) << (51 - MANTISSA_BITS));
+    match bucket.cmp(&ZERO) {
         core::cmp::Ordering::Less => -of(ZERO - 1 - bucket),
         core::cmp::Ordering::Equal => 0.0,
-        core::cmp::Ordering::Greater => of(bucket - ZERO - 1),
-    };
-    debug_assert_eq!(bucket_of(number), bucket);
-    number
+        core::cmp::Ordering::Greater => of(bucket - ZERO),
+    }
 }
 
 #[cfg(test)]
@@ -203,14 +224,23 @@ mod tests {
     }
 
     #[test]
-    fn buckets_are_ordered_by_value() {
-        assert!((1..BUCKETS).all(|nth| middle_of(nth - 1) < middle_of(nth)));
-        assert!((0..BUCKETS).all(|nth| bucket_of(middle_of(nth)) == nth));
-        for (number, same) in [(0.0, -0.0), (1e-9, 0.0), (1e13, 1.09e12), (-1e300, -1.09e12)] {
-            assert_eq!(bucket_of(number), bucket_of(same), "{number} and {same}");
+    fn the_median_is_right_at_every_magnitude() {
+        for unit in [1e-300, 1e-12, 1.0, 1e12, 1e300, -1e12, -1e-12] {
+            for outlier in [9.0 * unit, f64::MAX.copysign(unit)] {
+                let median = of(&[2.0 * unit, 5.0 * unit, outlier]).quantile(0.5).expect("there are numbers");
+                assert!((median / (5.0 * unit) - 1.0).abs() <= Sketch::RELATIVE_ERROR, "{median} for {unit}");
+            }
         }
-        assert_ne!(bucket_of(Sketch::SMALLEST), ZERO);
-        assert_eq!((bucket_of(Sketch::LARGEST), bucket_of(1.0)), (BUCKETS - 1, ZERO + 1 + 24 * PER_OCTAVE));
+        assert_eq!(of(&[-1.0, -0.0, 1.0]).quantile(0.5), Some(0.0));
+    }
+
+    #[test]
+    fn too_many_exponents_give_no_quantile() {
+        let powers: Vec<f64> = (0..=OCTAVES_MAX as i32).map(|exponent| 2_f64.powi(exponent)).collect();
+        assert!(of(&powers[1..]).quantile(0.5).is_some());
+        let overfull = of(&powers);
+        assert_eq!((overfull.quantile(0.5), overfull.quantile(0.0), overfull.count()), (None, Some(1.0), 130));
+        assert_eq!(overfull.encode(&mut [0; 4_096]), None);
     }
 
     #[test]

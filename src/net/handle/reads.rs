@@ -77,7 +77,7 @@ fn some_members(node: &Node, first: u32) -> (impl Iterator<Item = MemberView<'_>
 
 /// Returns the same as [`Node::aggregate`], in steps.
 pub(super) fn aggregate(caller: &Caller, key: &[u8], zone: Option<&str>) -> Result<Aggregate, CommandError> {
-    // It has 16 KiB, and a call moves its closure and its result several times on the caller's stack.
+    // It has 17 KiB, and a call moves its closure and its result several times on the caller's stack.
     let (mut aggregate, mut next) = (Box::<Aggregate>::default(), Some(0));
     while let Some(first) = next {
         let (key, zone) = (key.to_vec(), zone.map(str::to_owned));

@@ -16,7 +16,7 @@ impl Node {
     /// The result is exact once the replicated state has converged: two nodes that hold the same state return the same
     /// result, to the last bit. Until then it covers what this node holds.
     ///
-    /// This costs two look-ups for each member, and returns 16 KiB by value. It does not allocate.
+    /// This costs two look-ups for each member, and returns 17 KiB by value. It does not allocate.
     #[must_use]
     pub fn aggregate(&self, now: Instant, key: &[u8], zone: Option<&str>) -> Aggregate {
         let mut aggregate = Aggregate::default();
