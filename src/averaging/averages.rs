@@ -3,6 +3,10 @@
 //! A node picks [`PICKS`] random members as neighbours, and accepts the members that pick it. So each node has about
 //! eight neighbours, however large the cluster is. Two nodes stay neighbours as long as one of them picks the other,
 //! because both have to remember the flow between them.
+//!
+//! A huge contribution leaves huge flows behind, whose rounding errors would drown the other contributions. So a node that
+//! has lost such a value begins a new *epoch* of that average, in which all nodes start again from flows of zero. The epoch
+//! is the upper part of the version of each flow.
 
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::types::{BootId, Flow, FlowReport, Instant, Mass};
@@ -22,6 +26,11 @@ const RESTING_ROUNDS: u32 = 192;
 /// threshold is below 1, because the estimate is inexact until enough gossip rounds have passed.
 const CONTRIBUTORS_MIN: f64 = 0.25;
 
+/// The number of bits in the version of a flow that lie below the epoch.
+const EPOCH_SHIFT: u32 = 40;
+/// A new epoch begins if a lost value is this many times the share. Below that, 20 of the 52 bits of a share are right.
+const DROWNING_RATIO: f64 = (1_u64 << 32) as f64;
+
 const _: () = {
     assert!(PICKS < LINKS, "there is room for nodes that pick this one");
     assert!(IDLE_ROUNDS < RESTING_ROUNDS, "a number rests before it is forgotten");
@@ -38,12 +47,22 @@ struct Number {
     rounds: u32,
     /// The number of successive rounds in which no node has seemed to contribute.
     idle: u32,
+    epoch: u64,
+    /// The largest magnitude in this epoch of an own contribution that was replaced, or of a flow to a lost neighbour.
+    largest_lost: f64,
 }
 
 impl Number {
     /// Whether the average has had no contributor for more than [`IDLE_ROUNDS`].
     const fn rests(&self) -> bool {
         self.own.is_none() && self.idle > IDLE_ROUNDS
+    }
+}
+
+impl Flow {
+    /// Returns a flow that has transferred nothing in this epoch.
+    fn none_in(epoch: u64) -> Self {
+        Self { given: Mass::default(), version: epoch << EPOCH_SHIFT }
     }
 }
 
@@ -132,7 +151,7 @@ impl Averages {
     pub fn join(&mut self, id: u64) -> Option<usize> {
         let free = || self.numbers.iter().position(Option::is_none);
         let at = self.find(id).or_else(free)?;
-        self.numbers[at].get_or_insert(Number { id, own: None, rounds: 0, idle: 0 });
+        self.numbers[at].get_or_insert(Number { id, own: None, rounds: 0, idle: 0, epoch: 0, largest_lost: 0.0 });
         Some(at)
     }
 
@@ -140,6 +159,7 @@ impl Averages {
     pub fn contribute(&mut self, at: usize, own: Option<f64>) {
         debug_assert!(own.is_none_or(f64::is_finite), "one infinite number would spoil the mean of all");
         if let Some(number) = &mut self.numbers[at] {
+            number.largest_lost = number.largest_lost.max(number.own.map_or(0.0, f64::abs));
             (number.own, number.idle) = (own, 0);
         }
     }
@@ -183,13 +203,27 @@ impl Averages {
             let share = self.share(at);
             let Some(number) = &mut self.numbers[at] else { continue };
             number.rounds = number.rounds.saturating_add(1);
-            let is_used = number.own.is_some() || Self::has_contributors(share, members);
+            let has_contributors = Self::has_contributors(share, members);
+            let is_used = number.own.is_some() || has_contributors;
             number.idle = if is_used { 0 } else { number.idle + u32::from(self.rounds.is_multiple_of(slowdown)) };
             if number.idle > RESTING_ROUNDS {
                 self.numbers[at] = None;
                 self.flows[at * LINKS..(at + 1) * LINKS].fill(Flow::default());
+            } else if number.largest_lost > DROWNING_RATIO * share.sum.abs().max(number.own.map_or(0.0, f64::abs))
+                && has_contributors
+            {
+                let next = number.epoch + 1;
+                self.begin_epoch(at, next.min(u64::MAX >> EPOCH_SHIFT));
             }
         }
+    }
+
+    /// Undoes all transfers of an average.
+    fn begin_epoch(&mut self, at: usize, epoch: u64) {
+        if let Some(number) = &mut self.numbers[at] {
+            (number.epoch, number.largest_lost, number.rounds) = (epoch, 0.0, 0);
+        }
+        self.flows[at * LINKS..(at + 1) * LINKS].fill(Flow::none_in(epoch));
     }
 
     /// Returns the link to the neighbour at an index.
@@ -233,7 +267,12 @@ impl Averages {
     /// Removes a neighbour, and undoes all transfers between it and this node.
     pub fn drop_link(&mut self, at: usize) {
         self.links[at] = None;
-        self.flows.iter_mut().skip(at).step_by(LINKS).for_each(|flow| *flow = Flow::default());
+        for (number, flow) in self.numbers.iter_mut().zip(self.flows.iter_mut().skip(at).step_by(LINKS)) {
+            if let Some(number) = number {
+                number.largest_lost = number.largest_lost.max(flow.given.sum.abs());
+                *flow = Flow::none_in(number.epoch);
+            }
+        }
     }
 
     /// Returns how much of an averaged number this node has given to a neighbour so far.
@@ -246,6 +285,14 @@ impl Averages {
     /// the same [value](Self::share).
     pub fn apply_report(&mut self, number: usize, link: usize, report: &FlowReport, exchange: Exchange) {
         debug_assert!(self.numbers[number].is_some() && self.links[link].is_some());
+        let (epoch, theirs) =
+            (self.numbers[number].map_or(0, |number| number.epoch), report.flow.version >> EPOCH_SHIFT);
+        if theirs < epoch {
+            // The neighbour learns of the epoch from this node's next message.
+            return;
+        } else if theirs > epoch {
+            self.begin_epoch(number, theirs);
+        }
         let at = number * LINKS + link;
         let theirs = self.flows[at].reconcile(report, exchange.neighbour_decides);
         if exchange.is_request {

@@ -81,3 +81,22 @@ fn partitions_average_separately_until_healed() {
     let off = worst(&world, &hosts, &numbers);
     assert!(off <= 0.01, "{off}");
 }
+
+#[test]
+fn a_huge_contribution_leaves_no_trace() {
+    for (seed, (crashes, replacement)) in (1..).zip([(false, Some(1.0)), (false, None), (true, None)]) {
+        let (mut world, mut hosts) = two_zones(seed, 30);
+        let mut numbers: Numbers = contribute(&mut world, &hosts[1..]);
+        world.contribute(hosts[0], NAME, Some(1e30)).expect("a member");
+        rounds(&mut world, 50);
+        if crashes {
+            world.crash(hosts.remove(0), Death::Refusing);
+        } else {
+            world.contribute(hosts[0], NAME, replacement).expect("a member");
+            numbers.extend(replacement.map(|value| (hosts[0].index(), value)));
+        }
+        rounds(&mut world, 200);
+        let off = worst(&world, &hosts, &numbers);
+        assert!(off <= 0.01, "{crashes}, {replacement:?}: {off}");
+    }
+}
