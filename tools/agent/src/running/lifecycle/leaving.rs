@@ -171,7 +171,7 @@ impl Agent {
             // `NoAnswer` means that the node's loop is late, but the node will still leave. `Refused` means that the
             // node is already leaving. In both cases, `LeaveDone` follows.
             Ok(()) | Err(CommandError::NoAnswer | CommandError::Refused(_)) => {}
-            Err(error @ (CommandError::QueueFull | CommandError::Stopped)) => {
+            Err(error) => {
                 self.log.say(Level::Warn, &format!("cannot leave: {error}"));
                 return done(false, 0);
             }

@@ -73,7 +73,7 @@ fn count(done: &mut Published, result: Result<RumorId, CommandError>) -> Result<
         Err(CommandError::Stopped) => return Err(convert::refused(CommandError::Stopped)),
         // The rumor did not get into the queue, so it is still due.
         Err(CommandError::QueueFull) => {}
-        Err(error @ (CommandError::Refused(_) | CommandError::NoAnswer)) => {
+        Err(error) => {
             if done.published == 0 {
                 // The node has refused every rumor so far, so the load is not the reason for the refusal. It would
                 // refuse all later rumors too.
