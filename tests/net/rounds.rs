@@ -321,12 +321,14 @@ fn only_processor_time_makes_a_round_long() {
 }
 
 /// Runs the loop until `call` returns on another thread. Returns the most entries that a round has touched.
-fn busiest_round(looped: &mut Loop, now: Instant, call: impl FnOnce() + Send) -> u64 {
+fn busiest_round(looped: &mut Loop, now: &mut Instant, call: impl FnOnce() + Send) -> u64 {
     std::thread::scope(|scope| {
         let (caller, began, mut most) = (scope.spawn(call), std::time::Instant::now(), 0);
         while !caller.is_finished() && began.elapsed() < 4 * PATIENCE {
             let before = looped.node(0).entries_touched();
-            round(looped, now);
+            // A caller takes a loop whose time stands still for one that hangs.
+            *now = *now + Span::nanos(1);
+            round(looped, *now);
             let touched = looped.node(0).entries_touched() - before;
             most = most.max(touched);
             // On a busy machine, each yield costs a time slice, and a call of thousands of rounds would time out.
@@ -336,6 +338,33 @@ fn busiest_round(looped: &mut Loop, now: Instant, call: impl FnOnce() + Send) ->
         }
         most
     })
+}
+
+#[test]
+fn the_first_view_has_all_keys_however_long_it_takes() {
+    const COUNT: u32 = 20_000;
+    let bind = ([127, 0, 0, 1], 0).into();
+    let limits = Limits { state_keys: 2 * COUNT, state_bytes: 4 << 20, ..Limits::for_members(4) };
+    let (params, identity) =
+        (params_with(&Config::default(), &limits), identity("a", "view", bind, BootId::from_u64(1)));
+    let (mut a, handle) = Loop::new(params, &identity, &[], &Options { bind, ..defaults() }).expect("a free port");
+    let mut now = a.begin();
+    for key in (0..COUNT).map(|nth| nth.to_string()) {
+        let write =
+            SharedWrite { key: key.as_bytes(), op: SharedOp::Set(b"v"), rule: None, class: Class::Bulk, wall_ms: 0 };
+        assert_eq!(a.node(0).handle_input(now, Input::WriteShared(write)), Ok(()));
+    }
+    let view = std::thread::scope(|scope| {
+        let (reader, began) = (scope.spawn(|| handle.view()), std::time::Instant::now());
+        while !reader.is_finished() && began.elapsed() < PATIENCE {
+            now = now + Span::micros(1);
+            round(&mut a, now);
+            // For two seconds, there are too few rounds to copy the keys.
+            std::thread::sleep(Duration::from_millis(if began.elapsed() < Duration::from_secs(2) { 200 } else { 1 }));
+        }
+        reader.join().expect("no panic")
+    });
+    assert!((0..COUNT).all(|nth| view.get(nth.to_string().as_str()).is_some()));
 }
 
 #[test]
@@ -357,7 +386,7 @@ fn calls_about_many_entries_take_many_rounds() {
         assert_eq!(a.node(0).handle_input(now, Input::WriteShared(write)), Ok(()));
     }
     // The entries settle. Calls would wait for that.
-    let now = now + Span::secs(60);
+    let mut now = now + Span::secs(60);
     (0..COUNT / 8).for_each(|_| round(&mut a, now));
     let elements = |handle: &Handle| match handle.shared(b"set").expect("it runs").map(|key| key.value) {
         Some(Merged::Set(elements)) => Some(elements.len() as u32),
@@ -387,7 +416,7 @@ fn calls_about_many_entries_take_many_rounds() {
     ];
     let before = a.node(0).entries_touched();
     for (name, call) in calls {
-        let most = busiest_round(&mut a, now, || call(&handle));
+        let most = busiest_round(&mut a, &mut now, || call(&handle));
         assert!(most <= ROUND_MAX, "{name}: a round has touched {most} entries");
     }
     assert!(a.node(0).entries_touched() - before > 4 * u64::from(COUNT), "the work is counted");

@@ -23,7 +23,7 @@ impl Handle {
     /// This copies nothing, and does not wait for the event loop. If the loop hangs or has ended, it returns the last
     /// view. A thread of its own builds the views, so they follow the [events](Handle::next) by a moment.
     ///
-    /// Only the first call can wait, for up to 1 s: if no [`Builder`](crate::net::Builder) has started the views, since
+    /// Only the first call can wait, until the view is built: if no [`Builder`](crate::net::Builder) has started the views, since
     /// the call then starts that thread, and after writes with [`Handle::write`] and its like.
     #[must_use]
     pub fn view(&self) -> View {

@@ -21,9 +21,6 @@ use crate::net::error::CommandError;
 use crate::state::{AttributeChange, check_attribute};
 use crate::types::{Phase, Refusal};
 
-/// The longest time for which the first read waits until the view is up to date.
-const FIRST_READ_WITHIN: Duration = Duration::from_secs(1);
-
 /// The views of one node.
 #[derive(Debug)]
 pub(crate) struct Viewer {
@@ -81,7 +78,7 @@ impl Viewer {
             self.is_read.store(true, SeqCst);
             self.common.feed.requests.want_all();
             if self.is_behind.load(SeqCst) && self.start().is_ok() {
-                self.catch_up_within(FIRST_READ_WITHIN);
+                self.catch_up();
             }
         });
         self.latest()
@@ -91,7 +88,7 @@ impl Viewer {
     pub(crate) fn own_view(&self) -> View {
         self.first_own_read.call_once(|| {
             if self.start().is_ok() {
-                self.catch_up_within(FIRST_READ_WITHIN);
+                self.catch_up();
             }
         });
         self.latest()
