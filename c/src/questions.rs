@@ -98,6 +98,7 @@ impl bruit_question_event {
             Err(Unanswered::Dead) => bruit_question_kind::BRUIT_MISSING_DEAD,
             Err(Unanswered::NoHandler) => bruit_question_kind::BRUIT_MISSING_NO_HANDLER,
             Err(Unanswered::Busy) => bruit_question_kind::BRUIT_MISSING_BUSY,
+            Err(Unanswered::TooOld) => bruit_question_kind::BRUIT_MISSING_TOO_OLD,
             Err(_) => bruit_question_kind::BRUIT_MISSING_SILENT,
         };
         Self { remaining, ..Self::new(kind, source, answer.unwrap_or_default(), data) }
