@@ -246,6 +246,7 @@ class Node:
         if not held["met"]:
             causes = [f"{held['held']} of {held['of']} {'voters' if held['voters'] else 'members'} hold the writes"]
             causes += [] if held["ready"] else [f"{self.name} is not ready yet"]
+            causes += [f"{self.name} is stranded; see `bruit remove --missing`"] if held["stranded"] else []
             causes += [f"missing: {', '.join(held['missing'])}"] if held["missing"] else []
             causes += [f"{member['name']} cannot store them ({member['why']})" for member in held["unable"]]
             raise TimeoutError("; ".join([*causes, "the writes are made, so do not repeat them"]))

@@ -171,7 +171,14 @@ impl Node {
     /// Returns the progress of the last survey, or `None` if there was none. This takes a look at each member.
     #[must_use]
     pub fn coverage(&self) -> Option<Coverage> {
-        self.states.coverage(&self.cx, &self.members, self.members.table.slot_numbers())
+        self.coverage_among(self.members.table.slot_numbers())
+    }
+
+    /// Like [`Node::coverage`], but only the members in these slots count as holders.
+    pub(super) fn coverage_among(&self, slots: core::ops::Range<u32>) -> Option<Coverage> {
+        // The few members that a stranded node reaches are not its cluster.
+        let size = self.stranded().filter(|stranded| !stranded.counts_voters).map_or(0, |stranded| stranded.of);
+        self.states.coverage(&self.cx, &self.members, slots, size)
     }
 
     /// Returns each member that is up, with its answer to the last survey, or `None` if it has not answered. This node

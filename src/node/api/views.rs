@@ -187,7 +187,7 @@ impl Node {
         slots: Range<u32>,
     ) -> Option<(Coverage, impl Iterator<Item = (NodeId, Option<Progress>)> + '_)> {
         let own = (slots.start == 0).then(|| self.surveyed().next()).flatten();
-        let coverage = self.states.coverage(&self.cx, &self.members, slots.clone())?;
+        let coverage = self.coverage_among(slots.clone())?;
         Some((coverage, own.into_iter().chain(self.states.survey_answers(&self.members, slots))))
     }
 

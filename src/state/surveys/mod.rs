@@ -175,10 +175,10 @@ impl States {
             .chain(slots.filter_map(|slot| Some((members.table.get(slot).id, self.survey.inability_of(slot)?))))
     }
 
-    /// Returns the progress of the last survey. Only the members in these slots count as holders.
-    pub(crate) fn coverage(&self, cx: &Context, members: &Members, slots: Range<u32>) -> Option<Coverage> {
+    /// Returns the progress of the last survey. Only the members in these slots count as holders, of at least `size`.
+    pub(crate) fn coverage(&self, cx: &Context, members: &Members, slots: Range<u32>, size: u32) -> Option<Coverage> {
         let own = if slots.contains(&LOCAL_SLOT.number()) { self.own_status() } else { Status::Lacks };
-        let of = members.reachable_count().saturating_add(members.missing.missed_while_alone());
+        let of = members.reachable_count().saturating_add(members.missing.missed_while_alone()).max(size);
         let coverage = self.survey.coverage(own, surveyed_slots(members, slots), of, members.timing.settle)?;
         // A node that has left runs no timer that could end the survey.
         Some(Coverage { running: coverage.running && cx.phase() != Phase::Left, ..coverage })

@@ -116,7 +116,8 @@ pub struct Coverage {
     /// The number of members that are up and hold everything up to this version. This node is counted too, if it holds
     /// everything itself.
     pub held: u32,
-    /// The number of members that are up. While a [restored](crate::Node::restore) node is alone, its stored members
+    /// The number of members that are up. At a [stranded](crate::Node::stranded) node, the missing ones count too. While a
+    /// [restored](crate::Node::restore) node is alone, its stored members
     /// that have not left count too, for 60 [`revive_interval`](crate::Config::revive_interval)s.
     pub of: u32,
     /// The number of datagrams in which this survey has asked members. Each answer is one datagram, too.

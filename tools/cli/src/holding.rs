@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use bruit_agent::protocol::ANSWER_WITHIN;
 use bruit_agent::protocol::state::asked::WaitHeld;
 use bruit_agent::protocol::state::documents::Held;
-use bruit_agent::protocol::view::Info;
-use bruit_agent::protocol::{ANSWER_WITHIN, Client, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{count, micros, named};
 
@@ -61,6 +60,13 @@ impl Holding {
         }
         let counted = if held.voters { "voters" } else { "members" };
         let (so_many, percent) = (format!("{} of {} {counted}", held.held, held.of), share * 100.0);
+        if held.stranded {
+            let cause = format!("the agent is stranded, and only {so_many} hold {what}");
+            let advice = format!(
+                "{what} is made, and spreads when the others are back; if they are gone for good, run `bruit remove --missing`"
+            );
+            return Err(Failure::new(Code::NotMet, cause).advise(advice));
+        }
         if !held.unable.is_empty() {
             let mut cause = format!("{so_many} have {what} on disk, and not {percent} %");
             let mut advice = format!("{what} is made and continues to spread");
@@ -85,20 +91,6 @@ impl Holding {
     }
 }
 
-/// Warns if a wait has succeeded among the few members that a stranded agent sees.
-pub fn warn_if_stranded(client: &mut Client, held: Option<&Held>) {
-    if !held.is_some_and(|held| held.met && !held.voters) {
-        return;
-    }
-    // The write has succeeded, so an error here must not fail the command.
-    if let Ok(Info { stranded: Some(stranded), .. }) = client.ask(&Request::Info {}) {
-        eprintln!(
-            "warning: the agent is stranded: it sees {}, and only these have confirmed; to wait for the others, declare voters",
-            stranded.seen()
-        );
-    }
-}
-
 /// Returns the line that says how many members hold a write, or nothing if the command has not waited.
 pub fn text(held: Option<&Held>) -> String {
     let Some(held) = held else { return String::new() };
@@ -120,7 +112,7 @@ mod tests {
         let zones = [("eu", 3), ("us", 2)].map(|(zone, n)| serde_json::json!({"zone": zone, "held": n, "of": n}));
         let held = serde_json::json!({
             "met": true, "held": 3, "of": 3, "voters": true, "by_zone": zones, "missing": [], "took_ms": 1, "datagrams": 4,
-            "ready": true, "stored": false, "unable": []
+            "ready": true, "stranded": false, "stored": false, "unable": []
         });
         let text = text(Some(&serde_json::from_value(held).expect("a document")));
         assert!(text.starts_with("held by 3 of 3 voters (all members: eu 3 of 3, us 2 of 2) after"), "{text}");

@@ -106,7 +106,6 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if plan.steps.iter().any(Step::is_new_counter) {
         eprintln!("{NEW_LABEL}");
     }
-    holding::warn_if_stranded(&mut client, report.held.as_ref());
     args.holding.judge(report.held.as_ref(), "the import", "bruit views")
 }
 

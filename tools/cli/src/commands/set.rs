@@ -120,7 +120,6 @@ pub fn run(args: Args) -> Result<(), Failure> {
     }
     let of = if written.shared { String::new() } else { format!(" {}", shell::option("--of", &written.owner)) };
     let see = format!("bruit trace {}{of}", shell::key(&shown(&written.key, written.key_hex.as_deref())));
-    holding::warn_if_stranded(&mut client, written.held.as_ref());
     args.holding.judge(written.held.as_ref(), "the write", &see)?;
     if args.bound { hold(&mut client) } else { Ok(()) }
 }

@@ -45,6 +45,5 @@ pub fn run(args: Args) -> Result<(), Failure> {
     } else {
         output::print(&holding::text(unset.held.as_ref()))?;
     }
-    holding::warn_if_stranded(&mut client, unset.held.as_ref());
     args.holding.judge(unset.held.as_ref(), "the removal", "bruit views")
 }

@@ -32,15 +32,18 @@ fn an_agent_that_restarts_alone_says_so() {
 }
 
 #[test]
-fn a_wait_among_the_survivors_warns() {
+fn no_wait_succeeds_at_a_stranded_agent() {
     let [mut a, b] = cluster(&scratch("stranded-wait"));
     let wait = ["--wait", "100%", "--timeout", TIMEOUT];
     let set = [&["set", "mode", "new"], &wait[..]].concat();
     assert_eq!(a.ask(&set).stderr, "");
     drop(b);
     a.log("stranded");
-    for command in [set, [&["unset", "mode"], &wait[..]].concat()] {
-        let alone = a.ask(&command);
-        assert!(alone.code == 0 && alone.stderr.contains("stranded: it sees 1 of 2"), "{alone:?}");
+    for share in ["100%", "10%"] {
+        for command in [&["set", "mode", "new"][..], &["unset", "mode"]] {
+            let alone = a.ask(&[command, &["--wait", share, "--timeout", "300ms"]].concat());
+            assert!(alone.code == 4 && alone.stderr.contains("only 1 of 2 members"), "{alone:?}");
+            assert!(alone.stderr.contains("bruit remove --missing"), "{alone:?}");
+        }
     }
 }

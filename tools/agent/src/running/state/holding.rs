@@ -88,8 +88,10 @@ impl<'a> Waiting<'a> {
             *of += 1;
         }
         let missing = surveyed.members.iter().filter(|(_, progress)| !holds(&surveyed, progress));
+        let stranded = replica.handle.stranded().is_some();
         Ok(Held {
-            met: is_enough((held, of)) && (self.is_ready || self.asked.wait == 0.0),
+            met: is_enough((held, of)) && (self.is_ready && !stranded || self.asked.wait == 0.0),
+            stranded,
             ready: self.is_ready,
             held,
             of,
