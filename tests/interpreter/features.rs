@@ -103,15 +103,14 @@ impl Interpreter {
     }
 }
 
-/// Returns the program that the options `loops`, `protocol`, `folder`, `fast`, `step` and `sent` describe.
+/// Returns the program that the options `loops`, `folder`, `fast`, `step` and `sent` describe.
 pub fn build(words: &[&str]) -> Result<Build, String> {
-    let option = |name| after(words, name).map(small_number).transpose();
     let build = Build::default().with_folder(words.contains(&"folder"));
     let build = build.with_fast_interval(after(words, "fast").map(span).transpose()?);
     let build = build.with_step(after(words, "step").map(number).transpose()?);
     let sent = after(words, "sent").map_or(Ok(0), str::parse).map_err(|_| "`sent` needs a number")?;
     let build = build.with_packets_sent(sent);
-    Ok(build.with_loops(option("loops")?.unwrap_or(1)))
+    Ok(build.with_loops(after(words, "loops").map_or(Ok(1), small_number)?))
 }
 
 fn voters(count: &str) -> Result<Voters, String> {

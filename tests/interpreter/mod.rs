@@ -4,12 +4,12 @@
 //! seed N   profile NAME   set FIELD=VALUE ..   limits NAME=N ..   cluster LABEL      before the first start
 //! check undisturbed (stricter rules for rumors)   check promises (as time passes in `run`)    likewise, in this order
 //! down-after TIME   fence VOTERS TTL|none   keyfile N,M (numbers of keys)            for all nodes that start later
-//! start A,B [join C,D] [name N] [at ADDR] [zone Z] [voter] [foreign] [loops N] [protocol VERSION]
+//! start A,B [join C,D] [name N] [at ADDR] [zone Z] [voter] [foreign] [loops N]
 //!     [folder (a data folder)] [clone B (a copy of B's)]
 //!                                             HOST names a host; its node is called the same unless `name` is given
 //! crash A [silent]   restart A [at ADDR] [join B]   pause A   block A (its socket)   resume A   leave A
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
-//! install A [loops N] [protocol VERSION] [folder] [fast INTERVAL] [step ENTRIES] [sent DATAGRAMS] (for its next start)
+//! install A [loops N] [folder] [fast INTERVAL] [step ENTRIES] [sent DATAGRAMS] (for its next start)
 //! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes|many-writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
 //! traffic A questions EVERY COUNT   tally A COUNT (adds 1 to the counters tally0, tally1 ..)   remove-missing A
@@ -29,18 +29,21 @@
 //! mtu N|none   cable A BYTES_PER_SECOND|none
 //!     OPTIONS: latency=A | A..B | MEDIAN~SIGMA   loss=PERMILLE duplicate=PERMILLE reorder=PERMILLE reorder_by=TIME
 //! cut A B (one way)   partition A,B C,D   heal   hold KIND,KIND A (what A sends of these)   release
-//! run TIME   until CONDITION within TIME
+//! run TIME   until CONDITION within TIME (prints the time)   await CONDITION within TIME (prints only a failure)
 //!     CONDITION: all-see N up | A sees B STATE (or nothing) | all-see B STATE
 //!         | agree (all nodes know the same members) | quiet (they also see exactly the running nodes as up)
 //! clock   members A   events A (new ones)   notices A   counters A NAME,NAME   health A   phase A
 //! shared A KEY (the value of a key that all nodes may write)   keys A (the other keys that A holds)
 //! network (numbers of datagrams sent, lost and so on)   trace (a hash of all datagrams)
+//! sees A B,C (their states and generations)   is A ready|stranded|fenced
+//! raised GROUP.NAME [at A] [over N] (whether this count of `bruit::sim::Coverage` is above 0, or above N)
 //! disquiet (members that are seen in a wrong state, and missing rumors and keys)
 //! ```
 //! An address is written as ADDR or as the name of a host. Hosts get 10.0.0.1:4100 and so on, in the order in which
 //! scripts first name them. After each command the interpreter checks the rules of `bruit::sim::check`, which must
 //! always hold.
 
+mod facts;
 mod features;
 mod print;
 
@@ -104,7 +107,10 @@ impl Interpreter {
                 self.stage().run_for(span);
                 vec![]
             }),
-            "until" => self.until(rest),
+            "until" | "await" => self.until(verb, rest),
+            "raised" => self.raised(rest),
+            "sees" => self.sees(rest),
+            "is" => self.is(rest),
             "clock" => Ok(vec![print::time(self.world().now())]),
             "network" => Ok(print::tally(&self.world().tally())),
             "trace" => Ok(vec![format!("{:016x}", self.world().trace())]),
@@ -197,8 +203,7 @@ impl Interpreter {
             }
             "release" => {
                 self.world().meddle(None);
-                let released = self.world().release();
-                return Ok(vec![format!("{released} released")]);
+                _ = self.world().release();
             }
             _ => {
                 let sides: Vec<Vec<HostId>> = rest.iter().map(|names| self.list(names)).collect::<Result<_, _>>()?;
@@ -401,7 +406,7 @@ impl Interpreter {
         Ok(vec![])
     }
 
-    fn until(&mut self, rest: &[&str]) -> Printed {
+    fn until(&mut self, verb: &str, rest: &[&str]) -> Printed {
         let limit = span(after(rest, "within").ok_or("until when? say: within TIME")?)?;
         let took = match *rest {
             ["agree", ..] => self.world().run_until(limit, |w| all_agree(w, |node| node.membership_fingerprint())),
@@ -423,10 +428,11 @@ impl Interpreter {
             }
             _ => return Err("no such condition".to_owned()),
         };
-        Ok(vec![match took {
-            Some(span) => format!("after {}", print::span(span)),
-            None => format!("NOT within {}", print::span(limit)),
-        }])
+        Ok(match took {
+            Some(_) if verb == "await" => vec![],
+            Some(span) => vec![format!("after {}", print::span(span))],
+            None => vec![format!("NOT within {}", print::span(limit))],
+        })
     }
 
     fn show(&mut self, verb: &str, rest: &[&str]) -> Printed {

@@ -1,15 +1,16 @@
-//! Runs each script in `tests/scripts` and `tests/scenarios`. A script gives commands to a small simulated cluster.
-//! After each command it lists the lines that the command must print. The files in `tests/scripts` show one behavior
-//! each. The files in `tests/scenarios` combine several failures, or are shortened random tests that have once revealed
-//! a bug.
+//! Runs each script in `tests/scripts`. A script gives commands to a small simulated cluster, and shows one behavior.
+//! After each command it lists the lines that the command must print. [`scenarios`] runs those in `tests/scenarios`,
+//! which combine several failures.
 //!
 //! ```text
 //! # Comments and blank lines stay as they are.
 //! > until all-see 3 up within 10s
 //! after 0.015s
 //! ```
-//! `BRUIT_REGENERATE=1 cargo test --test virtual_clusters scripts::` writes the printed lines anew. Review the
+//! `BRUIT_REGENERATE=1 cargo test --test virtual_clusters every_script` writes the printed lines anew. Review the
 //! difference before you commit it. The commands are listed in `tests/interpreter/mod.rs`.
+
+mod scenarios;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,11 +42,10 @@ fn played(text: &str) -> String {
     out
 }
 
-fn scripts() -> Vec<PathBuf> {
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
-    let mut paths: Vec<PathBuf> = ["scripts", "scenarios"]
-        .into_iter()
-        .flat_map(|folder| fs::read_dir(tests.join(folder)).expect("the folder is there"))
+/// Returns the scripts in a folder of `tests`.
+fn files_in(folder: &str) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(folder))
+        .expect("the folder is there")
         .map(|entry| entry.expect("a readable folder").path())
         .filter(|path| path.extension().is_some_and(|e| e == "txt"))
         .collect();
@@ -68,7 +68,7 @@ fn first_difference(expected: &str, got: &str) -> String {
 fn every_script_gives_its_trace() {
     let regenerate = std::env::var_os("BRUIT_REGENERATE").is_some();
     let mut wrong = Vec::new();
-    let scripts = scripts();
+    let scripts = files_in("scripts");
     assert!(scripts.len() >= 12, "only {} scripts found", scripts.len());
     for path in scripts {
         let expected = fs::read_to_string(&path).expect("a readable script");
