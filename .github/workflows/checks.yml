@@ -23,6 +23,8 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
+          # .ci/documented takes its programs from the history.
+          fetch-depth: 0
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN"
       # As root, the script installs what it needs, and the tests get network namespaces.
