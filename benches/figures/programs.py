@@ -68,7 +68,7 @@ def output(command: Command, env: Optional[dict[str, str]] = None, timeout: floa
 def build() -> dict[str, Path]:
     """Builds the command, the lab and the benches."""
     benches = [f"--bench={path.stem}" for path in sorted(ROOT.glob("benches/*.rs")) if path.stem != "instructions"]
-    # The packages and features are those of `optimized` in .ci/run, so that both use one build of the library.
+    # The packages and features are those of `cargo_with ci` in .ci/lib.sh, so that both share the library.
     packages = ["-p", "bruit", "-p", "bruit-cli", "-p", "bruit-benches", "--features", "bruit-benches/instructions"]
     return cargo_build([*packages, "-p", "bruit-lab", "--bin=bruit", "--bin=bruit-lab", *benches])
 

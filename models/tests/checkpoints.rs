@@ -62,7 +62,7 @@ fn promises_hold_through_accidents() {
 }
 
 #[test]
-#[ignore = "takes minutes; `.ci/run models` runs it"]
+#[ignore = "takes minutes; `.ci/slow models` runs it"]
 fn promises_hold_within_wider_bounds() {
     explore(Bounds { writes: 4, ..ONE_FOLD });
     explore(Bounds { writes: 3, ..TWO_FOLDS });

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-/// Says that the present test, or a part of it, does not run. `.ci/run` repeats such lines at its end.
+/// Says that the present test, or a part of it, does not run. `.ci/run` fails if it sees such a line.
 ///
 /// The line goes straight to standard error, since the test harness hides what passed tests print.
 pub fn not_run(why: &str) {

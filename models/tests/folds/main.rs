@@ -97,7 +97,7 @@ fn promises_hold_through_restarts() {
 }
 
 #[test]
-#[ignore = "takes minutes; `.ci/run models` runs it"]
+#[ignore = "takes minutes; `.ci/slow models` runs it"]
 fn promises_hold_within_wider_bounds() {
     explore(Bounds { proposals: 3, ..CALM });
     explore(Bounds { proposals: 2, ..VERDICT });

@@ -105,7 +105,7 @@ fn promises_hold_through_restarts() {
 }
 
 #[test]
-#[ignore = "takes minutes; `.ci/run models` runs it"]
+#[ignore = "takes minutes; `.ci/slow models` runs it"]
 fn promises_hold_within_wider_bounds() {
     explore(Design { ballots: 3, sizes: [2, 3], ..BY_SEATS });
     explore(Design { ballots: 1, restarts: 2, ..RESTART });

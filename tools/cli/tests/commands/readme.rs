@@ -9,7 +9,7 @@ use crate::manual::assert_console_blocks;
 use crate::support;
 
 /// Returns a shell script that takes the place of cargo. It builds nothing, since the binary and the examples were built
-/// together with this test. `.ci/run installation` tries the installation.
+/// together with this test. `.ci/slow packages` tries the installation.
 fn cargo(root: &Path, examples: &Path) -> String {
     let (root, examples, real) = (root.display(), examples.display(), env!("CARGO"));
     format!(
