@@ -55,5 +55,6 @@ mod stranded;
 mod support;
 mod swarm;
 mod tags;
+mod trace;
 mod usage;
 mod zones;

@@ -56,14 +56,17 @@ pub fn trace(replica: &Replica, asker: Asker<'_>, asked: &asked::Named) -> Resul
     let turn = replica.surveys.turn(handle, asker, end)?;
     let writes: Result<Vec<Traced>, Failure> = stamps
         .into_iter()
-        .map(|stamp| turn.survey(Some(stamp), all_answered).map(|surveyed| traced(&roster, &surveyed)))
+        .map(|stamp| turn.survey(Some(stamp), all_answered).map(|surveyed| traced(&roster, stamp, &surveyed)))
         .collect();
     let (key, key_hex) = spelling::said(&key);
     Ok(Trace { schema: 1, key, key_hex, shared: owner.is_none(), writes: writes? })
 }
 
-fn traced(roster: &Roster, surveyed: &Surveyed) -> Traced {
+/// Describes who holds a write. The survey of a shared key names a log of the writer, which has an id and versions of its
+/// own, so the document has those of the write.
+fn traced(roster: &Roster, (owner, life, version): (NodeId, u32, u64), surveyed: &Surveyed) -> Traced {
     let coverage = &surveyed.coverage;
+    let offset = coverage.version.saturating_sub(version);
     let mut members = surveyed.members.clone();
     roster.sort(&mut members);
     let holder = |(id, progress): &(NodeId, Option<Progress>)| Holder {
@@ -71,13 +74,13 @@ fn traced(roster: &Roster, surveyed: &Surveyed) -> Traced {
         id: id.to_string(),
         zone: roster.zone(*id),
         holds: progress.map(|progress| progress.complete >= coverage.version),
-        complete: progress.map(|progress| progress.complete),
+        complete: progress.map(|progress| progress.complete.saturating_sub(offset)),
     };
     Traced {
-        owner: roster.name(coverage.owner),
-        owner_id: coverage.owner.to_string(),
-        life: coverage.life,
-        version: coverage.version,
+        owner: roster.name(owner),
+        owner_id: owner.to_string(),
+        life,
+        version,
         held: coverage.held,
         of: coverage.of,
         datagrams: coverage.asked,
