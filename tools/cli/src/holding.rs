@@ -11,6 +11,9 @@ use bruit_terminal::output::{count, micros, named};
 use crate::commands::set::{millis, zone};
 use crate::time::Time;
 
+/// The advice if members are up, but do not answer.
+pub const TESTS_LINKS: &str = "`bruit doctor` tests the links between the members";
+
 /// The reasons why a member cannot store a write: as the agent names them, in words, and with the remedy.
 const INABILITIES: [(&str, &str, &str); 2] = [
     ("no_folder", "no data folder", "start more agents with --data-dir, or wait for a lower share"),
@@ -87,7 +90,8 @@ impl Holding {
         } else {
             format!("it is missing at {}", held.missing.join(", "))
         };
-        Err(Failure::new(Code::NotMet, cause).advise(format!("{what} continues to spread; {missing}; see `{see}`")))
+        Err(Failure::new(Code::NotMet, cause)
+            .advise(format!("{what} continues to spread; {missing}; see `{see}`; {TESTS_LINKS}")))
     }
 }
 

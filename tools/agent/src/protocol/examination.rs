@@ -1,5 +1,5 @@
-//! The answer to the request `examine`, with which `bruit doctor` makes an agent compare its settings with those of the
-//! other members, and test the network to them.
+//! The answer to the request `examine`, with which `bruit doctor` makes an agent compare its settings and its clock
+//! with those of the other members, and test the network between them.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,10 @@ pub struct Examination {
     pub settings: Option<Comparison>,
     /// The test whether a long value reaches the members. Null if it was not made.
     pub long_value: Option<LongValue>,
+    /// The members whose wall clocks differ from the agent's by a second or more. Null if the members were not asked.
+    pub clocks: Option<Vec<Clock>>,
+    /// The test of the links between the members. Null if it was not made, or has not ended in time.
+    pub links: Option<TestedLinks>,
     /// The reason why the members were not asked, or why the long value was not sent.
     pub skipped: Option<String>,
     /// Whether `skipped` is an error. If not, there was no reason to ask the members.
@@ -88,4 +92,26 @@ pub struct LongValue {
     pub lost: Vec<String>,
     /// Always empty.
     pub behind: Vec<String>,
+}
+
+/// A member whose wall clock differs from the agent's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Clock {
+    /// The member.
+    pub member: String,
+    /// Its clock is at least so many milliseconds ahead. Negative if it is behind.
+    pub ahead_ms: i64,
+}
+
+/// Who hears whom in a sample of the members. Each direction counts as a link.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestedLinks {
+    /// The size of the sample, with the agent.
+    pub members: u32,
+    /// How many links work.
+    pub working: u32,
+    /// How many links fail although the members at both ends are alive.
+    pub broken: u32,
+    /// The faults as sentences, the largest first.
+    pub findings: Vec<String>,
 }

@@ -10,6 +10,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, DOUBTFUL, Paint};
 
 use super::set::millis;
+use crate::holding::TESTS_LINKS;
 use crate::input;
 use crate::pairs::by_key;
 use crate::time::Time;
@@ -128,6 +129,7 @@ fn judge(all: &Answers) -> Result<(), Failure> {
     } else {
         "`bruit members` shows their state"
     };
+    let advice = if has(Unanswered::Silent) { format!("{advice}; {TESTS_LINKS}") } else { advice.to_owned() };
     let cause = format!("no answer from {} of {asked}: {}", names.len(), output::named(&names));
     Err(Failure::new(Code::NotMet, cause).advise(advice))
 }

@@ -14,6 +14,7 @@ use bruit_terminal::output::{self, BAD, Cell, DIM, GOOD, PLAIN, Paint, Table};
 use bruit_terminal::progress::Line;
 use zeroize::Zeroizing;
 
+use crate::holding::TESTS_LINKS;
 use crate::time::Time;
 
 /// The commands about the keys of a cluster.
@@ -219,6 +220,11 @@ impl To {
     }
 }
 
+/// Returns the advice if some members have not followed a command in time.
+fn follow(who: &str) -> String {
+    format!("{who} follow when they are reachable; `bruit keyring list` shows the progress; {TESTS_LINKS}")
+}
+
 /// Repeats a request while members are missing, until `end`.
 fn order(client: &mut Client, request: &Request, (to, end): (&To, Instant), progress: &Line) -> Result<(), Failure> {
     while let Err(no) = client.ask::<Keyring>(request) {
@@ -245,7 +251,7 @@ fn change(to: &To) -> Result<(), Failure> {
     if encrypting < all {
         return Err(to
             .too_late(&format!("{encrypting} of {all} members encrypt with the key {key}"))
-            .advise("the others follow when they are reachable; `bruit keyring list` shows the progress"));
+            .advise(follow("the others")));
     }
     drop(progress);
     let (which, absent) = not_reached(&doc, &format!("the key {key}"));
@@ -261,12 +267,12 @@ fn remove(to: &To) -> Result<(), Failure> {
     if held(&doc) == 0 && !doc.unknown.is_empty() {
         return Err(to
             .too_late(&format!("no answer from {}, which may still have the key {key},", doc.unknown.join(", ")))
-            .advise("they follow when they are reachable; `bruit keyring list` shows the progress"));
+            .advise(follow("they")));
     }
     if held(&doc) > 0 {
         return Err(to
             .too_late(&format!("{} of {} members still have the key {key}", held(&doc), doc.members))
-            .advise("the others follow when they are reachable; `bruit keyring list` shows the progress"));
+            .advise(follow("the others")));
     }
     let rest = doc.key(&key).map_or(&[][..], |key| &key.only_in_file);
     let rest = in_files(&doc, &key, rest, STILL_THERE);

@@ -74,7 +74,10 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
             .count();
         if if args.exactly { seen != wanted } else { seen < wanted } {
             let (seen, state) = (output::count(seen, "member"), args.state.name());
-            return Ok(Some(Missing::new(format!("{} sees {seen} {state} and not {wanted}", doc.own))));
+            return Ok(Some(Missing {
+                what: format!("{} sees {seen} {state} and not {wanted}", doc.own),
+                advice: "`bruit members` shows the members that it sees, and `bruit doctor` what is wrong",
+            }));
         }
     }
     if let Some(name) = &args.released {

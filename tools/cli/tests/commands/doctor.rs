@@ -1,12 +1,12 @@
 //! Tests `bruit doctor` with agents on loopback. The tests that need a resolver or a network of their own are in `hosts`.
 
 use std::net::UdpSocket;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bruit::Profile;
 use bruit::net::{Builder, Handle};
 
-use crate::support::{Agent, Outcome, bruit, cluster, file_in, scratch, until};
+use crate::support::{Agent, Outcome, SLOW, bruit, cluster, file_in, join_all, scratch, until};
 
 /// Returns the results of one check in the output of `doctor --json`, each as a line `severity: text -> advice`.
 pub fn said(out: &Outcome, check: &str) -> String {
@@ -95,6 +95,41 @@ fn members_that_do_not_answer_are_untested() {
     assert!(a.ask(&["doctor", "--local"]).stdout.contains("untested settings  not compared"));
     let report = until_said(&a, &[], "network", "ok: long datagrams were not tested for 1 member").json();
     assert_eq!(report["checks"][0].as_object().expect("a check").len(), 4, "{report}");
+}
+
+#[test]
+fn doctor_names_a_clock_that_is_hours_off() {
+    let [a, _b] = cluster(&scratch("doctor-clock"));
+    until_said(&a, &[], "clock", "ok: the clocks of 1 other member agree");
+    // This member answers as an agent does whose clock is two hours ahead.
+    let member = asker_at(&a);
+    let questions = member.answer("bruit.doctor").expect("a free topic");
+    let answering = std::thread::spawn(move || {
+        for asked in questions {
+            let clock = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970") + Duration::from_secs(7_215);
+            let _ = asked.reply((clock.as_millis() as i64).to_le_bytes());
+        }
+    });
+    until_said(&a, &[], "clock", "warning: the clock of asker is 2h ahead of this agent's");
+    member.stop();
+    answering.join().expect("no panic");
+}
+
+#[test]
+fn keyring_points_to_doctor_if_members_do_not_answer() {
+    let dir = scratch("doctor-keyring");
+    let (key, config) = (dir.join("key").to_str().expect("a plain path").to_owned(), file_in(&dir, "slow.toml", SLOW));
+    assert_eq!(bruit(&["keygen", &key], "").code, 0);
+    let [a, b] =
+        join_all(|name, seeds| Agent::start_with(&dir, name, seeds, &["--key-file", &key, "--config", &config]));
+    let id = a.ask(&["info", "--json"]).json()["seal"]["keys"][0].as_str().expect("an id").to_owned();
+    b.signal("STOP");
+    until("it has asked b in vain", || {
+        let out = a.ask(&["keyring", "use", &id, "--timeout", "1ms"]);
+        let is_silent = out.stderr.contains("no answer from b");
+        assert!(!is_silent || out.stderr.contains("`bruit doctor`") && !out.stderr.contains("install"), "{out:?}");
+        is_silent
+    });
 }
 
 #[test]

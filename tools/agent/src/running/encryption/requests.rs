@@ -19,6 +19,9 @@ use crate::running::{convert, state};
 
 /// How long a command to all members waits until the agent is ready. The client waits for that and for the members.
 const READY_WITHIN: Duration = Duration::from_millis(2_500);
+/// The advice about members that do not say which keys they have.
+const NO_ANSWER: &str = "an agent answers only if it has a key file, and a program if it calls `Handle::keyring`; \
+                         `bruit doctor` tests the links between the members";
 
 /// Says which members have which keys.
 pub fn list(following: &Following) -> Result<Keyring, Failure> {
@@ -33,12 +36,14 @@ pub fn use_key(following: &Following, replica: &Replica, asker: Asker<'_>, key: 
         Err(ClusterKeysError::Missing(_) | ClusterKeysError::Unknown(_)) => {
             let lacking = lacking(&doc, &found.missing);
             let cause = format!("{} of {} members have the key {key}: {lacking}", found.held, doc.members);
-            let advice = if following.path().is_some_and(|path| key_file::is_in_secret(&path)) {
+            let install = if following.path().is_some_and(|path| key_file::is_in_secret(&path)) {
                 "add the key to the Secret; Kubernetes passes it to the pods within about a minute"
             } else {
                 "`bruit keyring install FILE` adds a key on their hosts"
             };
-            Err(Failure::new(Code::NotMet, cause).advise(advice))
+            let advice =
+                [(!found.missing.is_empty()).then_some(install), (!doc.unknown.is_empty()).then_some(NO_ANSWER)];
+            Err(Failure::new(Code::NotMet, cause).advise(advice.into_iter().flatten().collect::<Vec<_>>().join("; ")))
         }
         Err(error) => Err(failed(error)),
     }
@@ -58,7 +63,7 @@ pub fn remove_key(following: &Following, replica: &Replica, asker: Asker<'_>, ke
             .advise("choose another key with `bruit keyring use ID` first")),
         Err(ClusterKeysError::Unknown(_)) => {
             Err(Failure::new(Code::NotMet, format!("the key {key} may be in use: {}", lacking(&doc, &[])))
-                .advise("start these members with a key file; a program must call `Handle::keyring`"))
+                .advise(NO_ANSWER))
         }
         Err(error) => Err(failed(error)),
     }

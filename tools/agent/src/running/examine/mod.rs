@@ -1,28 +1,32 @@
-//! Examines the cluster for `bruit doctor`: compares the settings of the members, and tests the network to them.
+//! Examines the cluster for `bruit doctor`: compares the settings and the clocks of the members, and tests the network.
 //!
 //! `questions` asks the members and answers them, and `routes` asks the kernel. Without a request, neither sends anything.
 
+mod clocks;
 pub mod examiner;
 mod questions;
 mod routes;
 mod settings;
 
-use std::sync::TryLockError;
+use std::sync::{Arc, TryLockError};
 use std::time::Duration;
 
-use bruit::Phase;
 use bruit::net::Member;
+use bruit::{Name, Phase};
 use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::examination::{Examination, Group};
+use crate::running::links::Links;
 use examiner::Examiner;
 pub use questions::{TOPIC, on_question};
 
 /// The longest time for which each step waits.
 const PATIENCE_MAX: Duration = Duration::from_secs(6);
+/// The test of links may take as long as so many steps. It has up to two rounds, each with several steps.
+const STEPS_OF_LINKS: u32 = 20;
 
 /// Answers the request `examine`. With `local`, sends nothing to the members.
-pub fn examine(examiner: &Examiner, local: bool, timeout_ms: Option<u64>) -> Examination {
+pub fn examine(examiner: &Examiner, links: &Arc<Links>, local: bool, timeout_ms: Option<u64>) -> Examination {
     let handle = &examiner.handle;
     let mut others = handle.members();
     others.retain(|member| member.state.is_up() && !member.is_self);
@@ -46,14 +50,20 @@ pub fn examine(examiner: &Examiner, local: bool, timeout_ms: Option<u64>) -> Exa
     };
     found.skipped = match reason {
         Some(reason) => Some(reason.to_owned()),
-        None => ask(examiner, &others, patience, &mut found).err().map(|no| no.cause),
+        None => ask(examiner, links, &others, patience, &mut found).err().map(|no| no.cause),
     };
     found.failed = reason.is_none() && found.skipped.is_some();
     found
 }
 
 /// Asks the members, and adds the results to `found`.
-fn ask(examiner: &Examiner, others: &[Member], patience: Duration, found: &mut Examination) -> Result<(), Failure> {
+fn ask(
+    examiner: &Examiner,
+    links: &Arc<Links>,
+    others: &[Member],
+    patience: Duration,
+    found: &mut Examination,
+) -> Result<(), Failure> {
     let _running = match examiner.running.try_lock() {
         Ok(guard) => guard,
         // The mutex protects no data, so a panic cannot have left it inconsistent.
@@ -63,8 +73,10 @@ fn ask(examiner: &Examiner, others: &[Member], patience: Duration, found: &mut E
         }
     };
     let names = others.iter().map(|member| member.name).collect();
-    let (comparison, long) = questions::examine(examiner, &names, patience)?;
-    found.long_value = Some(long);
+    let (comparison, clocks, long) = questions::examine(examiner, &names, patience)?;
+    let unreached: Vec<Name> = comparison.unreached.iter().filter_map(|name| Name::new(name)).collect();
+    (found.clocks, found.long_value) = (Some(clocks), Some(long));
+    found.links = links.test(&unreached, patience * STEPS_OF_LINKS);
     let comparison = found.settings.insert(comparison);
     // These members differ only in the defaults of their version, or because they are programs.
     let is_alike = |group: &Group| group.complete && group.differences.is_empty();

@@ -1,7 +1,7 @@
-//! Finds out who hears whom, for the picture on the page.
+//! Finds out who hears whom, for the picture on the page and for `bruit doctor`.
 //!
 //! A node's own data cannot show that. It exchanges datagrams with few members, and indirect probes hide a broken link.
-//! So the agent whose page is open lets a `sample` of the members call each other, in a `round` of questions. `verdict`
+//! So the agent that is asked lets a `sample` of the members call each other, in a `round` of questions. `verdict`
 //! judges each link by their reports, and `findings` puts the faults into sentences. Nothing is sent unless somebody
 //! requests the picture.
 
@@ -14,13 +14,15 @@ mod round;
 mod sample;
 mod verdict;
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use bruit::Name;
 use bruit::net::Asked;
 use bruit_config::Settings;
 use serde::Serialize;
 
+use crate::protocol::examination::TestedLinks;
 use crate::running::context::Context;
 use crate::running::convert;
 use crate::running::threads::{locked, thread};
@@ -30,7 +32,7 @@ pub use messages::TOPIC;
 use picture::Picture;
 use verdict::Failures;
 
-/// The shortest time between the end of a round and the next one, however many requests arrive.
+/// The shortest time between the end of a round and the next one for a page, however many requests arrive.
 const PAUSE: Duration = Duration::from_secs(5);
 /// The results of a round are discarded if no other has begun within this time.
 const KEPT_FOR: Duration = Duration::from_secs(30);
@@ -41,6 +43,8 @@ pub struct Links {
     asker: Asker,
     answerer: Arc<Answerer>,
     rounds: Mutex<Rounds>,
+    /// Signals the end of a round.
+    ended: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -67,7 +71,12 @@ impl Links {
     /// Creates the part of a node with these settings.
     pub fn new(cx: &Context, settings: &Settings) -> Self {
         let asker = Asker::new(cx, settings.protocol.ack_ceiling);
-        Self { answerer: Arc::new(Answerer::new(asker.clone())), asker, rounds: Mutex::default() }
+        Self {
+            answerer: Arc::new(Answerer::new(asker.clone())),
+            asker,
+            rounds: Mutex::default(),
+            ended: Condvar::new(),
+        }
     }
 
     /// Answers a question of a round.
@@ -78,22 +87,49 @@ impl Links {
     /// Returns the last picture at once, and begins the next round if it is due.
     pub fn look(self: &Arc<Self>) -> Document {
         let mut rounds = locked(&self.rounds);
-        let age = rounds.last.as_ref().map(|(at, _)| at.elapsed());
-        if !rounds.is_running && age.is_none_or(|age| age >= PAUSE) {
-            if age.is_some_and(|age| age >= KEPT_FOR) {
-                (rounds.last, rounds.failures) = (None, Failures::default());
-            }
-            let links = Arc::clone(self);
+        if !rounds.is_running && rounds.last.as_ref().is_none_or(|(at, _)| at.elapsed() >= PAUSE) {
             // If no thread can be started, the next request tries again.
-            rounds.is_running = thread("links", move || links.run()).is_ok();
+            self.begin(&mut rounds, &[]);
         }
         let (age_ms, picture) = rounds.last.clone().map(|(at, it)| (convert::millis(at.elapsed()), it)).unzip();
         Document { schema: 1, rounds: rounds.finished, age_ms, picture }
     }
 
-    fn run(&self) {
+    /// Tests the links now, among a sample that prefers the members `doubted`. Returns `None` if that takes longer than
+    /// `timeout`.
+    pub fn test(self: &Arc<Self>, doubted: &[Name], timeout: Duration) -> Option<TestedLinks> {
+        let (mut rounds, end) = (locked(&self.rounds), Instant::now() + timeout);
+        // A round that runs already may have begun before a fault or its repair, so only the own ones count.
+        for own_rounds in 0.. {
+            let left = end.saturating_duration_since(Instant::now());
+            let waited = self.ended.wait_timeout_while(rounds, left, |rounds| rounds.is_running);
+            (rounds, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            if rounds.is_running {
+                return None;
+            }
+            if own_rounds == 2 || own_rounds == 1 && !rounds.failures.need_another_round() {
+                break;
+            }
+            self.begin(&mut rounds, doubted);
+            if !rounds.is_running {
+                return None;
+            }
+        }
+        rounds.last.as_ref().map(|(_, picture)| picture.summary())
+    }
+
+    /// Starts the thread of a round, if that is possible.
+    fn begin(self: &Arc<Self>, rounds: &mut Rounds, doubted: &[Name]) {
+        if rounds.last.as_ref().is_some_and(|(at, _)| at.elapsed() >= KEPT_FOR) {
+            (rounds.last, rounds.failures) = (None, Failures::default());
+        }
+        let (links, doubted) = (Arc::clone(self), doubted.to_vec());
+        rounds.is_running = thread("links", move || links.run(&doubted)).is_ok();
+    }
+
+    fn run(&self, doubted: &[Name]) {
         let handle = &self.asker.cx.handle;
-        let (mut members, total) = sample::choose(handle);
+        let (mut members, total) = sample::choose(handle, doubted);
         let reports = round::run(&self.asker, &mut members);
         sample::update(handle, &mut members);
         let (mut rounds, now) = (locked(&self.rounds), Instant::now());
@@ -101,5 +137,6 @@ impl Links {
         let findings = findings::of(&members, &links);
         rounds.last = Some((now, Picture { total, members, links, findings }));
         (rounds.is_running, rounds.finished) = (false, rounds.finished + 1);
+        self.ended.notify_all();
     }
 }

@@ -3,6 +3,8 @@
 use bruit::{BootId, Name};
 use serde::{Serialize, Serializer};
 
+use crate::protocol::examination::TestedLinks;
+
 /// The links between the members of a sample.
 #[derive(Clone, Debug, Serialize)]
 pub struct Picture {
@@ -14,6 +16,26 @@ pub struct Picture {
     pub links: Vec<Vec<Link>>,
     /// The faults as sentences, the largest first.
     pub findings: Vec<String>,
+}
+
+impl Picture {
+    /// Returns the findings, and the numbers of links.
+    pub fn summary(&self) -> TestedLinks {
+        let (members, findings) = (self.members.len() as u32, self.findings.clone());
+        let mut summary = TestedLinks { members, findings, ..TestedLinks::default() };
+        for (receiver, row) in self.members.iter().zip(&self.links) {
+            for (sender, link) in self.members.iter().zip(row) {
+                match link {
+                    Link::Hears => summary.working += 1,
+                    Link::Deaf | Link::NoAnswer | Link::OneWay => {
+                        summary.broken += u32::from(receiver.is_alive && sender.is_alive);
+                    }
+                    Link::Same | Link::Unknown => {}
+                }
+            }
+        }
+        summary
+    }
 }
 
 /// A member of the sample.

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
+use bruit::Name;
 use bruit::net::{Handle, Member};
 use bruit::wire::State;
 
@@ -12,13 +13,14 @@ use super::picture::{Part, Tested};
 /// The most members that are chosen because they have a problem, or accuse a suspect.
 const PROBLEMS_MAX: usize = MEMBERS_MAX / 3;
 
-/// Returns the sample, by zone and name, and the number of members that have not left.
-pub fn choose(handle: &Handle) -> (Vec<Tested>, usize) {
+/// Returns the sample, by zone and name, and the number of members that have not left. The members `doubted`
+/// count as having a problem.
+pub fn choose(handle: &Handle, doubted: &[Name]) -> (Vec<Tested>, usize) {
     let mut members = handle.members();
     members.retain(|member| member.state != State::Left);
     let total = members.len();
     if total > MEMBERS_MAX {
-        members = narrow(handle, members);
+        members = narrow(handle, members, doubted);
     }
     members.sort_by(|a, b| (&a.zone, a.name).cmp(&(&b.zone, b.name)));
     let tested = |member: Member| Tested {
@@ -31,7 +33,7 @@ pub fn choose(handle: &Handle) -> (Vec<Tested>, usize) {
     (members.into_iter().map(tested).collect(), total)
 }
 
-fn narrow(handle: &Handle, mut members: Vec<Member>) -> Vec<Member> {
+fn narrow(handle: &Handle, mut members: Vec<Member>, doubted: &[Name]) -> Vec<Member> {
     let suspicions = handle.suspicions().unwrap_or_default();
     let accusers: HashSet<_> = suspicions.iter().flat_map(|suspicion| &suspicion.accusers).collect();
     let unreachable: HashSet<_> = handle.unreachable_members().into_iter().collect();
@@ -41,6 +43,7 @@ fn narrow(handle: &Handle, mut members: Vec<Member>) -> Vec<Member> {
     let urgency = |member: &Member| match member.state {
         _ if member.is_self => Some(0),
         State::Suspect => Some(1),
+        State::Alive if doubted.contains(&member.name) => Some(1),
         State::Dead if !unreachable.contains(&member.id) => Some(3),
         State::Alive | State::Dead | State::Left => accusers.contains(&member.name).then_some(2),
     };

@@ -22,6 +22,8 @@ struct Failure {
     counter: u64,
     /// The last time at which that counter had risen, since the first round without an answer.
     heard_at: Option<Instant>,
+    /// Whether the sender is alive, and this is the first round without its answer.
+    is_unconfirmed: bool,
 }
 
 struct Round<'a> {
@@ -30,6 +32,11 @@ struct Round<'a> {
 }
 
 impl Failures {
+    /// Whether the next round may show a fault that the last one could not prove.
+    pub fn need_another_round(&self) -> bool {
+        self.0.values().any(|failure| failure.is_unconfirmed)
+    }
+
     /// Returns the links by receiver and sender, and remembers the failures for the next round.
     pub fn judge(&mut self, members: &[Tested], reports: &[Option<Report>], now: Instant) -> Vec<Vec<Link>> {
         let (round, earlier) = (Round { members, reports }, std::mem::take(&mut self.0));
@@ -43,10 +50,11 @@ impl Failures {
             let heard_at = earlier.and_then(|it| if counter > it.counter { Some(now) } else { it.heard_at });
             // Only a datagram from before the call proves a one-way link. After a later one, the link may work again.
             let heard_before = earlier.and_then(|it| it.heard_at);
-            self.0.insert(key, Failure { counter, heard_at });
+            let is_unconfirmed = members[sender].is_alive && earlier.is_none();
+            self.0.insert(key, Failure { counter, heard_at, is_unconfirmed });
             // A member that is alive may have been paused for a moment. If it answers nobody, it may have no budget
             // left for questions.
-            if members[sender].is_alive && (earlier.is_none() || !round.has_answered(sender)) {
+            if is_unconfirmed || members[sender].is_alive && !round.has_answered(sender) {
                 Link::Unknown
             } else if heard_before.is_some_and(|at| now - at < HEARD_FOR) {
                 Link::OneWay
@@ -158,6 +166,7 @@ mod tests {
         for (second, call, counter, expected) in rounds {
             let now = began + Duration::from_secs(second);
             assert_eq!(failures.judge(&members, &reports(call, None, (counter, 0)), now)[0][1], expected, "{second}");
+            assert_eq!(failures.need_another_round(), expected == Unknown, "{second}");
         }
     }
 

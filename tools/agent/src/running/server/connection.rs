@@ -178,7 +178,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::Stat {} => output::json(&answers::stat(shared)),
         Request::Status {} => output::json(&monitor::status(shared, monitor)),
         Request::Examine { local, timeout_ms } => {
-            output::json(&examine::examine(&shared.examiner, *local, *timeout_ms))
+            output::json(&examine::examine(&shared.examiner, &shared.links, *local, *timeout_ms))
         }
         Request::Join { addrs } => document(answers::join(shared, addrs)),
         Request::Remove { node } => document(removal::member(&cx.handle, node)),

@@ -1,7 +1,9 @@
 //! `bruit doctor`: checks an agent, its cluster and its host for what usually goes wrong.
 
 mod agent;
+mod clocks;
 mod host;
+mod links;
 mod neighbours;
 mod network;
 mod scheduler;
@@ -22,12 +24,13 @@ use serde::Serialize;
 use crate::time::Time;
 
 /// How long the agent may take for all steps of an examination.
-const EXAMINED_WITHIN: Duration = Duration::from_secs(60);
+const EXAMINED_WITHIN: Duration = Duration::from_secs(180);
 
 /// Check an agent, its cluster and its host for what usually goes wrong
 ///
 /// Each line names a check, with its result and what to do. Exit code 4 if something does not work now. The agent asks
-/// the other members for their settings, and sends them a long value. This takes a few seconds if some do not answer.
+/// the other members for their settings and clocks, sends them a long value, and lets them test the links between
+/// them. This takes some seconds if datagrams are lost.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -35,7 +38,7 @@ pub struct Args {
     /// Print one JSON document
     #[arg(long)]
     json: bool,
-    /// Send nothing to the other members: do not compare settings, and do not test long datagrams
+    /// Send nothing to the other members: do not compare settings or clocks, and do not test links or long datagrams
     #[arg(long)]
     local: bool,
     /// How long each step waits for the other members, at most 6s [default: 2s, or six gossip intervals if that is more]
@@ -102,11 +105,13 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         match examine(&mut client, args) {
             Ok(found) => {
                 checks.extend(network::checks(&found));
+                checks.extend(links::checks(&found));
                 checks.extend(settings::checks(&found));
+                checks.extend(clocks::checks(&found));
                 examination = Some(found);
             }
             Err(no) => {
-                let text = format!("settings and long datagrams were not checked: {}", no.cause);
+                let text = format!("settings, clocks, links and long datagrams were not checked: {}", no.cause);
                 checks.push(Check::warning("settings", text, no.advice.unwrap_or_default()));
             }
         }

@@ -1,4 +1,4 @@
-//! Tests the page's picture of who hears whom, with real agents whose links a firewall cuts.
+//! Tests the page's picture of who hears whom and `bruit doctor`, with real agents whose links a firewall cuts.
 //!
 //! All agents of a test run on one host, each at a loopback address of its own.
 
@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Agent, Hosts};
+use crate::doctor::said;
 use crate::support::until;
 
 /// Agents whose names begin with their zone, as in `eu1`. The first one serves the page.
@@ -92,6 +93,31 @@ fn one_way_links_between_other_members_are_shown() {
     });
     cluster.cut(&[]);
     cluster.shows(None, |_, _| "hears");
+}
+
+#[test]
+fn doctor_names_a_one_way_link_and_failures_point_there() {
+    let Some(cluster) = Cluster::start("links-doctor", "eu1 eu2 eu3 eu4") else { return };
+    let doctor = |at: usize, expected: &str| {
+        let mut code = 0;
+        until(expected, || {
+            let out = cluster.agents[at].ask(&["doctor", "--json"]);
+            code = out.code;
+            said(&out, "links").starts_with(expected)
+        });
+        code
+    };
+    doctor(1, "ok: all 12 links between 4 members work");
+    cluster.cut(&[("eu2", "eu3")]);
+    for at in 0..3 {
+        assert_eq!(doctor(at, &format!("critical: eu3 does not hear eu2: {ONE_WAY} -> Check the firewalls")), 4);
+    }
+    for args in [&["set", "k", "v", "--wait", "100%"][..], &["ask", "topic"], &["wait", "--members", "5"]] {
+        let out = cluster.agents[1].ask(&[args, &["--timeout", "1s"]].concat());
+        assert!(out.code == 4 && out.stderr.contains("`bruit doctor`"), "{out:?}");
+    }
+    cluster.cut(&[]);
+    doctor(1, "ok: all 12 links between 4 members work");
 }
 
 /// The page's agent reaches the zone `us` only through the zone `ap`.
