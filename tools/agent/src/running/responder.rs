@@ -1,5 +1,5 @@
-//! The thread that takes the questions of `bruit doctor`, of pages and of load tests, and that reports announced
-//! departures. It uses none of the node's queues and watches, so it can serve the node of a program too.
+//! The thread that takes the questions of `bruit doctor`, of pages, of joining agents and of load tests, and that reports
+//! announced departures. It uses none of the node's queues and watches, so it can serve the node of a program too.
 
 use std::io;
 use std::sync::Arc;
@@ -11,12 +11,10 @@ use bruit::QuestionError;
 use bruit::net::{Asked, DEPARTURE_KEY, Handle, Questions};
 
 use crate::protocol::load::QUESTION_TOPIC;
-use crate::running::context;
-use crate::running::examine::{self, examiner::Examiner};
-use crate::running::links::{self, Links};
-use crate::running::load::{self, Loads};
-use crate::running::membership::departures;
+use crate::running::membership::{departures, failures};
+use crate::running::shared::Shared;
 use crate::running::threads::thread;
+use crate::running::{examine, links, load};
 
 /// Ends the thread when it is dropped.
 #[derive(Debug)]
@@ -47,17 +45,15 @@ impl Wake for Doorbell {
     }
 }
 
-/// Starts to answer. Without `loads`, the node takes no part in load tests.
-pub fn start(
-    node: &context::Context,
-    examiner: &Arc<Examiner>,
-    links: &Arc<Links>,
-    loads: Option<&Arc<Loads>>,
-) -> io::Result<Responder> {
+/// Starts to answer. The node of a program takes no part in load tests.
+pub fn start(shared: &Shared) -> io::Result<Responder> {
+    let Shared { cx: node, examiner, links, failures, .. } = shared;
+    let loads = (!node.is_attached()).then_some(&shared.loads);
     let (examiner, (sender, reasons)) = (Arc::clone(examiner), sync_channel(1));
     let handle = &examiner.handle;
     let mut doctor = answer(handle, examine::TOPIC)?;
     let (links, mut of_pages) = (Arc::clone(links), answer(handle, links::TOPIC)?);
+    let (failures, mut of_joiners) = (Arc::clone(failures), answer(handle, failures::TOPIC)?);
     let of_load = |loads| io::Result::Ok((Arc::clone(loads), answer(handle, QUESTION_TOPIC)?));
     let mut load = loads.map(of_load).transpose()?;
     let (node, mut announcements) = (node.clone(), handle.follow(DEPARTURE_KEY));
@@ -70,6 +66,9 @@ pub fn start(
             }
             while let Some(asked) = next(&mut of_pages, &mut cx) {
                 links.on_question(asked);
+            }
+            while let Some(asked) = next(&mut of_joiners, &mut cx) {
+                failures.on_question(asked);
             }
             while let Poll::Ready(Some(change)) = announcements.poll_next(&mut cx) {
                 departures::report(&node, &change);

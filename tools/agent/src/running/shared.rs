@@ -17,6 +17,7 @@ use crate::running::examine::examiner::Examiner;
 use crate::running::inbox::Message;
 use crate::running::links::Links;
 use crate::running::load::Loads;
+use crate::running::membership::failures::Failures;
 use crate::running::membership::partitions::Partitions;
 use crate::running::membership::standing::Standings;
 use crate::running::membership::tags;
@@ -52,6 +53,7 @@ pub struct Shared {
     pub families: Families,
     pub standings: Arc<Standings>,
     pub partitions: Partitions,
+    pub failures: Arc<Failures>,
     pub tags: tags::Editor,
     pub replica: Replica,
     pub following: Arc<Following>,

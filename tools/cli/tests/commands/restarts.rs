@@ -3,7 +3,7 @@
 
 use std::net::UdpSocket;
 
-use crate::support::{Agent, TIMEOUT, command, file_in, scratch, until};
+use crate::support::{Agent, TIMEOUT, command, file_in, join_all, scratch, until};
 
 #[test]
 fn a_stopping_agent_hands_its_keys_to_a_restarted_seed() {
@@ -110,4 +110,42 @@ fn a_restarted_founder_counts_its_former_cluster() {
     let held = &a.ask(&["set", "color", "new", "--wait", "100%", "--timeout", TIMEOUT, "--json"]).json()["held"];
     assert!(held["met"] == true && held["held"] == 2, "{held}");
     assert_eq!(b.ask(&["get", "color"]).stdout, "new\n");
+}
+
+/// Returns the problems that an agent shows, each as `severity: text`.
+fn problems(agent: &Agent) -> Vec<String> {
+    let status = agent.ask(&["top", "--json"]).json();
+    let line = |problem: &serde_json::Value| format!("{}: {}", problem["severity"], problem["text"]).replace('"', "");
+    status["problems"].as_array().expect("a list").iter().map(line).collect()
+}
+
+/// Starts the agents `a`, `b`, `c` and `lost` with this retention of dead members, and kills the last. When all others
+/// show `problem`, restarts them one after the other, and waits until each shows it again. Returns them.
+fn restart_all_after_a_failure(test: &str, retention: &str, problem: &str) -> Vec<Agent> {
+    let dir = scratch(test);
+    let config = file_in(&dir, "all.toml", &format!("[protocol]\ndown_retention = {retention:?}\n"));
+    let start = |name: &str, seeds: &[&str]| Agent::start_with(&dir, name, seeds, &["--config", &config]);
+    let shows = |agent: &Agent| until(problem, || problems(agent).iter().any(|shown| shown == problem));
+    let mut agents = Vec::from(join_all::<3>(start));
+    let lost = start("lost", &[&agents[0].addr]);
+    agents.iter().for_each(|agent| agent.wait(&["--members", "4"]));
+    drop(lost);
+    agents.iter().for_each(shows);
+    for name in ["a", "b", "c"] {
+        let mut old = agents.remove(0);
+        old.signal("TERM");
+        old.end();
+        agents.push(start(name, &[&agents[0].addr]));
+        agents[2].wait(&["--members", "3"]);
+        shows(&agents[2]);
+    }
+    agents
+}
+
+#[test]
+fn a_forgotten_failure_is_reported_after_a_rolling_restart() {
+    let problem = "warning: 1 member has failed within the last hour and not come back: lost";
+    let agents = restart_all_after_a_failure("rolling-forgotten", "5s", problem);
+    let _back = Agent::start(&scratch("rolling-back"), "lost", &[&agents[0].addr]);
+    agents.iter().for_each(|agent| until("it is back", || !problems(agent).concat().contains("lost")));
 }

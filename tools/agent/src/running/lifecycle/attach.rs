@@ -121,8 +121,7 @@ impl Attach {
             tap: Some(Arc::clone(&tap)),
         };
         let shared = Arc::new(assemble(cx, &settings, (seeds, advertising), &listening, main));
-        let responder = responder::start(&shared.cx, &shared.examiner, &shared.links, None)
-            .map_err(Failure::doing("cannot answer `bruit doctor`"))?;
+        let responder = responder::start(&shared).map_err(Failure::doing("cannot answer `bruit doctor`"))?;
         listening.gate.open(Arc::clone(&shared));
         // If a thread cannot start, dropping this value stops the others.
         let mut attached = Attached { shared, listening, threads: Vec::new(), tap, _responder: responder };

@@ -84,8 +84,7 @@ impl Agent {
         let start = |command| EventProgram::start(command, &shared, children);
         let program = settings.on_event.clone().map(start).transpose().map_err(no_thread)?;
         following::start(&shared.following)?;
-        let responder =
-            responder::start(&shared.cx, &shared.examiner, &shared.links, Some(&shared.loads)).map_err(no_thread)?;
+        let responder = responder::start(&shared).map_err(no_thread)?;
         listening.gate.open(Arc::clone(&shared));
         start_dispatch(&shared, &listening.gate.monitor, &mut Vec::new()).map_err(no_thread)?;
         seeds::keep_resolving(&settings, (found, &addrs), orders, (&shared.seeds, &shared.advertising), &shared.cx)?;
@@ -141,6 +140,7 @@ pub(super) fn assemble(
         advertising: Arc::new(advertising),
         families: Families::default(),
         partitions: Partitions::default(),
+        failures: Arc::default(),
         tags: tags::Editor::new(&cx.handle),
         following: Arc::new(Following::new(&cx, settings.key_file.as_deref())),
         loads: Arc::new(Loads::new(&cx.handle, &subscriptions)),

@@ -2,6 +2,7 @@
 //! tags, and the removal of members.
 
 pub mod departures;
+pub mod failures;
 pub mod partitions;
 pub mod removal;
 pub mod standing;

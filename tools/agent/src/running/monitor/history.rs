@@ -1,9 +1,9 @@
 //! Remembers the events and samples that later requests for the status and the metrics need.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bruit::net::Handle;
 use bruit::{Event, Notice};
@@ -13,7 +13,6 @@ use super::keys_in_conflict::KeysInConflict;
 use super::rates::Rates;
 use super::reachability::Reachability;
 use super::snapshot::LastKnown;
-use crate::protocol::status::Status;
 use crate::running::threads::locked;
 
 /// The data that the agent keeps in order to answer later requests for its status and its metrics.
@@ -23,7 +22,6 @@ pub struct Monitor {
     pub(super) linked_zones: BTreeSet<String>,
     pub(super) rates: Rates,
     pub(super) conflicts: KeysInConflict,
-    pub(super) missing: Missing,
     pub(super) last_known: LastKnown,
     pub(super) reachability: Reachability,
     /// The last time at which files of the data folder were found to be deleted.
@@ -39,7 +37,6 @@ impl Monitor {
     /// Notes an event of the node.
     pub fn note(&self, event: &Event) {
         self.conflicts.note(event);
-        self.missing.note(event);
     }
 
     /// Notes a notice of the node.
@@ -50,42 +47,5 @@ impl Monitor {
         {
             *locked(&self.files_lost_at) = Some(Instant::now());
         }
-    }
-}
-
-/// The agent reports a failed member for this long, even if the node has already removed it from the member table.
-const MISSING_FOR: Duration = Duration::from_secs(3_600);
-
-/// The most failed members that are remembered.
-const MISSING_MAX: usize = 64;
-
-/// The members that have failed and have not come back, with the time of their failure. The node forgets dead members
-/// after a while, but a person who looks later still wants to know of them.
-#[derive(Debug, Default)]
-pub struct Missing(Mutex<BTreeMap<String, Instant>>);
-
-impl Missing {
-    /// Notes an event of the membership.
-    pub fn note(&self, event: &Event) {
-        match event {
-            Event::Failed(member) => {
-                let mut missing = locked(&self.0);
-                missing.retain(|_, since| since.elapsed() < MISSING_FOR);
-                if missing.len() < MISSING_MAX {
-                    missing.insert(member.name.to_string(), Instant::now());
-                }
-            }
-            Event::Up(member) | Event::Refuted(member) | Event::Left(member) => {
-                locked(&self.0).remove(member.name.as_str());
-            }
-            _ => {}
-        }
-    }
-
-    /// Returns the members that have failed and are no longer in the member table.
-    pub fn forgotten(&self, status: &Status) -> Vec<String> {
-        let missing = locked(&self.0);
-        let recent = missing.iter().filter(|(_, since)| since.elapsed() < MISSING_FOR).map(|(name, _)| name);
-        recent.filter(|name| status.members.iter().all(|member| member.name != **name)).cloned().collect()
     }
 }

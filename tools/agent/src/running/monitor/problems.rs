@@ -6,7 +6,7 @@ use std::time::Duration;
 use bruit_terminal::output::{count, micros, named};
 use bruit_terminal::shell;
 
-use super::history::{Missing, Monitor};
+use super::history::Monitor;
 use super::snapshot::Snapshot;
 use crate::protocol::status::{Line, Problem, SeedName, Severity, Status};
 use crate::protocol::view::Stranded;
@@ -88,7 +88,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     of_agent(status, &snapshot.seeds, obstacle.map(|(_, remedy)| *remedy), &mut found);
     of_seeds(&status.seed_names, Severity::Warning, &mut found);
     of_standing(snapshot, &mut found);
-    of_members(status, &monitor.missing, &mut found);
+    of_members(status, &snapshot.failed_lately, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
     of_folder(snapshot, monitor, &mut found);
@@ -217,7 +217,7 @@ fn of_standing(snapshot: &Snapshot, found: &mut Found) {
     }
 }
 
-fn of_members(status: &Status, missing: &Missing, found: &mut Found) {
+fn of_members(status: &Status, failed_lately: &[String], found: &mut Found) {
     let in_state = |state: &str| -> Vec<String> {
         let members = status.members.iter().filter(|member| member.state == state);
         members.map(|member| with_zone(&member.name, &member.zone)).collect()
@@ -259,7 +259,8 @@ fn of_members(status: &Status, missing: &Missing, found: &mut Found) {
             "Check the process and its host. If it will not come back, use `bruit remove NAME`",
         );
     }
-    let forgotten = missing.forgotten(status);
+    let is_forgotten = |name: &&String| status.members.iter().all(|member| member.name != **name);
+    let forgotten: Vec<String> = failed_lately.iter().filter(is_forgotten).cloned().collect();
     if !forgotten.is_empty() {
         found.add(
             Severity::Warning,

@@ -42,6 +42,9 @@ pub struct Snapshot {
     pub suspicions: Vec<Suspicion>,
     /// The shared keys that are in conflict.
     pub conflicts: Vec<String>,
+    /// The members that have failed within the last hour and not come back.
+    pub failed_lately: Vec<String>,
+    /// The data folder, if the agent has one.
     pub storage: Option<Storage>,
     /// The member for which a fold of the shared keys waits.
     pub fold_waits_for: Option<String>,
@@ -71,6 +74,7 @@ impl Snapshot {
         Self {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { conflicts.still(shared) } else { conflicts.last() },
+            failed_lately: shared.failures.names(),
             storage: storage::described(handle),
             fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
             stranded: handle.stranded().map(Into::into),
