@@ -58,7 +58,8 @@ pub enum Event {
     /// incarnation, when the member's zone becomes reachable again.
     Refuted(MemberRef),
     /// A member has been declared dead, by this node or by another member. Also reported when the member's zone becomes
-    /// [unreachable](crate::Node::is_unreachable), and then again if the member is declared dead later.
+    /// [unreachable](crate::Node::is_unreachable), and then again if the member is declared dead later. A joining node
+    /// reports the members that are dead already, without an [`Event::Up`] before.
     Failed(MemberRef),
     /// A member has left the cluster, or an operator has removed it.
     Left(MemberRef),

@@ -336,3 +336,23 @@ fn returning_isolated_nodes_kill_nobody() {
         }
     }
 }
+
+/// A death outlasts the processes that saw it, but not `down_retention`.
+#[test]
+fn a_rolling_restart_neither_hides_nor_prolongs_a_death() {
+    let params = tuned(Profile::Lan, 16, |c| c.down_retention = Duration::from_secs(100));
+    let (mut world, hosts) = joined(131, 5, &params);
+    let (lost, rest) = (NodeId::from_name(world.name(hosts[4])), &hosts[..4]);
+    let state_at = |world: &World, host| Some(world.node(host)?.member(lost)?.state);
+    world.crash(hosts[4], Death::Silent);
+    run_until_all_see(&mut world, 4, Span::secs(60));
+    for (nth, host) in rest.iter().enumerate() {
+        let seed = world.addr(rest[(nth + 1) % 4]);
+        world.restart(*host, None, &[seed]).expect("a good spec");
+        world.run_for(Span::secs(20));
+        assert_eq!(state_at(&world, *host), Some(State::Dead), "after restart {nth}");
+        assert_eq!(world.node(*host).and_then(|node| node.stranded()), None);
+    }
+    world.run_for(Span::secs(21));
+    assert!(rest.iter().all(|host| state_at(&world, *host).is_none()), "all forget it when the first would have");
+}

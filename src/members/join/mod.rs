@@ -6,6 +6,7 @@
 mod answers;
 mod connect;
 pub(crate) mod cookie;
+mod deaths;
 mod hellos;
 mod namesakes;
 mod other_clusters;

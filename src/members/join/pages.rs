@@ -1,18 +1,20 @@
 //! Sends the list of all members page by page.
 //!
-//! A page contains the members that are up in one range of the id space. The range is chosen so that their profiles
-//! fill the datagram. It begins and ends at a *point*: a 32-bit number that is compared with the upper half of the ids.
+//! A page contains the members that are up or [dead](super::deaths) in one range of the id space. The range is chosen
+//! so that their profiles fill the datagram. It begins and ends at a *point*: a 32-bit number that is compared with
+//! the upper half of the ids.
 
 use arrayvec::ArrayVec;
 
+use super::deaths;
 use super::progress::Joining;
 use super::walk_progress::{MEMBER_LIST_END, PAGES_AT_ONCE};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
-use crate::members::suspicion::records::Suspicions;
+use crate::members::Members;
 use crate::members::table::Table;
 use crate::types::{DropReason, NodeId, Phase};
-use crate::wire::{Kind, RawPage, RawPageRequest, SECTION_HEADER, Writer};
+use crate::wire::{Kind, RawPage, RawPageRequest, SECTION_HEADER, State, Writer};
 
 /// The maximum number of candidates for one page. A datagram of the default size never has room for so many profiles.
 const CANDIDATES_MAX: usize = 64;
@@ -39,15 +41,15 @@ type Candidates = ArrayVec<Candidate, CANDIDATES_MAX>;
 /// the ids with that upper half.
 pub(crate) fn write_page(
     cx: &mut Context,
-    table: &Table,
-    suspicions: &Suspicions,
+    Members { table, roster, suspicions, .. }: &Members,
     outgoing: &Outgoing,
     (nonce, cursor, left): (u64, u32, u8),
     leaves_room: bool,
     writer: &mut Writer<'_>,
 ) {
     let head = size_of::<RawPage>() + SECTION_HEADER;
-    let (mut members, mut next) = page(table, cursor, writer.room(Kind::Page).saturating_sub(head));
+    let (mut members, mut next) =
+        page(table, deaths::are_listed(roster), cursor, writer.room(Kind::Page).saturating_sub(head));
     if leaves_room {
         members.retain(|member| member.point == cursor);
         next = cursor + 1;
@@ -55,7 +57,8 @@ pub(crate) fn write_page(
     debug_assert!(cursor < next || cursor == MEMBER_LIST_END, "each page brings the receiver further");
     cx.put(writer, Kind::Page, &RawPage::new(nonce, cursor, next, MEMBER_LIST_END));
     for Candidate { slot, .. } in members {
-        let claim = suspicions.claim_about(table.get(slot), 0);
+        let member = table.get(slot);
+        let claim = if member.state.is_up() { suspicions.claim_about(member, 0) } else { deaths::claim(cx, member) };
         let written = table.profile(slot, claim).write(writer);
         debug_assert!(written, "room was counted");
     }
@@ -69,8 +72,8 @@ pub(crate) fn write_page(
 
 /// Returns the members for the page that begins at the point `cursor` of the id space, as many as fit into `room`
 /// bytes. Also returns the point at which the next page begins.
-fn page(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
-    let (mut found, mut next) = candidates(table, cursor, room);
+fn page(table: &Table, with_dead: bool, cursor: u32, room: usize) -> (Candidates, u32) {
+    let (mut found, mut next) = candidates(table, with_dead, cursor, room);
     found.sort_unstable();
     let mut left = room;
     let fits = found.iter().take_while(|member| {
@@ -95,13 +98,13 @@ fn page(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
 ///
 /// They should fill `room` bytes even if most members are down. Otherwise each node would fetch dozens of empty pages
 /// after a restart of the whole cluster, and all together would exhaust the seeds' budget for strangers.
-fn candidates(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
-    let (mut found, mut next) = next_range(table, cursor, room);
+fn candidates(table: &Table, with_dead: bool, cursor: u32, room: usize) -> (Candidates, u32) {
+    let (mut found, mut next) = next_range(table, with_dead, cursor, room);
     for _ in 1..RANGES_MAX {
         if next == MEMBER_LIST_END || found.iter().map(|member| usize::from(member.len)).sum::<usize>() >= room {
             break;
         }
-        let (more, end) = next_range(table, next, room);
+        let (more, end) = next_range(table, with_dead, next, room);
         if found.try_extend_from_slice(&more).is_err() {
             break;
         }
@@ -110,9 +113,9 @@ fn candidates(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
     (found, next)
 }
 
-/// Returns the members that are up in a range of ids, and its end. The range begins at the point `cursor`, and holds
+/// Returns the listed members in a range of ids, and its end. The range begins at the point `cursor`, and holds
 /// about twice as many members, up or down, as fit into `room` bytes.
-fn next_range(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
+fn next_range(table: &Table, with_dead: bool, cursor: u32, room: usize) -> (Candidates, u32) {
     let wanted = (2 * room as u64 / USUAL_PROFILE).min(CANDIDATES_MAX as u64 * 3 / 4);
     let mut width = (wanted << 32) / u64::from(table.len().max(1));
     loop {
@@ -122,7 +125,7 @@ fn next_range(table: &Table, cursor: u32, room: usize) -> (Candidates, u32) {
         let mut all = true;
         for slot in table.range(NodeId::from_u64(u64::from(cursor) << 32), NodeId::from_u64(last)) {
             let member = table.get(slot);
-            if member.state.is_up() {
+            if member.state.is_up() || with_dead && member.state == State::Dead {
                 let point = (member.id.as_u64() >> 32) as u32;
                 let len = table.profile(slot, member.claim()).wire_len() as u16;
                 all &= found.try_push(Candidate { point, len, slot }).is_ok();
@@ -163,7 +166,6 @@ mod tests {
     use super::*;
     use crate::config::Limits;
     use crate::members::tests::table_of;
-    use crate::wire::State;
 
     #[test]
     fn members_that_are_down_take_no_pages() {
@@ -174,7 +176,7 @@ mod tests {
             down.into_iter().for_each(|slot| table.get_mut(slot).state = State::Dead);
             let (mut cursor, mut pages, mut listed) = (0, 0, Vec::new());
             while cursor < MEMBER_LIST_END {
-                let (members, next) = page(&table, cursor, ROOM);
+                let (members, next) = page(&table, false, cursor, ROOM);
                 listed.extend(members.iter().map(|member| member.slot));
                 (cursor, pages) = (next, pages + 1);
             }

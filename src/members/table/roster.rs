@@ -187,7 +187,7 @@ impl Roster {
         if member.state == State::Dead {
             self.dead.insert(slot);
             self.dead_len += 1;
-            self.last_death_at = member.settles_or_down_at;
+            self.last_death_at = self.last_death_at.max(member.settles_or_down_at);
         }
     }
 

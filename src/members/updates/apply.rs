@@ -47,7 +47,7 @@ pub(crate) struct ClusterTiming {
 
 /// Returns the baseline for the plausibility check of an unknown member's incarnation. A joining node accepts nearly
 /// any value, because a member that has refuted many false claims has a high generation.
-fn known_before(cx: &Context) -> Incarnation {
+pub(in crate::members) fn known_before(cx: &Context) -> Incarnation {
     if cx.phase() == Phase::Joining { Incarnation::new(u32::MAX / 2, 0) } else { Incarnation::default() }
 }
 
@@ -77,7 +77,7 @@ fn send_held_profile_to_namesake(cx: &mut Context, slot: MemberSlot, namesake: &
 
 /// Returns whether this node can accept a profile: the texts are not too long, and the member speaks this node's
 /// protocol version. Counts the profiles that it cannot accept.
-fn accept_profile(cx: &mut Context, profile: &Profile<'_>) -> bool {
+pub(in crate::members) fn accept_profile(cx: &mut Context, profile: &Profile<'_>) -> bool {
     if !Table::fits(profile) {
         cx.counters.profiles_too_long += 1;
         return false;
@@ -492,8 +492,12 @@ impl Members {
 
     /// Lists a member as down, and updates everything that depends on this.
     pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let now = cx.now();
-        self.table.get_mut(slot).settles_or_down_at = now;
+        self.list_down_since(cx, slot, cx.now());
+    }
+
+    /// Like [`Members::list_down`], for a member that went down at the time `since`.
+    pub(in crate::members) fn list_down_since(&mut self, cx: &mut Context, slot: MemberSlot, since: Instant) {
+        self.table.get_mut(slot).settles_or_down_at = since;
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
         self.roster.count_instance(table.get(slot), was_up, false);
@@ -509,7 +513,7 @@ impl Members {
     }
 
     /// Emits an event about the member at a slot.
-    fn emit_about(&mut self, cx: &mut Context, slot: MemberSlot, event: fn(MemberRef) -> Event) {
+    pub(in crate::members) fn emit_about(&mut self, cx: &mut Context, slot: MemberSlot, event: fn(MemberRef) -> Event) {
         let member = self.table.member_ref(cx, slot);
         cx.emit(event(member));
     }

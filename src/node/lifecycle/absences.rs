@@ -37,7 +37,7 @@ impl Node {
             || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
         let is_needed = || self.states.writers.ended_era > 0 || self.states.estimates.has_any() || has_absent();
         let has_notes = page.1 == 0 && is_needed();
-        write_page(&mut self.cx, &self.members.table, &self.members.suspicions, outgoing, page, has_notes, writer);
+        write_page(&mut self.cx, &self.members, outgoing, page, has_notes, writer);
         if has_notes {
             self.states.write_fold_notes(&self.cx, &self.members, writer);
         }

@@ -6,13 +6,15 @@ use crate::node::Node;
 use crate::state::PageResult;
 use crate::state::messages::state_piece::StatePiece;
 use crate::types::{DropReason, Phase};
-use crate::wire::{Datagram, Listing, RawClaim, Section, Sections};
+use crate::wire::{Datagram, Listing, RawClaim, Section, Sections, State};
 
 /// The findings from the earlier sections of a datagram.
 struct Seen {
     /// How the updates in the datagram have reached this node. A page of the member list changes it, because the profiles
     /// after it are copied from the sender's table.
     via: UpdateSource,
+    /// Whether the datagram is a page of the member list, even one that this node no longer waits for.
+    is_page: bool,
     /// Whether a ping or an ack belongs to fast suspicion.
     is_fast: bool,
 }
@@ -32,7 +34,7 @@ impl Node {
     /// Passes each section to the function for its kind. A section that cannot be processed is counted as dropped, and
     /// the others are still processed. Returns whether a section belongs to fast suspicion.
     fn on_sections(&mut self, mut sender: Sender, sections: Sections<'_>, counts: bool) -> bool {
-        let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_fast: false };
+        let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_page: false, is_fast: false };
         let mut has_extensions = false;
         for section in sections {
             if let (true, Some(kind)) = (counts, section.kind()) {
@@ -67,7 +69,7 @@ impl Node {
 
     /// Passes a section of a datagram to its component.
     fn on_section(&mut self, sender: &Sender, section: &Section<'_>, seen: &mut Seen) -> Result<(), DropReason> {
-        let Seen { via, is_fast } = seen;
+        let Seen { via, is_page, is_fast } = seen;
         let only_rumors = self.cx.division.only_rumors;
         let is_data = matches!(section, Section::Rumors(_) | Section::RumorDigests(_) | Section::StatePage(_));
         if sender.slot.is_none() {
@@ -110,13 +112,18 @@ impl Node {
             Section::Profiles(profiles) => {
                 for profile in profiles {
                     if self.members.refusals.admits(&mut self.cx, &self.members.table, sender, &profile) {
-                        self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
+                        if *is_page && profile.claim.state == State::Dead {
+                            self.members.copy_death(&mut self.cx, &profile, *via);
+                        } else {
+                            self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
+                        }
                         self.report_changes();
                     }
                 }
             }
             Section::Cookie(raw) => self.on_cookie(*sender, raw),
             Section::Page(raw) => {
+                *is_page = true;
                 *via = self
                     .members
                     .join

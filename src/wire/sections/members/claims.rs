@@ -56,6 +56,7 @@ pub struct Claim {
     pub state: State,
     /// The upper half of the node id of the member that suspects the subject or has declared it dead. It is 0 if nobody
     /// accuses the subject.
+    /// On a page of the member list, a dead member has the milliseconds since its death here.
     pub accuser: u32,
     /// The lowest 16 bits of the subject's boot id, which each run of a process chooses at random. They distinguish two
     /// runs under the same name that have taken the same generation.

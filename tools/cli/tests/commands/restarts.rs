@@ -149,3 +149,11 @@ fn a_forgotten_failure_is_reported_after_a_rolling_restart() {
     let _back = Agent::start(&scratch("rolling-back"), "lost", &[&agents[0].addr]);
     agents.iter().for_each(|agent| until("it is back", || !problems(agent).concat().contains("lost")));
 }
+
+#[test]
+fn a_failure_is_reported_after_a_rolling_restart() {
+    let agents = restart_all_after_a_failure("rolling-dead", "1h", "critical: 1 member has failed: lost");
+    assert_eq!(agents[2].ask(&["doctor", "--local"]).code, 4);
+    assert_eq!(agents[2].ask(&["remove", "lost"]).code, 0);
+    agents.iter().for_each(|agent| until("it is removed", || !problems(agent).concat().contains("lost")));
+}
