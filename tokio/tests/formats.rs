@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 
 /// Checks that a value is read back from JSON and from the compact format. Returns the JSON.
 fn returns<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> Value {
-    let bytes = postcard::to_allocvec(value).expect("it can be written");
-    assert_eq!(postcard::from_bytes::<T>(&bytes).as_ref(), Ok(value));
+    let bytes = postcard::to_vec(value).expect("it can be written");
+    assert_eq!(&postcard::from_bytes::<T>(&bytes).expect("it can be read"), value);
     let json = serde_json::to_value(value).expect("it can be written");
     assert_eq!(&serde_json::from_str::<T>(&json.to_string()).expect("it can be read"), value);
     json
@@ -34,7 +34,7 @@ fn setting_returns<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &
 
 /// Returns the JSON of a value, and checks that the compact format can write it too.
 fn written(value: &impl Serialize) -> Value {
-    postcard::to_allocvec(value).expect("all lengths are known");
+    postcard::to_vec(value).expect("all lengths are known");
     serde_json::to_value(value).expect("it can be written")
 }
 
@@ -100,7 +100,7 @@ fn events_are_read_back() {
 
 /// Returns the copies that JSON and the compact format make of a value, and checks that they have the same JSON.
 fn copies<T: Serialize + DeserializeOwned>(value: &T) -> [T; 2] {
-    let (json, bytes) = (written(value), postcard::to_allocvec(value).expect("it can be written"));
+    let (json, bytes) = (written(value), postcard::to_vec(value).expect("it can be written"));
     let copies = [serde_json::from_value(json.clone()).ok(), postcard::from_bytes(&bytes).ok()];
     let copies = copies.map(|copy| copy.expect("it can be read"));
     assert!(copies.iter().all(|copy| written(copy) == json), "{json}");
@@ -161,7 +161,7 @@ fn events_with_invalid_fields_are_refused() {
 #[test]
 fn overlong_keys_are_refused() {
     for (len, accepted) in [(KEY_MAX, true), (KEY_MAX + 1, false)] {
-        let bytes = postcard::to_allocvec(&vec![b'k'; len]).expect("it can be written");
+        let bytes = postcard::to_vec(&vec![b'k'; len]).expect("it can be written");
         assert_eq!(postcard::from_bytes::<Key>(&bytes).is_ok(), accepted);
         assert_eq!(serde_json::from_value::<Key>(json!("k".repeat(len))).is_ok(), accepted);
     }

@@ -8,19 +8,22 @@ use std::io::{Error, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use openraft::error::{Fatal, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::storage::Snapshot;
-use openraft::{BasicNode, Raft, Vote};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::RPCOption;
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
+};
+use openraft::type_config::alias::VoteOf;
+use openraft::{BasicNode, RaftNetworkFactory, RaftNetworkV2};
 
-use crate::store::{Machine, Types, lock};
+use crate::store::{Machine, Raft, Settings, Snapshot, Types, lock};
 
 /// A node as the others reach it.
 #[derive(Clone)]
 pub struct Peer {
     pub gossip: SocketAddr,
-    pub raft: Raft<Types>,
+    pub raft: Raft,
     pub machine: Machine,
 }
 
@@ -45,7 +48,7 @@ impl Links {
     }
 
     /// Returns the node `to` if `from` can reach it.
-    pub fn reach(&self, from: u64, to: u64) -> Result<Peer, Unreachable> {
+    pub fn reach(&self, from: u64, to: u64) -> Result<Peer, Unreachable<Types>> {
         let cut_off = lock(&self.cut_off);
         let peer = lock(&self.peers).get(&to).filter(|_| cut_off.contains(&from) == cut_off.contains(&to)).cloned();
         peer.ok_or_else(|| Unreachable::new(&Error::from(ErrorKind::HostUnreachable)))
@@ -79,31 +82,48 @@ impl RaftNetworkFactory<Types> for LinksFrom {
     }
 }
 
-type Answer<T> = Result<T, RPCError<u64, BasicNode, RaftError<u64>>>;
+type Answer<T> = Result<T, RPCError<Types>>;
 
-impl RaftNetwork<Types> for Link {
+/// A node whose Raft has stopped with an error counts as unreachable.
+impl RaftNetworkV2<Types> for Link {
+    type SnapshotData = Settings;
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Answer<AppendEntriesResponse<u64>> {
+    ) -> Answer<AppendResult<Types>> {
         let answer = self.links.reach(self.from, self.to)?.raft.append_entries(request).await;
-        answer.map_err(|error| RemoteError::new(self.to, error).into())
+        answer.map_err(|error| Unreachable::new(&error).into())
     }
 
-    async fn vote(&mut self, request: VoteRequest<u64>, _option: RPCOption) -> Answer<VoteResponse<u64>> {
+    async fn vote(&mut self, request: VoteRequest<Types>, _option: RPCOption) -> Answer<VoteResponse<Types>> {
         let answer = self.links.reach(self.from, self.to)?.raft.vote(request).await;
-        answer.map_err(|error| RemoteError::new(self.to, error).into())
+        answer.map_err(|error| Unreachable::new(&error).into())
+    }
+
+    async fn pre_vote(&mut self, request: VoteRequest<Types>, _option: RPCOption) -> Answer<VoteResponse<Types>> {
+        let answer = self.links.reach(self.from, self.to)?.raft.pre_vote(request).await;
+        answer.map_err(|error| Unreachable::new(&error).into())
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        _option: RPCOption,
+    ) -> Answer<TransferLeaderResponse<Types>> {
+        let answer = self.links.reach(self.from, self.to)?.raft.handle_transfer_leader(request).await;
+        answer.map_err(|error| Unreachable::new(&error).into())
     }
 
     async fn full_snapshot(
         &mut self,
-        vote: Vote<u64>,
-        snapshot: Snapshot<Types>,
+        vote: VoteOf<Types>,
+        snapshot: Snapshot,
         _cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let answer = self.links.reach(self.from, self.to)?.raft.install_full_snapshot(vote, snapshot).await;
-        answer.map_err(|error| RemoteError::new(self.to, error).into())
+        answer.map_err(|error| Unreachable::new(&error).into())
     }
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bruit::{ConsensusGroup, Name, NodeId, Proposal, ProposalOutcome, ProposalRules, Proposals, Standing};
-use openraft::{BasicNode, ChangeMembers, Raft, ServerState};
+use openraft::async_runtime::WatchReceiver;
+use openraft::{BasicNode, ChangeMembers, ReadPolicy, ServerState};
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -15,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::gossip::{Gossip, Member};
 use crate::links::{Links, LinksFrom, Peer};
-use crate::store::{Log, Machine, Put, Settings, Types};
+use crate::store::{Log, Machine, Put, Raft, Settings};
 
 pub type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -27,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 pub struct Server {
     pub name: Name,
     pub gossip: SocketAddr,
-    raft: Raft<Types>,
+    raft: Raft,
     machine: Machine,
     links: Arc<Links>,
     tasks: [JoinHandle<()>; 2],
@@ -94,7 +95,9 @@ impl Server {
     /// Returns the present value of a setting. The leader first makes sure that it still is the leader.
     pub async fn get(&self, key: &str) -> Result<Option<String>> {
         let (_, leader) = self.leader().await?;
-        timeout(PATIENCE, leader.raft.ensure_linearizable()).await.map_err(|_| "no majority answers")??;
+        timeout(PATIENCE, leader.raft.ensure_linearizable(ReadPolicy::ReadIndex))
+            .await
+            .map_err(|_| "no majority answers")??;
         Ok(leader.machine.settings().remove(key))
     }
 
@@ -105,14 +108,14 @@ impl Server {
 
     /// Returns the names of the voters, as far as this node knows.
     pub fn voters(&self) -> BTreeSet<String> {
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         let group = metrics.membership_config.membership();
         group.voter_ids().filter_map(|id| group.get_node(&id)).map(|node| node.addr.clone()).collect()
     }
 }
 
 /// Shows the members to the source of proposals, and carries out its proposals while this node leads the group.
-async fn keep_group(me: Name, raft: Raft<Types>, members: watch::Receiver<Vec<Member>>) {
+async fn keep_group(me: Name, raft: Raft, members: watch::Receiver<Vec<Member>>) {
     // These times are short, so that the example ends soon. The defaults are 30 s and 10 min.
     let (stable_for, gone_for) = (Duration::from_secs(2), Duration::from_secs(6));
     let rules = ProposalRules { stable_for, gone_for, ..ProposalRules::new(VOTERS) };
@@ -120,10 +123,10 @@ async fn keep_group(me: Name, raft: Raft<Types>, members: watch::Receiver<Vec<Me
     let started = Instant::now();
     loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let metrics = raft.metrics().borrow().clone();
+        let metrics = raft.metrics().borrow_watched().clone();
         let group = metrics.membership_config.membership();
         let voters: Vec<NodeId> = group.voter_ids().map(NodeId::from_u64).collect();
-        let learners: Vec<NodeId> = group.learner_ids().map(NodeId::from_u64).collect();
+        let learners: Vec<NodeId> = group.non_write_voter_ids().map(NodeId::from_u64).collect();
         let members = members.borrow().clone();
         let seen = members.iter().map(|member| (member.name.id(), member.state, member.incarnation));
         let now = bruit::Instant::ZERO + started.elapsed().into();
@@ -151,7 +154,7 @@ async fn keep_group(me: Name, raft: Raft<Types>, members: watch::Receiver<Vec<Me
 
 /// Changes the consensus group as proposed. Returns a description of the change.
 async fn change(
-    raft: &Raft<Types>,
+    raft: &Raft,
     proposal: Proposal,
     voters: &[NodeId],
     name: &impl Fn(NodeId) -> String,

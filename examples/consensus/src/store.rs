@@ -4,19 +4,22 @@
 //! them. A node that has lost its log must not return under its old name, because its votes are forgotten.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
+use std::fmt::{self, Debug, Display};
+use std::io::Result;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage, RaftStateMachine, Snapshot};
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{
-    BasicNode, Entry, EntryPayload, LogId, OptionalSend, RaftLogReader, RaftSnapshotBuilder, SnapshotMeta,
-    StorageError, StoredMembership, Vote,
+    EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader, RaftSnapshotBuilder, SnapshotMeta, StoredMembership,
 };
 
 /// All settings, by key.
 pub type Settings = BTreeMap<String, String>;
-type Result<T> = std::result::Result<T, StorageError<u64>>;
+pub type Snapshot = SnapshotOf<Types, Settings>;
+pub type Raft = openraft::Raft<Types, Machine>;
 
 /// A command in the log: gives a setting a new value.
 #[derive(Clone, Debug)]
@@ -25,10 +28,16 @@ pub struct Put {
     pub value: String,
 }
 
+impl Display for Put {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} = {}", self.key, self.value)
+    }
+}
+
 openraft::declare_raft_types!(
     /// The types with which this program uses openraft. The id of a node is that of its bruit member, and the address
     /// in `BasicNode` is its name.
-    pub Types: D = Put, R = (), SnapshotData = Settings
+    pub Types: D = Put, R = ()
 );
 
 /// Locks a mutex, even if a thread has panicked while it held the lock.
@@ -38,9 +47,9 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[derive(Default)]
 struct LogData {
-    entries: BTreeMap<u64, Entry<Types>>,
-    vote: Option<Vote<u64>>,
-    purged: Option<LogId<u64>>,
+    entries: BTreeMap<u64, EntryOf<Types>>,
+    vote: Option<VoteOf<Types>>,
+    purged: Option<LogIdOf<Types>>,
 }
 
 /// The log and the last vote.
@@ -51,8 +60,12 @@ impl RaftLogReader<Types> for Log {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
-    ) -> Result<Vec<Entry<Types>>> {
+    ) -> Result<Vec<EntryOf<Types>>> {
         Ok(lock(&self.0).entries.range(range).map(|(_, entry)| entry.clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<VoteOf<Types>>> {
+        Ok(lock(&self.0).vote)
     }
 }
 
@@ -69,31 +82,27 @@ impl RaftLogStorage<Types> for Log {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> Result<()> {
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> Result<()> {
         lock(&self.0).vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote<u64>>> {
-        Ok(lock(&self.0).vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, flushed: LogFlushed<Types>) -> Result<()>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
+        I: IntoIterator<Item = EntryOf<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         lock(&self.0).entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        flushed.log_io_completed(Ok(()));
+        flushed.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, from: LogId<u64>) -> Result<()> {
-        lock(&self.0).entries.split_off(&from.index);
+    async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> Result<()> {
+        lock(&self.0).entries.split_off(&last.next_index());
         Ok(())
     }
 
-    async fn purge(&mut self, up_to: LogId<u64>) -> Result<()> {
+    async fn purge(&mut self, up_to: LogIdOf<Types>) -> Result<()> {
         let mut log = lock(&self.0);
         log.entries = log.entries.split_off(&(up_to.index + 1));
         log.purged = Some(up_to);
@@ -104,9 +113,9 @@ impl RaftLogStorage<Types> for Log {
 #[derive(Default)]
 struct MachineData {
     settings: Settings,
-    applied: Option<LogId<u64>>,
-    membership: StoredMembership<u64, BasicNode>,
-    snapshot: Option<Snapshot<Types>>,
+    applied: Option<LogIdOf<Types>>,
+    membership: StoredMembershipOf<Types>,
+    snapshot: Option<Snapshot>,
 }
 
 /// The settings that result from all committed commands.
@@ -120,20 +129,20 @@ impl Machine {
 }
 
 impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = Settings;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId<u64>>, StoredMembership<u64, BasicNode>)> {
+    async fn applied_state(&mut self) -> Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
         let machine = lock(&self.0);
         Ok((machine.applied, machine.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<()>>
+    async fn apply<S>(&mut self, mut entries: S) -> Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let mut machine = lock(&self.0);
-        let apply = |entry: Entry<Types>| {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let mut machine = lock(&self.0);
             machine.applied = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Blank => {}
@@ -142,40 +151,37 @@ impl RaftStateMachine<Types> for Machine {
                     machine.membership = StoredMembership::new(Some(entry.log_id), members);
                 }
             }
-        };
-        Ok(entries.into_iter().map(apply).collect())
+            if let Some(responder) = responder {
+                responder.send(());
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Settings>> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta<u64, BasicNode>, settings: Box<Settings>) -> Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, settings: Settings) -> Result<()> {
         let mut machine = lock(&self.0);
-        machine.settings = (*settings).clone();
+        machine.settings = settings.clone();
         (machine.applied, machine.membership) = (meta.last_log_id, meta.last_membership.clone());
         machine.snapshot = Some(Snapshot { meta: meta.clone(), snapshot: settings });
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>> {
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>> {
         Ok(lock(&self.0).snapshot.clone())
     }
 }
 
 impl RaftSnapshotBuilder<Types> for Machine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>> {
+    type SnapshotData = Settings;
+
+    async fn build_snapshot(&mut self) -> Result<Snapshot> {
         let mut machine = lock(&self.0);
-        let meta = SnapshotMeta {
-            last_log_id: machine.applied,
-            last_membership: machine.membership.clone(),
-            snapshot_id: machine.applied.map_or_else(String::new, |id| id.to_string()),
-        };
-        let snapshot = Snapshot { meta, snapshot: Box::new(machine.settings.clone()) };
+        let meta = SnapshotMeta { last_log_id: machine.applied, last_membership: machine.membership.clone() };
+        let snapshot = Snapshot { meta, snapshot: machine.settings.clone() };
         machine.snapshot = Some(snapshot.clone());
         Ok(snapshot)
     }
@@ -183,20 +189,21 @@ impl RaftSnapshotBuilder<Types> for Machine {
 
 #[cfg(test)]
 mod tests {
-    use openraft::testing::{StoreBuilder, Suite};
+    use openraft::StorageError;
+    use openraft::testing::log::{StoreBuilder, Suite};
 
     use super::*;
 
     struct Builder;
 
     impl StoreBuilder<Types, Log, Machine> for Builder {
-        async fn build(&self) -> Result<((), Log, Machine)> {
+        async fn build(&self) -> std::result::Result<((), Log, Machine), StorageError<Types>> {
             Ok(((), Log::default(), Machine::default()))
         }
     }
 
     #[test]
     fn store_passes_the_suite_of_openraft() {
-        Suite::test_all(Builder).expect("a correct store");
+        tokio::runtime::Runtime::new().expect("a runtime").block_on(Suite::test_all(Builder)).expect("a correct store");
     }
 }

@@ -35,7 +35,7 @@ impl Limit {
     /// Counts a request, and returns whether it is within the limit.
     pub fn admit(&self) -> bool {
         self.demand.fetch_add(1, Relaxed);
-        self.left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
+        self.left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 
     /// Sets the share for the next second. Returns the weight to publish.
