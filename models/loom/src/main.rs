@@ -30,11 +30,6 @@ mod unix {
     pub(crate) use crate::stand_ins::pipe;
 }
 
-mod io {
-    pub(crate) use crate::stand_ins::pipe as unix;
-    pub(crate) use crate::stand_ins::pipe::Interest;
-}
-
 fn main() {
     static EXECUTIONS: AtomicU64 = AtomicU64::new(0);
     let filter = std::env::args().nth(1).unwrap_or_default();

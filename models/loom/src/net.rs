@@ -2,6 +2,13 @@
 
 pub(crate) use crate::stand_ins::handle::{Handle, Incoming};
 
+/// The part of `tokio::net` that watches the pipe.
+pub(crate) mod unix {
+    pub(crate) mod pipe {
+        pub(crate) use crate::stand_ins::pipe::Watched as Receiver;
+    }
+}
+
 #[path = "../../../src/net/lock_free"]
 pub(crate) mod lock_free {
     pub(crate) mod on_demand;

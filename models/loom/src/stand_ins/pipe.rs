@@ -1,12 +1,13 @@
-//! Replaces a pipe of `mio`, and tokio's `AsyncFd` on its reading end.
+//! Replaces a pipe of `mio`, and tokio's `Receiver` for its reading end.
 //!
 //! The reactor is edge-triggered: it learns only that an empty pipe got a byte, and only if a byte is still there.
 
 use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io::{self, Read, Stdin, Write};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Poll, Waker};
 
 use loom::sync::Mutex;
 
@@ -30,7 +31,7 @@ impl State {
 }
 
 thread_local! {
-    /// The pipe that was made last. A real descriptor cannot refer to it, so [`AsyncFd`] takes it from here.
+    /// The pipe that was made last. A real descriptor cannot refer to it, so [`Watched`] takes it from here.
     static LAST: RefCell<Option<Arc<Mutex<State>>>> = const { RefCell::new(None) };
 }
 
@@ -76,43 +77,38 @@ impl AsFd for Receiver {
     }
 }
 
-pub(crate) struct Interest;
-
-impl Interest {
-    pub(crate) const READABLE: Self = Self;
-}
-
+/// The reading end as the reactor of tokio watches it.
 #[derive(Debug)]
-pub(crate) struct AsyncFd<T>(Arc<Mutex<State>>, T);
+pub(crate) struct Watched(Arc<Mutex<State>>);
 
-/// The readiness that a task has seen, with the number of events up to then.
-pub(crate) struct ReadyGuard<'a>(&'a Mutex<State>, u64);
-
-impl<T> AsyncFd<T> {
-    pub(crate) fn with_interest(descriptor: T, _: Interest) -> io::Result<Self> {
-        Ok(Self(LAST.take().expect("a pipe was made"), descriptor))
+impl Watched {
+    pub(crate) fn from_owned_fd(_: OwnedFd) -> io::Result<Self> {
+        Ok(Self(LAST.take().expect("a pipe was made")))
     }
 
-    pub(crate) fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<ReadyGuard<'_>>> {
-        let mut state = self.0.lock().unwrap();
-        state.run_reactor();
-        if state.is_ready {
-            return Poll::Ready(Ok(ReadyGuard(&self.0, state.events)));
-        }
-        state.tasks.push(cx.waker().clone());
-        Poll::Pending
+    pub(crate) async fn readable(&self) -> io::Result<()> {
+        poll_fn(|cx| {
+            let mut state = self.0.lock().unwrap();
+            state.run_reactor();
+            if state.is_ready {
+                return Poll::Ready(Ok(()));
+            }
+            state.tasks.push(cx.waker().clone());
+            Poll::Pending
+        })
+        .await
     }
 
-    pub(crate) async fn readable(&self) -> io::Result<ReadyGuard<'_>> {
-        std::future::poll_fn(|cx| self.poll_read_ready(cx)).await
-    }
-}
-
-impl ReadyGuard<'_> {
-    /// Clears the readiness, unless an event has come since this guard was made.
-    pub(crate) fn clear_ready(&mut self) {
-        let mut state = self.0.lock().unwrap();
-        state.run_reactor();
-        state.is_ready &= state.events != self.1;
+    /// Calls `read` if the pipe is ready. If `read` fails, clears the readiness, unless an event has come meanwhile.
+    pub(crate) fn try_io<T>(&self, read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let events_before = {
+            let state = self.0.lock().unwrap();
+            state.is_ready.then_some(state.events).ok_or(io::ErrorKind::WouldBlock)?
+        };
+        read().inspect_err(|_| {
+            let mut state = self.0.lock().unwrap();
+            state.run_reactor();
+            state.is_ready &= state.events != events_before;
+        })
     }
 }
