@@ -39,6 +39,7 @@ mod pipe;
 mod poll;
 mod questions;
 mod views;
+mod write_queue;
 
 use std::future::pending;
 use std::panic::resume_unwind;
@@ -58,6 +59,7 @@ use crate::helper::Helper;
 pub use crate::keyring::ClusterKeys;
 pub use crate::questions::{Answers, Questions};
 pub use crate::views::{Views, Watch};
+use crate::write_queue::WriteQueue;
 
 #[cfg(feature = "testing")]
 pub use bruit::testing;
@@ -104,8 +106,8 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 pub struct Node {
     /// The wait of this clone's stream. Nobody takes the lock, which only makes the node `Sync`.
     streamed: Mutex<Option<NextItem>>,
-    /// Is disconnected when the last write of this clone has ended.
-    writing: Mutex<Option<std::sync::mpsc::Receiver<()>>>,
+    /// The writes of this clone that have not ended.
+    writes: WriteQueue,
     signal: Arc<Signal>,
     handle: Handle,
 }
@@ -180,7 +182,7 @@ impl Node {
     }
 
     fn with_signal(handle: Handle, signal: Arc<Signal>) -> Self {
-        Self { streamed: Mutex::new(None), writing: Mutex::new(None), signal, handle }
+        Self { streamed: Mutex::new(None), writes: WriteQueue::default(), signal, handle }
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -286,20 +288,11 @@ impl Node {
         blocking(move || ask(&handle)).await
     }
 
-    /// Like [`Node::call`], but begins only when the previous such call has ended. A call goes on if its future is
-    /// dropped, and must not overtake the next one then.
+    /// Like [`Node::call`], but begins only when the previous such call of this clone has ended. A call goes on if its
+    /// future is dropped, and must not overtake the next one then.
     async fn call_in_order<T: Send + 'static>(&self, write: impl FnOnce(&Handle) -> T + Send + 'static) -> T {
-        let (turn, ended) = std::sync::mpsc::channel();
-        let previous = self.writing.lock().unwrap_or_else(PoisonError::into_inner).replace(ended);
-        self.call(move |node| {
-            let _turn = turn;
-            if let Some(previous) = previous {
-                // Nothing is ever sent, so this returns when the previous call has ended.
-                let _ = previous.recv();
-            }
-            write(node)
-        })
-        .await
+        let handle = self.handle.clone();
+        self.writes.run(move || write(&handle)).await
     }
 
     /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended. After the time
@@ -338,5 +331,57 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
             // The runtime ends before the function has begun, so nobody awaits this future any more.
             Err(_) => pending().await,
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::sync::mpsc;
+    use std::task::Waker;
+
+    use bruit::testing::Network;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    /// The time limit for each step.
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// Polls a future once, and drops it.
+    fn cancel(future: impl Future) {
+        let _ = pin!(future).poll(&mut Context::from_waker(Waker::noop()));
+    }
+
+    #[test]
+    fn waiting_writes_keep_their_order_and_take_no_thread() {
+        const WRITES: usize = 2_000;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(2).build();
+        runtime.expect("a runtime").block_on(async {
+            let network = Network::new();
+            let node = start(network.builder("a")).await.expect("it starts");
+            let (release, held) = mpsc::channel::<()>();
+            let (report, made) = mpsc::channel();
+            cancel(node.call_in_order(move |_| held.recv()));
+            for nth in 0..WRITES {
+                let report = report.clone();
+                cancel(node.call_in_order(move |_| report.send(nth)));
+            }
+            timeout(PATIENCE, blocking(|| ())).await.expect("a thread is left for other work");
+            assert_eq!(made.try_iter().count(), 0, "writes have overtaken the first one");
+            drop(release);
+            timeout(PATIENCE, node.call_in_order(|_| ())).await.expect("all writes end");
+            assert!(made.try_iter().eq(0..WRITES));
+        });
+    }
+
+    #[tokio::test]
+    async fn a_write_that_panics_ends_only_its_own_task() {
+        let network = Network::new();
+        let node = Arc::new(start(network.builder("a")).await.expect("it starts"));
+        let writer = Arc::clone(&node);
+        let task = tokio::spawn(async move { writer.call_in_order(|_| panic!("this is part of a test")).await });
+        assert!(task.await.is_err_and(|error| error.is_panic()));
+        assert_eq!(timeout(PATIENCE, node.call_in_order(|_| 7)).await, Ok(7));
     }
 }

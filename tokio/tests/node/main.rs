@@ -473,3 +473,26 @@ async fn a_cancelled_write_does_not_overtake_the_next_one() {
         assert_eq!(held.value, round.to_string().as_bytes());
     }
 }
+
+#[test]
+fn thousands_of_tasks_write_through_one_node() {
+    const TASKS: usize = 2_000;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(4).max_blocking_threads(1).enable_all().build();
+    let runtime = runtime.expect("a runtime");
+    let node = Arc::new(runtime.block_on(start(Node::new, "alone", &[])));
+    let mut tasks = tokio::task::JoinSet::new();
+    for _ in 0..TASKS {
+        let node = Arc::clone(&node);
+        tasks.spawn_on(async move { node.add("hits", 1).await.expect("a member may write") }, runtime.handle());
+    }
+    runtime.block_on(async {
+        while let Ok(Some(ended)) = tokio::time::timeout(PATIENCE, tasks.join_next()).await {
+            ended.expect("no panic");
+        }
+    });
+    // A drop would wait for threads that hang.
+    runtime.shutdown_background();
+    assert_eq!(tasks.len(), 0, "these writes hang");
+    assert_eq!(node.get("hits").expect("a counter").to_string(), TASKS.to_string());
+}
