@@ -423,10 +423,11 @@ fn rumors_that_may_predate_the_join_are_given_up_silently() {
     ] {
         let mut desk = Desk::new(limits());
         desk.pass(seconds_later);
-        // The sender has only heard that the rumors exist. No further digest comes until the retention time is over.
+        // The sender has only heard that the rumors exist. No further digest comes, and nobody answers the questions
+        // about their age, until the node stops asking.
         let heard_of = Digest { origin: origin.id(), boot: origin.boot.tag(), complete: 0, ahead: 5, kept: 0, seen: 0 };
         desk.hand(CAST[1], &[Record::Digest(heard_of)]);
-        desk.pass(35);
+        desk.pass(400);
         assert_eq!(desk.told(), expected, "{reason}");
     }
 }

@@ -135,7 +135,7 @@ fn invented_profiles_are_replaced() {
 
 #[test]
 fn a_node_with_another_protocol_version_is_refused_with_a_notice() {
-    for version in [1, 2, 3, bruit::wire::PROTOCOL + 1] {
+    for version in [1, 4, bruit::wire::PROTOCOL + 1] {
         let (mut world, hosts) = joined(5, 2, &params(Profile::Lan, 8));
         let (at, boot): (SocketAddr, _) = (([10, 99, 99, 99], 77).into(), boot(&world, hosts[0]));
         let alive = claim(&world, hosts[0], Incarnation::new(1, 0), State::Alive, hosts[0]);

@@ -34,7 +34,7 @@ pub struct Inquiry {
     questions: u8,
     /// The number of these questions that an answer has followed.
     answered: u8,
-    /// The number of successive retries at which the origin was down, or too old a version to answer.
+    /// The number of successive retries at which the origin was down.
     absences: u8,
 }
 
@@ -43,7 +43,7 @@ impl Inquiry {
         self.origin
     }
 
-    /// Whether the retries are used up. `can_answer` is set if the origin is up and its version answers.
+    /// Whether the retries are used up. `can_answer` is set if the origin is up.
     pub const fn is_over(&self, can_answer: bool) -> bool {
         self.questions == QUESTIONS_MAX || !can_answer && self.absences == ABSENCES_MAX
     }

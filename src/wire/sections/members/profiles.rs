@@ -21,7 +21,7 @@ use crate::wire::sections::body::Body;
 use crate::wire::sections::writer::Writer;
 
 /// The version of the protocol that this build speaks. Members of any other version are refused.
-pub const PROTOCOL: u8 = 4;
+pub const PROTOCOL: u8 = 5;
 
 /// The profile of a member. Its texts are borrowed, and its values are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
