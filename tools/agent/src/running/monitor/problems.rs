@@ -23,18 +23,20 @@ const NOTICE_FOR: Duration = Duration::from_secs(600);
 const SLOW_LOOKUP_MS: u64 = 1_000;
 /// The notices and events that explain why an agent cannot join, each with the remedy. If there are several, the first
 /// in this list counts.
-const OBSTACLES: [(&str, &str); 5] = [
+const OBSTACLES: [(&str, &str); 6] = [
     ("name_conflict", "Another agent has its name. Give this one another --name, or end the other one"),
     ("unknown_key", "The cluster encrypts with a key that this agent lacks. Give it the cluster's --key-file"),
     ("unsealed", "This agent has a key, but its seed does not encrypt. Give all agents the same --key-file"),
     ("join_refused", "A member has refused it. The line about the refusal says why"),
     ("other_cluster", "Its seed has another cluster label. Give both the same --cluster"),
+    ("other_protocol", "Its seed speaks another version of the protocol. Stop all older agents, and start the new ones"),
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.
-const NOTICES: [&str; 15] = [
+const NOTICES: [&str; 16] = [
     "no_seed_answers",
     "other_cluster",
+    "other_protocol",
     "unknown_key",
     "unsealed",
     "unreachable",

@@ -35,7 +35,7 @@ pub fn agg(replica: &Replica, asked: &asked::Agg) -> Result<Aggregate, Failure> 
 }
 
 /// Returns the aggregate, the number of members that have a value, and how many of these values are not numbers. The
-/// library's aggregate (`fold`) takes 16 KiB and this thread's stack is small, so only one exists at a time.
+/// library's aggregate (`fold`) is large and this thread's stack is small, so only one exists at a time.
 fn folded(replica: &Replica, key: &[u8], zone: Option<&str>) -> Result<([u64; 2], Fold), Failure> {
     let fold = match replica.handle.aggregate(key, zone) {
         Ok(fold) => fold,
