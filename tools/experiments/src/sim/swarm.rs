@@ -110,12 +110,14 @@ fn document(args: &Args, report: &Report) -> Object {
     };
     let excuse = |excuse: &Excuse| {
         let (excused, judged) = excuse.counts(&report.coverage);
+        let (page, passage) = excuse.page.split_once('#').unwrap_or((excuse.page, ""));
         Object::new()
             .with("name", excuse.name)
             .with("rule", excuse.rule)
             .with("excused", excused)
             .with("judged", judged)
-            .with("page", excuse.page)
+            .with("page", page)
+            .with("passage", passage)
     };
     let mut coverage = serde_json::Map::new();
     for (group, name, n) in report.coverage.rows() {
