@@ -1,7 +1,7 @@
 //! `bruit export`: writes all shared keys as JSON lines.
 
 use std::fs;
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use bruit_agent::keys::private_file;
@@ -24,6 +24,9 @@ pub struct Args {
     control: Control,
     /// The file to write. An existing one is replaced only by a complete export [default: standard output]
     file: Option<PathBuf>,
+    /// Replace a file that has keys even if the agent has none
+    #[arg(long)]
+    allow_empty: bool,
     /// How long to wait until the agent is ready
     #[arg(long, value_name = "TIME", default_value = "30s")]
     timeout: Time,
@@ -49,6 +52,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let Some(path) = args.file.as_deref().filter(|path| *path != Path::new("-")) else {
         return Ok(export.write(io::stdout().lock())?);
     };
+    if export.keys == 0 && !args.allow_empty && has_keys(path) {
+        let cause = format!("the agent has no keys, so {} is kept, which has some", path.display());
+        return Err(Failure::new(Code::Failed, cause)
+            .advise("export at an agent that has the keys, or add --allow-empty if all keys were unset"));
+    }
     save(path, &export).map_err(|error| {
         Failure::new(Code::Failed, format_args!("cannot write {}: {error}", path.display()))
             .advise("name a file in a folder that you may write to and that has room")
@@ -62,6 +70,14 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         output::print(&format!("wrote {} to {}\n", count(export.keys, "key"), path.display()))?;
     }
     Ok(())
+}
+
+/// Whether a regular file begins like an export with keys.
+fn has_keys(path: &Path) -> bool {
+    let mut start = Vec::new();
+    path.is_file()
+        && fs::File::open(path).and_then(|file| file.take(4_096).read_to_end(&mut start)).is_ok()
+        && [r#""key""#, r#""key_hex""#].iter().any(|field| String::from_utf8_lossy(&start).contains(field))
 }
 
 /// Writes a temporary file and renames it, so that a failure or a power cut never costs the previous backup.

@@ -117,6 +117,18 @@ fn a_time_to_live_goes_on_in_a_backup() {
 }
 
 #[test]
+fn an_agent_without_keys_replaces_no_backup_unasked() {
+    let dir = scratch("export-empty");
+    let a = Agent::start(&dir, "a", &[]);
+    let path = file_in(&dir, "backup.jsonl", SAMPLE);
+    let refused = a.ask(&["export", &path]);
+    assert!(refused.code == 1 && refused.stderr.contains("--allow-empty"), "{refused:?}");
+    assert_eq!(fs::read_to_string(&path).expect("a file"), SAMPLE);
+    assert_eq!(a.ask(&["export", &path, "--allow-empty", "--json"]).json()["keys"], 0);
+    assert_eq!(a.ask(&["export", &path]).code, 0, "an empty export may replace an empty one");
+}
+
+#[test]
 fn each_value_of_a_conflict_keeps_its_own_expiry() {
     let dir = scratch("export-expiries");
     let [a] = cluster(&dir);
