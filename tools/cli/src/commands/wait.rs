@@ -3,8 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::Standing;
 use bruit::wire::State;
+use bruit::{Phase, Standing};
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::view::{FenceOfMember, Info, Members};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Next, Request};
@@ -78,6 +78,11 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
                 what: format!("{} sees {seen} {state} and not {wanted}", doc.own),
                 advice: "`bruit members` shows the members that it sees, and `bruit doctor` what is wrong",
             }));
+        }
+        // An agent that is refused has still copied the list of members.
+        if wanted > 1 && client.ask::<Info>(&Request::Info {})?.phase != Phase::Joined.name() {
+            let what = format!("{} is no member of the cluster", doc.own);
+            return Ok(Some(Missing { what, advice: "`bruit doctor` says why" }));
         }
     }
     if let Some(name) = &args.released {

@@ -450,6 +450,10 @@ fn name_conflicts_reject_the_newer_node() {
     let conflict = a.log("name_conflict");
     assert_eq!((&conflict["name"], &conflict["kept"]), (&json!("a"), &json!(true)));
     b.wait(&["--members", "2", "--exactly"]); // Nothing has changed for the others.
+
+    let mut loser = Agent::start(&scratch("conflict-loser"), "a", &[&b.addr]);
+    loser.log("name_conflict");
+    assert_eq!(loser.ask(&["wait", "--members", "2", "--timeout", "300ms"]).code, 4);
 }
 
 #[test]
