@@ -107,6 +107,32 @@ fn values_appear_only_with_the_setting() {
 }
 
 #[test]
+fn keys_are_found_as_they_are_shown_and_as_they_are() {
+    let dir = scratch("page-backslashes");
+    let a = Agent::start_with(&dir, "a", &[], &[&LISTEN[..], &["--http-values"]].concat());
+    let (addr, writer) = (address(&a), program("writer", &a));
+    for key in [&b"dir\\a"[..], b"dir\\b", b"dir\xff"] {
+        writer.set(key, b"C:\\temp\\\xff").expect("room");
+    }
+    let found = |typed: &str| read(&addr, &format!("/keys/{}.json", typed.replace('\\', "%5C")))["keys"].take();
+    let entry = |key: &&str| json!({"key": key, "kind": "value", "parts": [r"C:\temp\\xff"], "cut": false});
+    let entries = |keys: &[&str]| keys.iter().map(entry).collect::<Value>();
+    let all = [r"dir\\a", r"dir\\b", r"dir\xff"];
+    until("the keys have arrived", || found("dir") == entries(&all));
+    let cases = [
+        (r"dir\", &all[..]),
+        (r"dir\\", &all[..2]),
+        (r"dir\\a", &all[..1]),
+        (r"dir\a", &all[..1]),
+        (r"dir\xf", &all[2..]),
+        (r"dir\c", &[]),
+    ];
+    for (typed, keys) in cases {
+        assert_eq!(found(typed), entries(keys), "{typed}");
+    }
+}
+
+#[test]
 fn links_are_tested_only_on_request_and_at_a_bounded_rate() {
     let dir = scratch("page-links");
     let a = Agent::start_with(&dir, "a", &[], &LISTEN);

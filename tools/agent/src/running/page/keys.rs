@@ -1,6 +1,6 @@
 //! Turns keys and values into short text. No other code puts a value into an answer over HTTP.
 
-use bruit::net::ViewValue;
+use bruit::net::{View, ViewValue};
 use serde::Serialize;
 
 use crate::protocol::state::spelling::spelled;
@@ -33,7 +33,7 @@ struct Key {
 struct Value {
     /// `value`, `set` or `conflict`.
     kind: &'static str,
-    /// The value, the elements of the set, or the values in conflict, spelled as keys are.
+    /// The value, the elements of the set, or the values in conflict.
     parts: Vec<String>,
     /// Whether bytes or parts are left out.
     cut: bool,
@@ -64,14 +64,26 @@ impl Value {
             if part.len() > room {
                 // End before a character, and not inside of it.
                 let end = (room.saturating_sub(3)..=room).rfind(|at| part[*at] & 0xc0 != 0x80).unwrap_or(room);
-                parts.extend((end > 0).then(|| spelled(&part[..end])));
+                parts.extend((end > 0).then(|| readable(&part[..end])));
                 return Self { kind, parts, cut: true };
             }
-            parts.push(spelled(part));
+            parts.push(readable(part));
             room -= part.len();
         }
         Self { kind, parts, cut: false }
     }
+}
+
+/// Returns a value as text. Unlike a key, it is never read back, so its backslashes stay single.
+fn readable(value: &[u8]) -> String {
+    value.split(|byte| *byte == b'\\').map(spelled).collect::<Vec<_>>().join("\\")
+}
+
+/// Returns the shared keys that begin with `typed`, either as they are or as they are spelled.
+pub fn beginning_with<'a>(view: &'a View, typed: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a ViewValue)> {
+    // Both forms are the same up to the first backslash.
+    let common = typed.split(|byte| *byte == b'\\').next().unwrap_or_default();
+    view.keys(common).filter(move |(key, _)| key.starts_with(typed) || spelled(key).as_bytes().starts_with(typed))
 }
 
 #[cfg(test)]

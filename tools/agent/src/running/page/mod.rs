@@ -82,6 +82,7 @@ impl Page {
     /// node keep a copy of all shared keys.
     pub fn shared_keys(&self, handle: &Handle, prefix: &[u8]) -> SharedKeys {
         let view = self.shows_values.then(|| handle.view());
-        SharedKeys { schema: 1, keys: Keys::new(view.iter().flat_map(|view| view.keys(prefix)), self.shows_values) }
+        let found = view.iter().flat_map(|view| keys::beginning_with(view, prefix));
+        SharedKeys { schema: 1, keys: Keys::new(found, self.shows_values) }
     }
 }
