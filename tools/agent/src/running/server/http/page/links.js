@@ -22,9 +22,9 @@ function drawMatrix(tested) {
   const heading = (scope, className, text) => {
     const cell = element("th", className), label = element(scope.endsWith("group") ? "span" : "a");
     cell.scope = scope;
-    cell.title = text;
+    cell.title = inOrder(text);
     if (label.tagName === "A") linkTo(label, text);
-    else put(label, text);
+    else putWhole(label, text);
     cell.append(label);
     return cell;
   };
@@ -45,7 +45,9 @@ function drawMatrix(tested) {
     tr.append(heading("row", "", m.name));
     tested.forEach((_, column) => tr.appendChild(element("td", isFirst(column) ? "first" : "")).append(element("i")));
   });
+  const focused = $("#matrix a:focus");
   $("#matrix").replaceChildren(head, ...bodies);
+  [...$("#matrix").querySelectorAll("tbody a")].find(link => link.href === focused?.href)?.focus({ preventScroll: true });
   $("#matrix").style.setProperty("--members", tested.length);
   $("#matrix").classList.toggle("large", tested.length > 16);
 }
@@ -58,7 +60,7 @@ function matrix({ members: tested, links }) {
     const receiver = Math.floor(at / tested.length), sender = at % tested.length, link = links[receiver][sender];
     attribute(mark, "class", `link ${link}`);
     attribute(mark, "role", "img");
-    attribute(mark, "title", linkText[link](tested[receiver].name, tested[sender].name));
+    attribute(mark, "title", isolated(linkText[link](tested[receiver].name, tested[sender].name)));
   });
 }
 
@@ -85,9 +87,10 @@ function linkProblems() {
   return linkFaults.slice(0, 1).map(text => ({ kind: "links", severity: "warning", text, advice }));
 }
 
-function links({ picture, age_ms }) {
-  const faults = picture?.findings ?? [], rest = faults.length - FINDINGS;
-  const lines = faults.length ? faults.slice(0, FINDINGS) : [picture ? withoutFault(picture) : "Testing the links\u2026"];
+function links({ picture, age_ms, failure }) {
+  $("#links").hidden = !hasLinks();
+  const faults = linkFaults = picture?.findings ?? [], rest = faults.length - FINDINGS;
+  const lines = faults.length ? faults.slice(0, FINDINGS) : [picture ? withoutFault(picture) : failure ?? "Testing the links\u2026"];
   if (rest > 0) lines.push(`The picture shows ${plural(rest, "further fault")}`);
   $("#links").classList.toggle("faulty", faults.length > 0);
   list($("#findings"), lines, line => line, () => element("li"), put);
@@ -97,12 +100,11 @@ function links({ picture, age_ms }) {
   if (picture) matrix(picture);
 }
 
-// Each request may make the agent test the links, so a page that nobody looks at makes none.
-async function updateLinks() {
-  $("#links").hidden = status.members.filter(m => m.state !== "left").length < 2;
-  const tested = $("#links").hidden || document.hidden ? null : await load("/links.json");
-  if (tested) links(tested);
-  // The last findings stand until there is a new picture.
-  linkFaults = $("#links").hidden ? [] : tested?.picture?.findings ?? linkFaults;
-  problems();
+const hasLinks = () => status.members.filter(m => m.state !== "left").length > 1;
+
+// Returns the document for `links`. Each request may make the agent test the links. So a page that nobody looks at makes
+// none, except to learn when the fault ends that its tab shows.
+async function loadLinks() {
+  const isWatched = !document.hidden || (linkFaults.length > 0 && !status.problems.length);
+  return hasLinks() && isWatched ? loadPart("/links.json") : {};
 }

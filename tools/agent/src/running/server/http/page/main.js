@@ -1,16 +1,14 @@
 // Asks the agent every two seconds, and updates all parts of the page.
 const EVERY = 2000;
-let status = null, answeredAt = 0, answerFailed = false;
+let status = null, answeredAt = 0, next = null;
 
-// Updates a part that has a document of its own. If that fails, the part stays as it is until the next time.
-const attempt = update => update().catch(() => {});
-
-function show() {
+function show(tested) {
   const { agent } = status;
-  put($("#name"), agent.name);
+  putWhole($("#name"), agent.name);
   put($("#place"), `cluster ${agent.cluster}${agent.zone ? `, zone ${agent.zone}` : ""}, ${agent.addr}`);
   put($("#about"), `bruit ${agent.version}, up ${since(agent.uptime_s * 1e3)}. Rates cover the last ${since(status.traffic.over_s * 1e3)}.${agent.storage ? "" : " No data folder: keys are only in memory."}`);
   $("#all").hidden = false;
+  links(tested);
   problems();
   tiles();
   zones();
@@ -31,24 +29,25 @@ function silence() {
   if (status) below(status.problems);
 }
 
-async function ask() {
-  try {
-    status = await load("/status.json");
-    answeredAt = Date.now();
-    answerFailed = false;
-  } catch {
-    answerFailed = true;
-  }
-  [$("#all"), $("#detail")].forEach(part => part.classList.toggle("stale", answerFailed));
-  $("#outdated").hidden = !answerFailed;
-  if (answerFailed) silence();
-  else show();
-  put($("#when"), answeredAt ? `${answerFailed ? "last answer" : "as of"} ${clock(answeredAt)}` : "");
-  // An agent that still resolves its seeds has no members, and no other documents.
-  if (!answerFailed && status.members.length) await Promise.all([updateLinks, updateDetail, updateKeys].map(attempt));
-  // A page that nobody looks at asks less often. Its tab still shows the state.
-  setTimeout(ask, document.hidden ? 5 * EVERY : EVERY);
+async function update() {
+  const answer = await load("/status.json").catch(() => null);
+  if (answer) [status, answeredAt] = [answer, Date.now()];
+  // The headline follows from both documents. The links are read second, so that they are never older than the status.
+  if (answer) show(await loadLinks());
+  else silence();
+  [$("#all"), $("#detail")].forEach(part => part.classList.toggle("stale", !answer));
+  $("#outdated").hidden = !!answer;
+  put($("#when"), answeredAt ? `${answer ? "as of" : "last answer"} ${clock(answeredAt)}` : "");
+  if (answer) await Promise.all([updateDetail(), updateKeys()]);
 }
 
+function ask() {
+  clearTimeout(next);
+  next = null;
+  // A page that nobody looks at asks less often. Its tab still shows the state.
+  update().finally(() => { next = setTimeout(ask, document.hidden ? 5 * EVERY : EVERY); });
+}
+
+document.addEventListener("visibilitychange", () => { if (!document.hidden && next !== null) ask(); });
 choose();
 ask();

@@ -21,32 +21,52 @@ function compare(a, b) {
   return (descending ? -way : way) || collator.compare(a.name, b.name);
 }
 
+// The search is for the text as it is shown.
+const plain = text => inOrder(text).toLowerCase();
+const tagsOf = m => Object.entries(m.tags ?? {});
+
+// Returns the member whose whole name is in the search field. Case counts only if several names differ in nothing else.
+function exactMatch() {
+  const typed = $("#search").value.trim();
+  return status.members.find(m => m.name === typed) ?? status.members.find(m => plain(m.name) === plain(typed));
+}
+
 function members() {
-  const wanted = $("#search").value.trim().toLowerCase(), down = $("#filter input:checked").value === "down";
-  const tags = m => Object.entries(m.tags ?? {}).map(([key, value]) => `${key}=${value}`).join(" ");
-  const texts = m => `${m.name}\n${m.zone}\n${m.addr}\n${tags(m)}\n${named(m)}`.toLowerCase();
+  const wanted = plain($("#search").value.trim()), down = $("#filter input:checked").value === "down", exact = exactMatch();
+  const texts = m => plain([m.name, m.zone, m.addr, tagsOf(m).map(tag => tag.join("=")).join(" "), named(m)].join("\n"));
   const fits = m => (!down || (m.state !== "alive" && m.state !== "left")) && (!wanted || texts(m).includes(wanted));
-  const found = status.members.filter(fits).sort(compare), shown = found.slice(0, rowsMax);
-  const total = status.members.length;
+  const found = status.members.filter(fits).sort((a, b) => (b === exact) - (a === exact) || compare(a, b));
+  const shown = found.slice(0, rowsMax), total = status.members.length;
   put($("#shown"), found.length === total ? count(total) : `${count(found.length)} of ${count(total)}`);
   const make = () => {
-    const tr = row("", "state", "zone", "number", "number", "mono", "tags")();
-    tr.cells[0].append(element("a"));
+    const tr = row("fit", "fit", "fit zone", "number", "number", "fit mono", "fit tags")();
+    box(tr.cells[0]).append(element("a"));
     return tr;
   };
   list($("#members tbody"), shown, m => m.name, make, (tr, m) => {
     const own = m.name === status.agent.name;
-    linkTo(tr.cells[0].firstChild, m.name, m.name + (own ? " *" : ""));
-    putState(tr.cells[1], m);
-    [m.zone, own || m.state !== "alive" ? "" : micros(m.rtt_us), own ? "" : since(m.last_heard_ms), m.addr, tags(m)]
-      .forEach((text, at) => put(tr.cells[at + 2], text));
+    linkTo($("a", tr), m.name, m.name + (own ? "\u00a0*" : ""));
+    putState(box(tr.cells[1]), m);
+    [m.zone, own || m.state !== "alive" ? "" : micros(m.rtt_us), own ? "" : since(m.last_heard_ms), m.addr]
+      .forEach((text, at) => putWhole(box(tr.cells[at + 2]), text));
+    putPieces(box(tr.cells[6]), tagsOf(m).flatMap(([key, value], at) => [at ? " " : "", key, "=", value]));
     tr.classList.toggle("chosen", m.name === chosen);
-    attribute(tr.cells[0], "title", m.name);
-    attribute(tr.cells[6], "title", tr.cells[6].textContent);
   });
   const more = $("#more"), rest = found.length - shown.length;
   more.hidden = !rest;
   put(more, `Show ${plural(rest, "more member")}`);
+}
+
+// Selects the last search, so that typing replaces it.
+function beginSearch() {
+  $("#search").focus();
+  $("#search").select();
+}
+
+// Whether a slash is text at this place. In the search field, it begins a new search unless it continues one.
+function takesSlash(target) {
+  if (target !== $("#search")) return target.type === "search";
+  return target.selectionEnd - target.selectionStart < target.value.length;
 }
 
 $("#members thead").addEventListener("click", event => {
@@ -60,15 +80,27 @@ $("#members thead").addEventListener("click", event => {
 });
 $("#search").addEventListener("input", () => status && members());
 $("#filter").addEventListener("change", () => status && members());
-$("#more").addEventListener("click", () => { rowsMax = Infinity; members(); });
+$("#more").addEventListener("click", () => {
+  rowsMax = Infinity;
+  members();
+  // The button is gone, so the keyboard goes on with the first new row.
+  $("#members tbody").querySelectorAll("a")[ROWS]?.focus({ preventScroll: true });
+});
 document.addEventListener("keydown", event => {
-  if (event.key === "/" && !event.ctrlKey && !event.metaKey && event.target.tagName !== "INPUT") {
+  if (event.key === "/" && !event.ctrlKey && !event.metaKey && !takesSlash(event.target)) {
     event.preventDefault();
-    $("#search").focus();
+    beginSearch();
   }
 });
-$("#find").addEventListener("click", () => $("#search").focus());
-$("#search").addEventListener("keydown", event => { if (event.key === "Enter") $("#members tbody a")?.click(); });
+$("#find").addEventListener("click", beginSearch);
+$("#search").addEventListener("keydown", event => {
+  if (event.key !== "Enter" || event.isComposing) return;
+  $("#search").select();
+  // A whole name counts even if the filter hides its member.
+  const exact = exactMatch();
+  if (exact) location.assign(fragment(exact.name));
+  else if ($("#search").value.trim()) $("#members tbody a")?.click();
+});
 // The whole row leads to the member, unless the click has selected text.
 $("#members tbody").addEventListener("click", event => {
   if (!event.target.closest("a") && getSelection().isCollapsed) event.target.closest("tr")?.querySelector("a").click();

@@ -3,17 +3,16 @@ const POINTS = 60, traces = new Map();
 let told = null;
 
 function verdict(kind, mark, headline, advice) {
-  const box = $("#verdict");
-  if (box.className !== kind) box.className = kind;
-  put($(".mark", box), mark);
-  put($("h1", box), headline);
-  putAdvice($(".advice", box), advice);
-  $(".advice", box).hidden = !advice;
+  attribute($("#verdict"), "class", kind);
+  put($("#verdict .mark"), mark);
+  put($("#verdict h1"), headline);
+  putAdvice($("#verdict .advice"), advice);
+  $("#verdict .advice").hidden = !advice;
 }
 
 // Shows the state in the browser's tab too. The icons of the states differ in shape, not only in colour.
 function tab(kind, title) {
-  if (document.title !== title) document.title = title;
+  if (document.title !== isolated(title)) document.title = isolated(title);
   const [colour, shape] = {
     ok: ["%2317754a", "M4 8.5l3 3 5-6"], warning: ["%23b07400", "M8 3.5v6M8 12v.5"],
   }[kind] ?? ["%23c0261e", "M4.5 4.5l7 7M11.5 4.5l-7 7"];
@@ -97,7 +96,7 @@ function tiles() {
     put(title, name);
     put(shown, value);
     put(below, more);
-    attribute(below, "title", more);
+    attribute(below, "title", isolated(more));
     const points = traces.get(name) ?? [];
     points.push(number);
     if (points.length > POINTS) points.shift();
@@ -110,12 +109,13 @@ function tiles() {
 }
 
 function zones() {
-  const all = status.zones, make = row("", "number", "number", "number", "number", "number", "number", "quiet");
+  const all = status.zones, make = row("fit", "number", "number", "number", "number", "number", "number", "fit quiet");
   $("#zones").hidden = all.length < 2 && !all.some(zone => zone.zone);
   list($("#zones tbody"), all, zone => zone.zone, make, (tr, zone) => {
     const name = (zone.zone || "(none)") + (zone.zone === status.agent.zone ? " *" : "");
     cells(tr, name, count(zone.alive), count(zone.suspect), count(zone.dead), count(zone.unreachable),
-      bytes(zone.sent_bytes_s), bytes(zone.received_bytes_s), zone.bridges.join(", "));
+      bytes(zone.sent_bytes_s), bytes(zone.received_bytes_s));
+    put(box(tr.cells[7]), zone.bridges.join(", "));
     [["", zone.alive], ["some-doubt", zone.suspect], ["some-bad", zone.dead], ["some-bad", zone.unreachable]]
       .forEach(([name, n], at) => { tr.cells[at + 1].className = `number ${n ? name : "none"}`; });
   });

@@ -1,12 +1,18 @@
 // Helpers that put text into the page, and that format numbers.
-// Everything that comes from the cluster is shown as text: it is only ever assigned to `textContent` and to attributes.
+// Everything that comes from the cluster is shown as text: it only ever becomes a text node or the value of an attribute.
 const $ = (selector, from = document) => from.querySelector(selector);
 
 // Replaces the characters that reverse the text around them, as the commands do.
 const inOrder = (text) => String(text ?? "").replace(/[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
 
-// Changes the page only where something is different, so that nothing flickers and selections stay.
-const put = (node, text) => { if (node.textContent !== inOrder(text)) node.textContent = inOrder(text); };
+// Right-to-left text also reorders the numbers, brackets and other such text beside it, unless it is isolated. The agent's
+// sentences part names by English words or by punctuation. So a name is taken to be a run of words with such letters.
+const LETTER = String.raw`[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]`, PART = String.raw`[^\s,;:()=]`;
+const WORD = `(?<!${PART})${PART}*?${LETTER}${PART}*`, RIGHT_TO_LEFT = new RegExp(`(${WORD}(?: ${WORD})*)`, "gu");
+
+// Isolates by invisible characters, for titles. In the page itself, they would be copied with a name.
+const isolated = text => inOrder(text).replace(RIGHT_TO_LEFT, "\u2066$1\u2069");
+
 const attribute = (node, name, value) => { if (node.getAttribute(name) !== value) node.setAttribute(name, value); };
 const element = (tag, className) => {
   const node = document.createElement(tag);
@@ -14,20 +20,31 @@ const element = (tag, className) => {
   return node;
 };
 
-// Shows the parts between backticks as code. Only for texts of the agent itself.
+// Shows pieces of text, and isolates every second one. Changes the page only where something is different, so that
+// nothing flickers and selections stay.
+function putPieces(node, pieces) {
+  const texts = pieces.map(inOrder), key = texts.join("\0");
+  if (node.shown === key) return;
+  node.shown = key;
+  node.replaceChildren(...texts.map((text, at) => at % 2 ? Object.assign(element("bdi"), { dir: "ltr", textContent: text }) : text));
+}
+
+// Shows a sentence, which may have names in it.
+const put = (node, text) => putPieces(node, String(text ?? "").split(RIGHT_TO_LEFT));
+// Shows one name, key or value. Its own punctuation does not part it.
+const putWhole = (node, text) => putPieces(node, [text]);
+
+// Shows the parts between backticks as code, unless a backtick belongs to the name of a zone.
 function putAdvice(node, text) {
-  if (node.textContent === inOrder(text).replaceAll("`", "")) return;
-  node.replaceChildren(...text.split("`").map((part, at) => {
-    const piece = element(at % 2 ? "code" : "span");
-    piece.textContent = inOrder(part);
-    return piece;
-  }));
+  const hasOwnBacktick = status?.zones.some(({ zone }) => zone.includes("`") && text.includes(zone));
+  const parts = [...(hasOwnBacktick ? [text] : text.split("`")).entries()];
+  list(node, parts, ([at]) => at, ([at]) => element(at % 2 ? "code" : "span"), (piece, [, part]) => put(piece, part));
 }
 
 // Makes the children of `parent` match `items`, in the same order. An item whose key was there before keeps its
-// child.
+// child, and the focus.
 function list(parent, items, key, make, fill) {
-  const known = parent.known ??= new Map(), ids = items.map(key), keys = new Set(ids);
+  const known = parent.known ??= new Map(), ids = items.map(key), keys = new Set(ids), focused = document.activeElement;
   for (const [id, node] of known) if (!keys.has(id)) { node.remove(); known.delete(id); }
   let next = parent.firstElementChild;
   items.forEach((item, at) => {
@@ -37,19 +54,23 @@ function list(parent, items, key, make, fill) {
     else parent.insertBefore(node, next);
     fill(node, item);
   });
+  if (focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
 // Returns a function that creates a table row with a cell for each class name. The first cell is the row's header.
+// A cell of the class `fit` has a box for its text, which bounds the width of the column.
 const row = (...classes) => () => {
   const tr = element("tr");
   classes.forEach((name, at) => {
     const cell = element(at ? "td" : "th", name);
     if (!at) cell.scope = "row";
+    if (cell.classList.contains("fit")) cell.append(element("div"));
     tr.append(cell);
   });
   return tr;
 };
-const cells = (tr, ...texts) => texts.forEach((text, at) => put(tr.cells[at], text));
+const box = cell => cell.classList.contains("fit") ? cell.firstChild : cell;
+const cells = (tr, ...texts) => texts.forEach((text, at) => putWhole(box(tr.cells[at]), text));
 
 const three = x => x >= 99.95 ? x.toFixed(0) : x >= 9.995 ? x.toFixed(1) : x.toFixed(2);
 const count = n => n.toLocaleString("en");
@@ -62,10 +83,13 @@ const since = ms => ms == null ? "\u2013" : ms < 1e3 ? "< 1 s" : ms < 12e4 ? `${
 const clock = time => new Date(time).toLocaleTimeString("en-GB");
 const plural = (n, thing) => `${count(n)} ${thing}${n === 1 ? "" : "s"}`;
 
-// Makes `link` lead to the details of a member. The name is in the fragment, so the address can be shared.
+// Returns the address of the details of a member. The name is in the fragment, so the address can be shared.
+const fragment = name => `#${new URLSearchParams({ member: name })}`;
+
+// Makes `link` lead to the details of a member.
 function linkTo(link, name, text = name) {
-  attribute(link, "href", `#${new URLSearchParams({ member: name })}`);
-  put(link, text);
+  attribute(link, "href", fragment(name));
+  putWhole(link, text);
 }
 
 // Returns a document of the agent.
@@ -74,6 +98,10 @@ async function load(path) {
   if (!answer.ok) throw new Error(await answer.text());
   return answer.json();
 }
+
+// Returns a document for one part of the page, or else `{ failure }` with a sentence. The part then shows that, and
+// not its old content.
+const loadPart = path => load(path).catch(error => ({ failure: `The agent has not sent this: ${error.message}` }));
 
 // Returns an item for a list of events, and fills it.
 const eventItem = () => {
