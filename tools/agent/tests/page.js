@@ -311,7 +311,25 @@ alone("the overview follows the cluster", use);
 alone("members, keys, limits and links have details", lookCloser);
 
 alone("findings end with their cause", async t => {
-  const [a] = await cluster(["a", "--http-values"], ["b"], ["victim"]);
+  const [a, , victim] = await cluster(["a", "--http-values"], ["b"], ["victim"]);
+
+  await t.test("a restart is no fault of the network", () => onPage(a, 1280, page => onPage(a, 1280, async behind => {
+    victim.agent.kill("SIGKILL");
+    for (const it of [page, behind]) {
+      await sees(it.locator("#verdict"), "1 member has failed");
+      await sees(it.locator("#findings"), "answer from victim");
+      await it.evaluate(() => {
+        const box = document.querySelector("#verdict");
+        new MutationObserver(() => { window.blames ||= /firewall/.test(box.textContent); }).observe(box, { childList: true, subtree: true });
+      });
+    }
+    await setHidden(behind, true);
+    await start("victim", "--join", a.addr);
+    for (const it of [page, behind]) {
+      await hasTitle(it, "a \u2013 bruit");
+      assert.equal(await it.evaluate(() => window.blames), false);
+    }
+  })));
 
   const breakLink = async page => {
     await edit(page, "/links.json", ({ picture }) => picture?.findings.push("A link is broken"));
@@ -348,10 +366,15 @@ alone("findings end with their cause", async t => {
   }));
 });
 
-alone("keys are found as they are shown", async t => {
+alone("conflicts are counted, and keys are found as they are shown", async t => {
   const [[a], [b]] = [await cluster(["a", "--http-values"]), await cluster(["b"])];
   for (let n = 0; n < 41; n++) for (const agent of [a, b]) run(agent, "set", `dir\\\\${n}`, `C:\\temp\\${agent.number}`);
   run(b, "join", a.addr);
+
+  await t.test("41 conflicts are 41", () => onPage(a, 390, async page => {
+    await sees(page.locator("#verdict"), /^41 shared keys are in conflict: .* and 36 more$/);
+    await sees(page.locator("#conflicts h2"), "32 of 41");
+  }));
 
   await t.test("values have single backslashes", () => onPage(a, 390, async page => {
     await page.getByText("Shared keys", { exact: true }).click();

@@ -78,9 +78,17 @@ pub fn count<N: Display + PartialEq + From<u8>>(n: N, thing: &str) -> String {
 
 /// Returns the first five names as a list, and the number of the others.
 pub fn named(names: &[String]) -> String {
-    const NAMED_MAX: usize = 5;
-    let first = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
-    if names.len() > NAMED_MAX { format!("{first} and {} more", names.len() - NAMED_MAX) } else { first }
+    named_of(names, names.len())
+}
+
+/// Like [`named`], if `names` has only some of `total` names.
+pub fn named_of(names: &[String], total: usize) -> String {
+    let first = &names[..names.len().min(5)];
+    if total > first.len() {
+        format!("{} and {} more", first.join(", "), total - first.len())
+    } else {
+        first.join(", ")
+    }
 }
 
 /// One cell of a table.

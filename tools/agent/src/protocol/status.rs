@@ -48,8 +48,10 @@ pub struct Status {
     pub drops: Vec<Drops>,
     /// The limits of the agent, for example on members and keys, and how much of each is used.
     pub limits: Vec<Limit>,
-    /// Shared keys that are in conflict.
+    /// Up to 32 of the shared keys that are in conflict.
     pub conflicts: Vec<String>,
+    /// The number of all shared keys that are in conflict.
+    pub conflict_count: usize,
     /// The last events and notices, the newest first.
     pub recent: Vec<Line>,
     /// The seeds that are given by a name, with the results of their last lookups.

@@ -133,6 +133,46 @@ fn keys_are_found_as_they_are_shown_and_as_they_are() {
 }
 
 #[test]
+fn all_conflicts_are_counted() {
+    let dir = scratch("page-conflicts");
+    let [a, b] = ["a", "b"].map(|name| Agent::start_with(&dir, name, &[], &LISTEN));
+    for (agent, value) in [(&a, "left"), (&b, "right")] {
+        agent.wait(&["--members", "1"]);
+        (0..41).for_each(|n| assert_eq!(agent.ask(&["set", &format!("k{n}"), value]).code, 0));
+    }
+    assert_eq!(b.ask(&["join", &a.addr]).code, 0);
+    let addr = address(&a);
+    let shows = |count: usize| {
+        until("the status has the number", || read(&addr, "/status.json")["conflict_count"] == count);
+        let problems = read(&addr, "/status.json")["problems"].to_string();
+        let parts = [format!("{count} shared keys are in conflict"), format!(" and {} more", count - 5)];
+        assert!(parts.iter().all(|part| problems.contains(part)), "{problems}");
+        assert!(get(&addr, "/metrics").body.contains(&format!("\nbruit_conflicts {count}\n")));
+    };
+    shows(41);
+    for (settled, left) in [(0..1, 40), (1..35, 6)] {
+        settled.for_each(|n| assert_eq!(a.ask(&["set", &format!("k{n}"), "up"]).code, 0));
+        shows(left);
+    }
+}
+
+#[test]
+fn a_restart_ends_the_findings_about_a_dead_member() {
+    let dir = scratch("page-restart");
+    let a = Agent::start_with(&dir, "a", &[], &LISTEN);
+    let (addr, _other) = (address(&a), program("other", &a));
+    let findings = || read(&addr, "/links.json")["picture"]["findings"].to_string();
+    let victim = program("victim", &a);
+    a.wait(&["--members", "3"]);
+    victim.stop();
+    until("it is dead", || read(&addr, "/status.json")["counts"]["dead"] == 1);
+    until("the picture shows that", || findings().contains("victim"));
+    let _victim = program("victim", &a);
+    until("it is back", || read(&addr, "/status.json")["counts"]["alive"] == 3);
+    assert!(!findings().contains("victim"), "{}", findings());
+}
+
+#[test]
 fn links_are_tested_only_on_request_and_at_a_bounded_rate() {
     let dir = scratch("page-links");
     let a = Agent::start_with(&dir, "a", &[], &LISTEN);

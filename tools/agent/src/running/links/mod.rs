@@ -91,6 +91,10 @@ impl Links {
             // If no thread can be started, the next request tries again.
             self.begin(&mut rounds, &[]);
         }
+        if let Some((_, picture)) = &mut rounds.last {
+            sample::forget_changed(&self.asker.cx.handle, picture);
+            picture.findings = findings::of(&picture.members, &picture.links);
+        }
         let (age_ms, picture) = rounds.last.clone().map(|(at, it)| (convert::millis(at.elapsed()), it)).unzip();
         Document { schema: 1, rounds: rounds.finished, age_ms, picture }
     }

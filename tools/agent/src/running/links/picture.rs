@@ -68,7 +68,7 @@ pub enum Part {
     Down,
     /// It has not answered, not even through other members.
     Silent,
-    /// It has left or restarted during the round.
+    /// It has left, restarted or come back, during the round or since.
     Changed,
 }
 

@@ -8,7 +8,7 @@ use bruit::net::{Handle, Member};
 use bruit::wire::State;
 
 use super::messages::MEMBERS_MAX;
-use super::picture::{Part, Tested};
+use super::picture::{Link, Part, Picture, Tested};
 
 /// The most members that are chosen because they have a problem, or accuse a suspect.
 const PROBLEMS_MAX: usize = MEMBERS_MAX / 3;
@@ -74,6 +74,22 @@ pub fn update(handle: &Handle, members: &mut [Tested]) {
         match now.iter().find(|it| it.boot == member.boot && it.state != State::Left) {
             Some(present) => member.is_alive = present.state == State::Alive,
             None => member.part = Part::Changed,
+        }
+    }
+}
+
+/// Makes the links of those members unknown that have left, restarted or come back since the round. Otherwise the
+/// silence of a member that was down would pass for a fault of the network.
+pub fn forget_changed(handle: &Handle, Picture { members, links, .. }: &mut Picture) {
+    let now = handle.members();
+    for (at, member) in members.iter_mut().enumerate() {
+        let present = now.iter().find(|it| it.boot == member.boot && it.state != State::Left);
+        let was_down = !member.is_alive && member.part != Part::Reported;
+        if present.is_none_or(|it| was_down && it.state == State::Alive) {
+            member.part = Part::Changed;
+            for other in (0..links.len()).filter(|other| *other != at) {
+                (links[at][other], links[other][at]) = (Link::Unknown, Link::Unknown);
+            }
         }
     }
 }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bruit::Event;
 use bruit::net::Merged;
@@ -23,6 +23,15 @@ pub struct KeysInConflict {
     keys: Mutex<BTreeSet<Vec<u8>>>,
     /// Whether a key has found no room.
     has_left_out: AtomicBool,
+    /// The number of all keys in conflict when they were last read, or 0 if none was left out.
+    counted: AtomicUsize,
+}
+
+/// Some of the shared keys that are in conflict, and the number of all.
+#[derive(Debug)]
+pub struct Conflicts {
+    pub keys: Vec<String>,
+    pub count: usize,
 }
 
 impl KeysInConflict {
@@ -44,7 +53,7 @@ impl KeysInConflict {
 
     /// Returns the keys that are still in conflict. Asks the event loop once for each remembered key. Looks through
     /// all keys only if there is room again for one that was left out.
-    pub fn still(&self, shared: &Shared) -> Vec<String> {
+    pub fn still(&self, shared: &Shared) -> Conflicts {
         let handle = &shared.cx.handle;
         let keys: Vec<Vec<u8>> = locked(&self.keys).iter().cloned().collect();
         let is_settled =
@@ -57,11 +66,16 @@ impl KeysInConflict {
                 found.flat_map(|key| read(&shown(&key.key, key.key_hex.as_deref()))).for_each(|key| self.add(&key));
             }
         }
+        // The first view makes the node keep a copy of the shared keys, so it is read only if the list is too short.
+        let view = self.has_left_out.load(Relaxed).then(|| handle.view());
+        let all = view.iter().flat_map(|view| view.keys("")).filter(|(_, value)| value.conflict().is_some());
+        self.counted.store(all.count(), Relaxed);
         self.last()
     }
 
     /// Returns the keys that were in conflict when they were last read. Does not ask the event loop.
-    pub fn last(&self) -> Vec<String> {
-        locked(&self.keys).iter().map(|key| spelled(key)).collect()
+    pub fn last(&self) -> Conflicts {
+        let keys: Vec<String> = locked(&self.keys).iter().map(|key| spelled(key)).collect();
+        Conflicts { count: self.counted.load(Relaxed).max(keys.len()), keys }
     }
 }

@@ -127,8 +127,8 @@ impl Scrape {
         out.gauge("bruit_fold_waits", "Whether a fold of the shared keys waits for a member.", None, waits)?;
         let stranded = u64::from(self.snapshot.stranded.is_some());
         out.gauge("bruit_stranded", "Whether the agent sees half of its cluster or less.", None, stranded)?;
-        let conflicts = self.snapshot.conflicts.len() as u64;
-        out.gauge("bruit_conflicts", "Shared keys that are in conflict now, up to 32.", None, conflicts)
+        let conflicts = self.snapshot.conflicts.count as u64;
+        out.gauge("bruit_conflicts", "Shared keys that are in conflict now.", None, conflicts)
     }
 
     /// Writes how many voters the agent sees, if its configuration declares any. If the agent has a fence, which is

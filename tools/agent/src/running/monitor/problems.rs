@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bruit_terminal::output::{count, micros, named};
+use bruit_terminal::output::{count, micros, named, named_of};
 use bruit_terminal::shell;
 
 use super::history::Monitor;
@@ -304,15 +304,12 @@ fn of_links(status: &Status, linked_zones: &BTreeSet<String>, found: &mut Found)
 
 fn of_data(status: &Status, found: &mut Found) {
     if !status.conflicts.is_empty() {
-        let are = if status.conflicts.len() == 1 {
-            "1 shared key is"
-        } else {
-            &format!("{} shared keys are", status.conflicts.len())
-        };
+        let all = status.conflict_count;
+        let are = if all == 1 { "1 shared key is" } else { &format!("{all} shared keys are") };
         found.add(
             Severity::Warning,
             "conflict",
-            format!("{are} in conflict: {}", named(&status.conflicts)),
+            format!("{are} in conflict: {}", named_of(&status.conflicts, all)),
             "`bruit conflicts` shows all values. The next write of a key settles its conflict",
         );
     }

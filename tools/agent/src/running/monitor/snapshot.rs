@@ -7,7 +7,7 @@ use std::time::Duration;
 use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
 use bruit::{NodeId, SeenVoters};
 
-use super::keys_in_conflict::KeysInConflict;
+use super::keys_in_conflict::{Conflicts, KeysInConflict};
 use crate::protocol::view::{Storage, Stranded};
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
@@ -41,7 +41,7 @@ pub struct Snapshot {
     pub voters: Option<SeenVoters>,
     pub suspicions: Vec<Suspicion>,
     /// The shared keys that are in conflict.
-    pub conflicts: Vec<String>,
+    pub conflicts: Conflicts,
     /// The members that have failed within the last hour and not come back.
     pub failed_lately: Vec<String>,
     /// The data folder, if the agent has one.

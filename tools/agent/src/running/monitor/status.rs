@@ -66,7 +66,8 @@ pub fn status(shared: &Shared, monitor: &Monitor) -> Status {
         messages: MESSAGES.iter().map(|(kind, histogram)| messages(&snapshot, &window, kind, histogram)).collect(),
         drops: dropped(&snapshot, &lost, &window),
         limits: snapshot.info.limits.iter().map(limit).collect(),
-        conflicts: snapshot.conflicts.clone(),
+        conflicts: snapshot.conflicts.keys.clone(),
+        conflict_count: snapshot.conflicts.count,
         recent: shared.cx.log.recent().lines(),
         seed_names: seeds::names(shared.seeds.names()),
         ..empty(about(shared, &snapshot))
@@ -99,6 +100,7 @@ fn empty(agent: About) -> Status {
         drops: Vec::new(),
         limits: Vec::new(),
         conflicts: Vec::new(),
+        conflict_count: 0,
         recent: Vec::new(),
         seed_names: Vec::new(),
     }

@@ -10,7 +10,7 @@ const linkText = {
 };
 const absence = {
   down: "Down or unreachable", silent: "No report, not even through others", no_agent: "Without an agent that reports",
-  changed: "Left or restarted meanwhile",
+  changed: "Left, restarted or come back meanwhile",
 };
 let drawn = null, linkFaults = [];
 

@@ -7,6 +7,8 @@ function side() {
 
   $("#conflicts").hidden = !status.conflicts.length;
   list($("#conflicts tbody"), status.conflicts, key => key, row("mono wrap"), (tr, key) => cells(tr, key));
+  const isCut = status.conflict_count > status.conflicts.length;
+  put($("#conflicts h2 span"), `${isCut ? `${count(status.conflicts.length)} of ` : ""}${count(status.conflict_count)}`);
 
   const drops = [...status.drops].sort((a, b) => b.per_s - a.per_s || b.total - a.total);
   $("#drops > p").hidden = drops.length > 0;
