@@ -94,6 +94,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         Refusal::PayloadTooLong { .. }
         | Refusal::KeyLength { .. }
         | Refusal::ReservedKey
+        | Refusal::BadLabel
         | Refusal::ValueTooLong { .. } => BRUIT_INVALID,
         Refusal::NoSuchKey => bruit_status::BRUIT_NOT_FOUND,
         Refusal::NotRunning

@@ -171,9 +171,9 @@ impl Node {
     /// call [`Node::set_secret`].
     ///
     /// # Errors
-    /// Returns an error if other nodes cannot send to the address, if the zone or a tag is too long or contains a
-    /// control character, or if all texts together are longer than
-    /// [`Limits::profile_bytes`](crate::Limits::profile_bytes).
+    /// Returns an error if other nodes cannot send to the address, if a text is too long or contains a control
+    /// character, if name, zone and tags together are longer than
+    /// [`Limits::profile_bytes`](crate::Limits::profile_bytes), or if the system refuses the memory.
     pub fn new(
         params: impl Into<Arc<Params>>,
         identity: &Identity<'_>,
@@ -181,6 +181,7 @@ impl Node {
         now: Instant,
     ) -> Result<Self, ConfigError> {
         let mut params = params.into();
+        Self::check_memory(&params, 0, 0)?;
         if params.sealing.is_some() {
             // Copy the parameters if they are shared, so that `set_sealing` can remove encryption keys from them.
             Arc::make_mut(&mut params);

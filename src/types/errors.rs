@@ -132,6 +132,8 @@ pub enum Refusal {
     /// The key begins with a zero byte. Such keys are reserved for the library. The short calls of a handle,
     /// such as `set`, also refuse keys that begin with `bruit.`.
     ReservedKey,
+    /// The label of the cluster has a control character.
+    BadLabel,
     /// The value is longer than this node may write.
     ValueTooLong {
         /// The length of the value in bytes.
@@ -207,6 +209,7 @@ impl fmt::Display for Refusal {
             Self::ReservedKey => {
                 f.write_str("keys that begin with a zero byte or with `bruit.` are reserved; choose another key")
             }
+            Self::BadLabel => f.write_str("the label of the cluster has a control character; remove it"),
             // No setting raises the limit of an element of a set.
             Self::ValueTooLong { got, max: 255 } => {
                 write!(f, "the value has {got} bytes, and the limit for this key is 255; shorten it")
@@ -301,9 +304,16 @@ pub enum ConfigError {
         /// The limit in bytes: [`Limits::profile_bytes`](crate::Limits::profile_bytes).
         max: usize,
     },
-    /// A name, zone or tag is empty, too long, or contains a control character. The value says which of these texts it
-    /// is.
+    /// A name, label, zone or tag is empty, too long, or contains a control character. The value says which of these
+    /// texts it is.
     BadText(&'static str),
+    /// The system refuses the memory that the node needs.
+    OutOfMemory {
+        /// The memory that the node needs, in bytes.
+        bytes: usize,
+        /// The names of the fields that decide the greatest part of it.
+        fields: &'static [&'static str],
+    },
 }
 
 impl fmt::Display for ConfigError {
@@ -330,6 +340,14 @@ impl fmt::Display for ConfigError {
             }
             Self::BadText(what) => {
                 write!(f, "{what} is empty, too long, or contains a control character")
+            }
+            Self::OutOfMemory { bytes, fields } => {
+                let (megabytes, fields) = (bytes / 1_000_000, fields.join(" or "));
+                write!(
+                    f,
+                    "the system refuses the {megabytes} MB of memory that these limits need; lower {fields}, or give the \
+                     process more memory"
+                )
             }
         }
     }

@@ -36,6 +36,15 @@ fn fast_suspicion_and_the_priority_are_checked() {
 }
 
 #[test]
+fn labels_have_no_control_characters() {
+    let refusal = builder("a", &[]).cluster("orders\r").start().expect_err("a carriage return").to_string();
+    assert!(refusal.starts_with("the label of the cluster") && refusal.contains("control character"), "{refusal}");
+    let node = joined(builder("a", &[]));
+    assert_eq!(node.set_cluster("orders\u{1b}[31m", None), Err(CommandError::Refused(Refusal::BadLabel)));
+    assert_eq!(node.info().cluster, "builder");
+}
+
+#[test]
 fn a_builder_needs_only_a_name() {
     let seed = joined(builder("a", &[]));
     let few = Builder::new("b").expect("a name").cluster("builder").bind(loopback()).seed(seed.addr());

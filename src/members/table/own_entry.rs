@@ -12,6 +12,9 @@ impl Members {
     /// Adds this node to the member table, after checking its address and texts.
     pub(crate) fn add_self(&mut self, cx: &mut Context, identity: &Identity<'_>) -> Result<(), ConfigError> {
         let addr = crate::wire::usable(identity.addr).ok_or(ConfigError::UnusableAddress(identity.addr))?;
+        if identity.cluster.contains(char::is_control) {
+            return Err(ConfigError::BadText("the label of the cluster"));
+        }
         if identity.zone.len() > usize::from(u8::MAX) || identity.zone.chars().any(char::is_control) {
             return Err(ConfigError::BadText("the zone"));
         }

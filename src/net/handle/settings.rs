@@ -9,7 +9,7 @@ use crate::net::channels::advertised;
 use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
 use crate::net::values::setup::Setup;
 use crate::seal::{KeyId, Sealing};
-use crate::types::ClusterKey;
+use crate::types::{ClusterKey, Refusal};
 
 /// # Changing the settings of a running node
 impl Handle {
@@ -58,8 +58,12 @@ impl Handle {
     /// [`Node::set_cluster`](crate::Node::set_cluster) has the steps that change the label of a running cluster.
     ///
     /// # Errors
-    /// When an event loop does not accept or answer the request. Call this again then.
+    /// [`Refusal::BadLabel`] if `label` has a control character. Other errors mean that an event loop does not accept
+    /// or answer the request. Call this again then.
     pub fn set_cluster(&self, label: &str, also_accepted: Option<&str>) -> Result<(), CommandError> {
+        if label.contains(char::is_control) {
+            return Err(CommandError::Refused(Refusal::BadLabel));
+        }
         // The lock also keeps two calls from reaching the event loops in different orders.
         let mut shown = self.0.shared.fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner);
         let (cluster, also_accepted) = (ClusterKey::from_label(label), also_accepted.map(ClusterKey::from_label));

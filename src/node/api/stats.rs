@@ -11,7 +11,13 @@ use crate::node::Node;
 use crate::questions::Questions;
 use crate::rumors::Rumors;
 use crate::state::States;
-use crate::types::{ClusterKey, Phase};
+use crate::types::{ClusterKey, ConfigError, Phase};
+
+/// A node of up to this many bytes is allocated without a check. Its limits are not the cause of a lack of memory.
+const UNCHECKED_BYTES_MAX: usize = 4 << 20;
+/// The memory that must be left beside a node, for the stacks of threads and for buffers. It also keeps the trial
+/// allocation above the size from which glibc's allocator would adjust its thresholds.
+const SPARE_BYTES: usize = 32 << 20;
 
 impl Node {
     /// Returns the time in which an update reaches all members.
@@ -118,5 +124,27 @@ impl Node {
             + 2 * size_of::<usize>()
             + size_of::<Params>()
             + params.zone_links.memory_bytes()
+    }
+
+    /// Asks the system for the memory of a node and returns it untouched, since a failed allocation of a table would
+    /// abort the process. The driver adds the bytes of its own copy of the members, and those of its queues.
+    pub(crate) fn check_memory(params: &Params, member_bytes: usize, queue_bytes: usize) -> Result<(), ConfigError> {
+        let bytes = Self::memory_bytes(params).saturating_add(member_bytes).saturating_add(queue_bytes);
+        let mut trial = Vec::<u8>::new();
+        if bytes <= UNCHECKED_BYTES_MAX || trial.try_reserve_exact(bytes.saturating_add(SPARE_BYTES)).is_ok() {
+            // The optimizer may otherwise remove the allocation, and assume that it has succeeded.
+            core::hint::black_box(&mut trial);
+            return Ok(());
+        }
+        let limits = &params.limits;
+        let parts: [(usize, &'static [&'static str]); 5] = [
+            (Members::memory_bytes(params).saturating_add(member_bytes), &["limits.members", "limits.text_bytes"]),
+            (States::memory_bytes(limits), &["limits.state_keys", "limits.state_bytes", "limits.state_owners"]),
+            (Rumors::memory_bytes(limits), &["limits.rumors", "limits.rumor_bytes", "limits.origins"]),
+            (Context::memory_bytes(limits), &["limits.events", "limits.outbox"]),
+            (queue_bytes, &["options.rumors", "options.publications", "options.events", "options.changes"]),
+        ];
+        let (_, fields) = parts.into_iter().max().unwrap_or_default();
+        Err(ConfigError::OutOfMemory { bytes, fields })
     }
 }

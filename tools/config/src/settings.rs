@@ -240,8 +240,12 @@ impl Settings {
 
 /// Turns a configuration error of the library into a failure for the operator. Durations are shown with units.
 pub fn invalid(error: &ConfigError) -> Failure {
-    Failure::new(Code::Invalid, described(error).1)
-        .advise("`bruit config check` shows every value and where it comes from")
+    let failure = Failure::new(Code::Invalid, described(error).1);
+    if matches!(error, ConfigError::OutOfMemory { .. }) {
+        // `bruit config check` fails in the same way.
+        return failure;
+    }
+    failure.advise("`bruit config check` shows every value and where it comes from")
 }
 
 /// Returns the keys that an error of the library concerns, and the error's message.
@@ -279,6 +283,7 @@ pub(crate) fn described(error: &ConfigError) -> (Vec<String>, String) {
         ConfigError::UnusableAddress(_) => (vec!["advertise".to_owned(), "bind".to_owned()], error.to_string()),
         ConfigError::ProfileTooLong { .. } => (vec!["tags".to_owned()], error.to_string()),
         ConfigError::BadText(_) => (Vec::new(), error.to_string()),
+        ConfigError::OutOfMemory { .. } => (Vec::new(), error.to_string().replace("options.", "net.")),
     }
 }
 

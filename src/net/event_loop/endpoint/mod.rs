@@ -258,6 +258,9 @@ impl Endpoint {
         let probe_interval = params.probe_interval;
         let (limits, joins) = (params.limits().clone(), !params.starts_idle);
         let (node_bytes, notices_max) = (Node::memory_bytes(&params), Notice::queued(&params));
+        let other_bytes = memory_bytes(options, &limits, max_datagram, notices_max);
+        let member_bytes = Snapshot::memory_bytes(&limits);
+        Node::check_memory(&params, member_bytes, other_bytes - member_bytes)?;
         let started = setup.clock.now();
         let mut node = seeded_node(params, &Identity { addr, ..*identity }, started)?;
 
@@ -267,7 +270,6 @@ impl Endpoint {
         let buffers_bytes = setup.buffers.fit(options.batch, max_datagram);
         let calls = best_calls(options, setup.buffers, &port);
         let reports = Reports::new(&node);
-        let other_bytes = memory_bytes(options, &limits, max_datagram, notices_max);
         let memory_bytes = node_bytes + reports.memory_bytes() + buffers_bytes + other_bytes;
         let fixed = fixed(identity, &port, memory_bytes, (node.params(), options));
         let members = Snapshot::new(&limits);

@@ -27,6 +27,7 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::TooManyAverages { .. }
             | Refusal::KeyLength { .. }
             | Refusal::ReservedKey
+            | Refusal::BadLabel
             | Refusal::ValueTooLong { .. }
             | Refusal::NoSuchKey
             | Refusal::StateFull { .. }
