@@ -17,8 +17,6 @@ mod failure;
 mod key_text;
 mod keys;
 mod node;
-#[path = "linked/terminal/opened.rs"]
-mod opened;
 mod owners;
 mod questions;
 mod sans_io;

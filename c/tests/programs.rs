@@ -91,7 +91,7 @@ fn nodes_and_cores_keep_their_state() {
 }
 
 #[test]
-fn key_files_have_limits_of_size_and_time() {
+fn key_files_have_a_limit_and_can_be_pipes() {
     const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
     let program = compile("key_file", &["tests/key_file.c"], &["-lbruit"]);
     let path = program.with_extension("key");
@@ -105,8 +105,8 @@ fn key_files_have_limits_of_size_and_time() {
     let cases = [
         (of_len(65_536), "started"),
         (of_len(65_537), "more than 65536 bytes"),
-        (format!("# old line ends\r{KEY}\r"), "started"),
-        (format!("\u{feff}# two files\n\u{feff}{KEY}\n"), "started"),
+        (format!("# old line ends\r{KEY}\r"), "a carriage return alone"),
+        (format!("\u{feff}# from Windows\r\n{KEY}\r\n"), "started"),
     ];
     for (text, said) in cases {
         fs::write(&path, text).expect("our own file");
@@ -115,7 +115,6 @@ fn key_files_have_limits_of_size_and_time() {
     }
     fs::remove_file(&path).expect("our own file");
     assert!(Command::new("mkfifo").args(["-m", "600"]).arg(&path).status().expect("mkfifo(1)").success());
-    check(&path, "a pipe to which nothing was written");
     let pipe = path.clone();
     std::thread::spawn(move || fs::write(pipe, KEY));
     check(&path, "started");

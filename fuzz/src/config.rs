@@ -7,6 +7,7 @@
 use std::path::Path;
 
 use bruit_config::{Environment, KEYS, Key, Resolved, resolve_with};
+use bruit_terminal::slip::unquoted;
 
 /// The name of the file in messages.
 const NAME: &str = "F";
@@ -38,6 +39,10 @@ fn shown(resolved: &Resolved) -> Vec<(&'static str, String)> {
 /// Sets environment variables to the printed values, and reads them.
 fn check_settings(resolved: &Resolved) {
     assert!(resolved.settings.params().is_ok());
+    // A variable must not have a value that is only doubtful in a file.
+    if !resolved.warnings.is_empty() {
+        return;
+    }
     let printed = |key: &&Key| resolved.is_set(key) && is_one_line(resolved, key);
     let variables = KEYS.iter().filter(printed).map(|key| (key.variable(), (key.show)(&resolved.settings)));
     let variables: Environment = variables.collect();
@@ -48,11 +53,13 @@ fn check_settings(resolved: &Resolved) {
 }
 
 /// Whether a value can be written as one line. Lists have commas between their parts there, and the keys of tags end at
-/// an equals sign. A file can also have parts that contain these characters.
+/// an equals sign. A file can also have parts that contain these characters, and values with quotes or a comment.
 fn is_one_line(resolved: &Resolved, key: &Key) -> bool {
     let is_plain = |part: &str| !part.is_empty() && part.trim() == part && !part.contains(',');
     let settings = &resolved.settings;
+    let shown = (key.show)(settings);
     match key.path {
+        _ if shown.contains(" #") || unquoted(&shown).is_some() => false,
         "join" => settings.join.iter().all(|seed| is_plain(seed)),
         "zones.links" => settings.zones.links.iter().all(|link| is_plain(link)),
         "tags" => settings
@@ -81,9 +88,7 @@ fn check_encodings(input: &[u8], resolved: &Resolved) {
 
 /// Checks that a person finds the mistakes in the file.
 fn check_messages(input: &[u8], cause: &str) {
-    // A lone carriage return ends a line too.
-    let ends_line = |at: &usize| input[*at] == b'\n' || input[*at] == b'\r' && input.get(at + 1) != Some(&b'\n');
-    let lines = (0..input.len()).filter(ends_line).count() + 1;
+    let lines = input.split(|byte| *byte == b'\n').count();
     assert!(!cause.is_empty());
     for message in cause.lines().filter(|line| line.starts_with("F:")) {
         let place = message.split(':').nth(1).expect("the name ends at a colon");

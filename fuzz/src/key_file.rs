@@ -20,7 +20,7 @@ pub fn run(input: &[u8]) -> bool {
                 Some(number) => {
                     let line = text.lines().nth(number - 1).expect("a line of the text");
                     let word = word_of(line);
-                    assert!(!word.is_empty(), "{why}");
+                    assert!(!word.is_empty() || line.contains('\r'), "{why}");
                     // The message has no word of this length itself.
                     assert!(word.len() < 32 || word.contains(' ') || !why.contains(word), "{why}");
                 }

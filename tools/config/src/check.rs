@@ -20,17 +20,17 @@ pub fn mistakes(resolved: &Resolved, file: &str, is_complete: bool) -> Vec<(usiz
     let settings = &resolved.settings;
     let mut found = Vec::new();
     let mut add = |paths: &[&str], what: String| found.push(located(resolved, file, paths, &what));
-    if let Some(wrong) = wrong_text("name", &settings.name, 1, NAME_MAX) {
+    if let Some(wrong) = wrong_length("name", &settings.name, 1, NAME_MAX) {
         add(&["name"], wrong);
     }
-    if let Some(wrong) = wrong_text("zone", &settings.zone, 0, TEXT_MAX) {
+    if let Some(wrong) = wrong_length("zone", &settings.zone, 0, TEXT_MAX) {
         add(&["zone"], wrong);
     }
     for (key, value) in &settings.tags {
         let shown = key.chars().take(40).collect::<String>();
-        let wrong = wrong_text(&format!("the key of the tag {shown:?}"), key, 0, TEXT_MAX);
+        let wrong = wrong_length(&format!("the key of the tag {shown:?}"), key, 0, TEXT_MAX);
         if let Some(wrong) =
-            wrong.or_else(|| wrong_text(&format!("the value of the tag {shown:?}"), value, 0, TEXT_MAX))
+            wrong.or_else(|| wrong_length(&format!("the value of the tag {shown:?}"), value, 0, TEXT_MAX))
         {
             add(&["tags"], wrong);
         }
@@ -109,11 +109,8 @@ pub fn wrong_seed(seed: &str) -> Option<String> {
     seed.parse::<Seed>().err()
 }
 
-/// Returns what is wrong with a name, a zone or a part of a tag, or `None` if it is valid.
-fn wrong_text(what: &str, text: &str, min: usize, max: usize) -> Option<String> {
-    if text.chars().any(char::is_control) {
-        return Some(format!("{what} has a control character: {text:?}; remove it"));
-    }
+/// Returns what is wrong with the length of a name, a zone or a part of a tag, or `None` if it is valid.
+fn wrong_length(what: &str, text: &str, min: usize, max: usize) -> Option<String> {
     match text.len() {
         0 if min > 0 => Some(format!("{what} is empty; it can have {min} to {max} bytes")),
         len if len > max => Some(format!("{what} has {len} bytes; it can have {min} to {max}: shorten it")),
@@ -144,7 +141,7 @@ fn library_errors(settings: &Settings) -> Vec<ConfigError> {
 /// Returns a message about a value. It begins with the place where the value was set, as in `file:line: message`. If
 /// the message concerns several keys, the place is that of the first one that was set. Also returns the line in the
 /// file, or `usize::MAX` if the value is not from the file.
-fn located(resolved: &Resolved, file: &str, paths: &[&str], what: &str) -> (usize, String) {
+pub fn located(resolved: &Resolved, file: &str, paths: &[&str], what: &str) -> (usize, String) {
     for path in paths {
         match resolved.origin(path) {
             Origin::File(line) => return (*line, format!("{file}:{line}: {what}")),

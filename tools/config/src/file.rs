@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::Input;
+use bruit_terminal::input::{Input, is_pipe};
 use bruit_terminal::output::count;
 use bruit_terminal::text;
 use toml::de::{DeTable, DeValue, Error};
@@ -51,8 +52,14 @@ pub struct Entry<'t> {
 /// Reads a file.
 ///
 /// # Errors
-/// [`Code::Invalid`] if the file cannot be read, or is too long.
+/// [`Code::Invalid`] if the file cannot be read, is too long, or is a pipe that has been read before.
 pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
+    // A reload would wait for a writer, or take the end of the pipe for an empty configuration.
+    static HAS_READ_PIPE: AtomicBool = AtomicBool::new(false);
+    if is_pipe(path) && HAS_READ_PIPE.swap(true, Ordering::Relaxed) {
+        let cause = format!("{} is a pipe, which can be read only once", path.display());
+        return Err(Failure::new(Code::Invalid, cause).advise("restart the agent, and give it a regular file"));
+    }
     CONFIGURATION.read(path)
 }
 

@@ -8,8 +8,9 @@ use bruit::{Name, Profile};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::screen::printable;
 use bruit_terminal::secrets::hidden;
+use bruit_terminal::slip::cleaned_path;
 
-use super::{KEYS, Key, Settings, check, file, nearest};
+use super::{KEYS, Key, Settings, check, file, nearest, slips};
 
 /// The place where the value of a configuration key was set, such as a flag or a line of the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +73,7 @@ pub fn environment() -> Environment {
 /// # Errors
 /// [`Code::Invalid`] with a list of all mistakes. Each one names the place where the wrong value was set.
 pub fn resolve(flags: &Flags, env: &Environment, path: Option<&Path>) -> Result<Resolved, Failure> {
+    let path = path.map(cleaned_path);
     let bytes = path.map(file::read).transpose()?;
     resolve_with(flags, env, bytes.as_deref().zip(path))
 }
@@ -92,15 +94,19 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     layers.settings = Settings::of(layers.settings.profile);
     layers.apply(flags, env, &file, |_| true);
 
-    let Layers { mut settings, origins, mut mistakes } = layers;
-    // No address has a comma. So a flag and the file take lists as the variable does.
-    let seeds =
-        settings.join.iter().flat_map(|seeds| seeds.split_terminator(',').chain(seeds.is_empty().then_some("")));
-    settings.join = seeds.map(|seed| seed.trim().to_owned()).collect();
+    let Layers { settings, origins, mut mistakes } = layers;
     let mut resolved = Resolved { settings, origins, warnings: unknown_variables(env), unusable_seeds: Vec::new() };
     // If a value could not be read, a reported contradiction might be wrong. So contradictions are reported only if all
     // values could be read.
     let is_complete = mistakes.is_empty();
+    for found in slips::find(&resolved) {
+        let located = check::located(&resolved, &file.name, &[found.key], &found.message);
+        if found.is_mistake { mistakes.push(located) } else { resolved.warnings.push(located.1) }
+    }
+    // No address has a comma. So a flag and the file take lists as the variable does.
+    let join = &mut resolved.settings.join;
+    let seeds = join.iter().flat_map(|seeds| seeds.split_terminator(',').chain(seeds.is_empty().then_some("")));
+    *join = seeds.map(|seed| seed.trim().to_owned()).collect();
     mistakes.extend(check::mistakes(&resolved, &file.name, is_complete));
     mistakes.sort();
     mistakes.dedup();
@@ -113,7 +119,6 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     resolved.warnings.extend(resolved.unusable_seeds.iter().cloned());
     resolved.warnings.extend(ignored_zone(&resolved.settings.zone));
     resolved.warnings.extend(resolved.settings.tags.iter().filter_map(|(key, value)| joined_tags(key, value)));
-    resolved.warnings.extend(carriage_returns(env));
     let voter_tag = resolved.settings.voter_tag.as_deref().and_then(|tag| tag.split_once('='));
     resolved.warnings.extend(voter_tag.and_then(|(key, value)| joined_tags(key, value)));
     resolved.warnings.iter_mut().for_each(|warning| *warning = hidden(warning));
@@ -136,12 +141,6 @@ fn ignored_zone(zone: &str) -> Option<String> {
             zone.len()
         )
     })
-}
-
-/// Warns of the variables that a shell has read from a file with CRLF. A label or a path is then another one.
-fn carriage_returns(env: &Environment) -> impl Iterator<Item = String> {
-    let found = env.iter().filter(|(name, value)| name.starts_with("BRUIT_") && value.ends_with('\r'));
-    found.map(|(name, _)| format!("the variable {name} ends with a carriage return; save its file with Unix line ends"))
 }
 
 impl Resolved {
@@ -183,7 +182,7 @@ impl Layers {
         }
         for key in KEYS.iter().filter(|key| which(key)) {
             let Some((name, value)) = env.iter().find(|(name, _)| *name == key.variable()) else { continue };
-            match (key.from_text)(&mut self.settings, value) {
+            match (key.from_text)(&mut self.settings, slips::meant(key, value)) {
                 Ok(()) => drop(self.origins.insert(key.path, Origin::Env(name.clone()))),
                 Err(why) => self.mistakes.push((usize::MAX, format!("{name}: {why}"))),
             }
@@ -309,7 +308,7 @@ mod tests {
             ),
             ("name = \"\"\n", "F:1: name is empty; it can have 1 to 64 bytes"),
             (&format!("name = \"{long}\"\n"), "F:1: name has 300 bytes; it can have 1 to 64: shorten it"),
-            ("zone = \"e\\nu\"\n", "F:1: zone has a control character: \"e\\nu\"; remove it"),
+            ("zone = \"e\\nu\"\n", "F:1: zone has a control character: `e\\nu`; remove it"),
             (
                 &format!("tags = {{ role = \"{long}\" }}\n"),
                 "F:1: the value of the tag \"role\" has 300 bytes; it can have 0 to 255: shorten it",
@@ -341,7 +340,7 @@ mod tests {
         assert_eq!(failure.cause, "BRUIT_PROTOCOL_FANOUT: protocol.fanout is 99; it can be 1 to 16");
         let flags: Flags = vec![("tags", Box::new(|s| drop(s.tags.insert("a\n".to_owned(), "b".to_owned()))))];
         let failure = resolve(&flags, &Vec::new(), None).expect_err("a control character");
-        assert!(failure.cause.starts_with("--tag: the key of the tag "), "{}", failure.cause);
+        assert!(failure.cause.starts_with("--tag: tags has a control character"), "{}", failure.cause);
     }
 
     #[test]
@@ -369,11 +368,9 @@ mod tests {
     }
 
     #[test]
-    fn carriage_returns_change_no_value_in_silence() {
-        let text = "on_event = \'\'\'\r\none\r\ntwo\'\'\'\r\n";
-        let resolved = with_file(text, &env(&[("BRUIT_CLUSTER", "x\r")]), &Vec::new()).expect("valid");
+    fn scripts_lose_the_carriage_returns_of_their_file() {
+        let resolved = with_file("on_event = \'\'\'\r\none\r\ntwo\'\'\'\r\n", &Vec::new(), &Vec::new()).expect("valid");
         assert_eq!(resolved.settings.on_event.as_deref(), Some("one\ntwo"));
-        assert!(resolved.warnings[0].contains("BRUIT_CLUSTER ends with a carriage return"));
     }
 
     #[test]
@@ -393,8 +390,10 @@ mod tests {
         let utf16: Vec<u8> = "\u{feff}zone = \"é\"\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(read(&utf16).as_deref(), Ok("é"));
         assert_eq!(read("\u{feff}zone = \"é\"\n".as_bytes()).as_deref(), Ok("é"));
-        let said = "F: line 2 has the byte 0xe9, which is not UTF-8; save the file as UTF-8";
+        let said = "F: line 2 is not text in UTF-8; save the file as UTF-8, without compression";
         assert_eq!(read(b"\nzone = \"\xe9\"\n"), Err(said.to_owned()));
+        assert_eq!(read(b"\n\0z\0o\0"), Err(said.to_owned()));
+        assert_eq!(read(&utf16[..utf16.len() - 1]), Err(said.replace('2', "1")));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bruit::net::{Dscp, Loops};
 use bruit::{Mode, Rule, RumorStart, Sends};
+use bruit_terminal::slip::unquoted;
 use toml::de::DeValue;
 
 use super::address::{DEFAULT_PORT, HttpAddr, socket_addr};
@@ -181,7 +182,8 @@ impl Setting for Duration {
     const KIND: &'static str = "a duration like \"500ms\"";
 
     fn from_text(text: &str) -> Result<Self, String> {
-        humantime::parse_duration(text).map_err(|error| format!("{} is expected, not `{text}`: {error}", Self::KIND))
+        humantime::parse_duration(text.trim())
+            .map_err(|error| format!("{} is expected, not `{text}`: {error}", Self::KIND))
     }
 
     fn show(&self) -> String {
@@ -379,6 +381,9 @@ impl Setting for Vec<String> {
     const KIND: &'static str = "a list of strings";
 
     fn from_text(text: &str) -> Result<Self, String> {
+        if unquoted(text).is_some() {
+            return Err(format!("`{text}` has quotes; separate the items by commas alone"));
+        }
         Ok(text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect())
     }
 

@@ -55,25 +55,16 @@ fn datagram(number: usize, line: &str) -> Result<Option<Vec<u8>>, Failure> {
         Failure::new(Code::Failed, format_args!("line {number}, column {column}: {what}")).advise(LINE.advice)
     };
     let content = line.split('#').next().unwrap_or_default().trim_end();
-    // An editor may have put a byte order mark before the first line.
-    let digits = content.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+    let digits = content.trim_start();
     let digits = digits.strip_prefix("0x").unwrap_or(digits);
     let first = content.chars().count() - digits.chars().count() + 1;
-    let mut bytes = Vec::new();
-    let mut high = None;
-    for (column, c) in (first..).zip(digits.chars()) {
-        if c.is_whitespace() || c == ':' {
-            continue;
-        }
-        let digit = c.to_digit(16).ok_or_else(|| wrong(column, &format!("{c:?} is not a hexadecimal digit")))? as u8;
-        match high.take() {
-            None => high = Some(digit),
-            Some(high) => bytes.push(high << 4 | digit),
-        }
+    let is_separator = |c: char| c.is_whitespace() || c == ':';
+    if let Some((column, c)) = (first..).zip(digits.chars()).find(|(_, c)| !c.is_ascii_hexdigit() && !is_separator(*c))
+    {
+        return Err(wrong(column, &format!("{c:?} is not a hexadecimal digit")));
     }
-    if high.is_some() {
-        return Err(wrong(content.chars().count(), "the last byte has one digit only"));
-    }
+    let bytes = hex::decode(digits.replace(is_separator, ""))
+        .map_err(|_| wrong(content.chars().count(), "the last byte has one digit only"))?;
     Ok((!bytes.is_empty()).then_some(bytes))
 }
 
@@ -88,7 +79,7 @@ mod tests {
 
     #[test]
     fn hex_allows_separators_and_comments() {
-        let text = "\u{feff}0xb7 01\t0203 # a comment\n\n  0xB7:ff\r\n# nothing\n\u{a0}b7";
+        let text = "0xb7 01\t0203 # a comment\n\n  0xB7:ff\r\n# nothing\n\u{a0}b7";
         assert_eq!(datagrams(text), Ok(vec![vec![0xb7, 1, 2, 3], vec![0xb7, 0xff], vec![0xb7]]));
     }
 

@@ -3,20 +3,11 @@
 use std::io::{BufReader, Cursor, Read};
 
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::Input;
-use bruit_terminal::text;
+use encoding_rs_io::DecodeReaderBytes;
 
 use super::Found;
 use super::capture::{self, Capture};
 use super::hex::Lines;
-
-/// A text in UTF-16, which is read as a whole.
-const UTF16: Input<'_> = Input {
-    what: "text in UTF-16",
-    max: 16 << 20,
-    advice: "save it as UTF-8, which may have any length",
-    code: Code::Failed,
-};
 
 /// The datagrams of an input. Each is returned as soon as it has arrived.
 pub enum Datagrams {
@@ -37,17 +28,8 @@ impl Datagrams {
         if let Some(magic) = begin.first_chunk::<4>().copied().filter(|magic| capture::is_capture(*magic)) {
             return Capture::open(magic, input, port).map(Self::Capture);
         }
-        let utf16 = text::is_utf16(&begin);
-        let text = BufReader::new(Cursor::new(begin).chain(input));
-        if !utf16 {
-            return Ok(Self::Hex(Lines::new(Box::new(text))));
-        }
-        // Some Windows programs save text as UTF-16. Such a file is complete, not written line by line, so the whole
-        // file can be decoded at once.
-        let mut bytes = Vec::new();
-        UTF16.read_into(text, "the input", &mut bytes)?;
-        let text = text::decode(&bytes).map_err(|wrong| Failure::new(Code::Failed, wrong))?;
-        Ok(Self::Hex(Lines::new(Box::new(Cursor::new(text)))))
+        let text = DecodeReaderBytes::new(Cursor::new(begin).chain(input));
+        Ok(Self::Hex(Lines::new(Box::new(BufReader::new(text)))))
     }
 
     /// Returns the next datagram, or `None` at the end of the input.

@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use crate::failure::{Code, Failure};
-pub use crate::opened::Opened;
 use crate::secrets::hidden;
+use crate::slip;
 
 /// The name of standard input in messages.
 pub const STANDARD: &str = "standard input";
@@ -28,7 +28,7 @@ impl Input<'_> {
     /// Reads a file.
     ///
     /// # Errors
-    /// If the file cannot be read, is too long, or does not end in time.
+    /// If the file cannot be read, or is too long.
     pub fn read(&self, path: &Path) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::new();
         self.read_into(self.open(path)?, &path.display().to_string(), &mut bytes).map(|()| bytes)
@@ -38,10 +38,10 @@ impl Input<'_> {
     ///
     /// # Errors
     /// If the file cannot be opened, or is a folder.
-    pub fn open(&self, path: &Path) -> Result<Opened, Failure> {
-        let file = if path.is_dir() { Err(io::Error::other("it is a folder")) } else { open_at_once(path) };
-        let file = file.map_err(|error| self.unreadable(&path.display().to_string(), &error))?;
-        Ok(Opened::new(file, is_pipe(path)))
+    pub fn open(&self, path: &Path) -> Result<File, Failure> {
+        slip::check_path(path, self.code)?;
+        let file = if path.is_dir() { Err(io::Error::other("it is a folder")) } else { File::open(path) };
+        file.map_err(|error| self.unreadable(&path.display().to_string(), &error))
     }
 
     /// Reads a stream to its end, into an empty vector. The vector does not grow if it has room for one byte more than
@@ -73,7 +73,6 @@ impl Input<'_> {
         }
         let advice = match error.kind() {
             ErrorKind::PermissionDenied => "run the command as root, or as the owner of the file",
-            ErrorKind::TimedOut => "give a regular file, or start the program that writes it first",
             _ => self.advice,
         };
         // The name of a file that is missing may be a key that was given in its place.
@@ -93,19 +92,6 @@ pub fn is_pipe(path: &Path) -> bool {
 #[cfg(windows)]
 pub const fn is_pipe(_path: &Path) -> bool {
     false
-}
-
-/// Opens a file without waiting for the writer of a named pipe.
-#[cfg(unix)]
-fn open_at_once(path: &Path) -> io::Result<File> {
-    use rustix::fs::{Mode, OFlags, open};
-
-    Ok(open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty())?.into())
-}
-
-#[cfg(windows)]
-fn open_at_once(path: &Path) -> io::Result<File> {
-    File::open(path)
 }
 
 #[cfg(test)]

@@ -68,7 +68,8 @@ pub fn print_json(document: &impl serde::Serialize) -> Result<(), Failure> {
 pub fn json(document: &impl serde::Serialize) -> String {
     // This does not fail, because our documents have string keys and no failing `Serialize`. If it failed after all,
     // the output would show the error.
-    serde_json::to_string(document).unwrap_or_else(|error| format!("{{\"schema\":1,\"error\":\"{error}\"}}"))
+    serde_json::to_string(document)
+        .unwrap_or_else(|error| serde_json::json!({"schema": 1, "error": error.to_string()}).to_string())
 }
 
 /// Returns a number with its noun in the singular or plural: `1 datagram`, `2 datagrams`.

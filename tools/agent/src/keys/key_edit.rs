@@ -8,6 +8,7 @@ use std::path::Path;
 
 use bruit::seal::{Key, KeyId};
 use bruit_terminal::failure::{Code, Failure};
+use bruit_terminal::input::is_pipe;
 use zeroize::Zeroizing;
 
 use super::key_file::{is_in_secret, parse, read_text};
@@ -21,6 +22,10 @@ use super::private_file;
 /// [`Code::Invalid`] if the old or the new file has no valid keys, and [`Code::Failed`] if the file cannot be replaced.
 pub fn edit(path: &Path, added: &str, first: Option<KeyId>, removed: &BTreeSet<KeyId>) -> Result<(), Failure> {
     let name = path.display();
+    if is_pipe(path) {
+        return Err(Failure::because(format_args!("cannot replace the key file {name}: it is a pipe"))
+            .advise("change the keys where they come from, and restart the agent"));
+    }
     let before = read_text(path)?;
     let after = edited(&before, added, first, removed)
         .map_err(|wrong| Failure::new(Code::Invalid, format_args!("{name} would not be valid any more: {wrong}")))?;

@@ -25,16 +25,11 @@ const KEY_FILE: Input<'_> =
 /// [`Code::Invalid`] if others could have read the file, or if it has no valid keys.
 pub fn sealing(settings: &Settings) -> Result<Option<Sealing>, Failure> {
     let Some(path) = &settings.key_file else { return Ok(None) };
-    let sealing = Sealing::new(if is_unnamed_pipe(path) { read_once(path) } else { read(path) }?);
+    let sealing = Sealing::new(if is_pipe(path) { read_once(path) } else { read(path) }?);
     Ok(Some(sealing.accept_unsealed(settings.accept_unsealed).send_unsealed(settings.send_unsealed)))
 }
 
-/// Whether a path is like that of `<(command)` in a shell. Nobody writes to it a second time.
-fn is_unnamed_pipe(path: &Path) -> bool {
-    ["/dev/fd", "/dev/stdin", "/proc/self/fd"].iter().any(|folder| path.starts_with(folder)) && is_pipe(path)
-}
-
-/// Reads the keys from a pipe, and returns the same ones from then on.
+/// Reads the keys from a pipe, and returns the same ones from then on. A second reading would wait for a writer.
 fn read_once(path: &Path) -> Result<Keyring, Failure> {
     static LAST: Mutex<Option<(PathBuf, Keyring)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,11 +55,11 @@ pub fn read(path: &Path) -> Result<Keyring, Failure> {
 /// [`Code::Invalid`] if others could have read the file, or if it is no text.
 pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
     let name = path.display();
-    let mut opened = KEY_FILE.open(path)?;
+    let file = KEY_FILE.open(path)?;
     // Read first: a device or a file of another kind must not get the advice to change its mode.
-    let text = text_of(&mut opened, &name.to_string())?;
+    let text = text_of(&file, &name.to_string())?;
     let invalid = |what: String| Failure::new(Code::Invalid, what);
-    let about = opened.file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
+    let about = file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
     if let Some(mode) = private_file::exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
         let file = shell::word(&name.to_string());
         return Err(invalid(format!("others may read the key file {name}, which has the mode {mode:04o}"))

@@ -3,6 +3,8 @@
 //!
 //! A node encrypts its datagrams with the first key. It accepts datagrams that are encrypted with any of the keys.
 
+use std::fmt::Write;
+
 use bruit::seal::{Cipher, Key, Keyring, KeyringError};
 use zeroize::Zeroizing;
 
@@ -18,9 +20,8 @@ pub fn write(key: &Key, bytes: &[u8; 32]) -> Zeroizing<String> {
         text.push(' ');
     }
     for byte in bytes {
-        for digit in [byte >> 4, byte & 15] {
-            text.extend(char::from_digit(digit.into(), 16));
-        }
+        // Writing to a string cannot fail.
+        let _ = write!(text, "{byte:02x}");
     }
     text.push('\n');
     text
@@ -35,11 +36,15 @@ pub fn parse(text: &str) -> Result<Keyring, String> {
     let mut keys: Vec<Key> = Vec::new();
     let mut ring = Err(KeyringError::Empty);
     for (number, line) in text.lines().enumerate() {
+        let wrong = |error: &dyn std::fmt::Display| format!("line {}: {error}", number + 1);
+        // A comment would otherwise hide the keys that follow it.
+        if line.trim().contains('\r') {
+            return Err(wrong(&"it ends with a carriage return alone; save the file with Unix line ends"));
+        }
         let word = line.split('#').next().unwrap_or_default().trim();
         if word.is_empty() {
             continue;
         }
-        let wrong = |error: &dyn std::fmt::Display| format!("line {}: {error}", number + 1);
         let key = word.parse().map_err(|error| wrong(&error))?;
         if !keys.contains(&key) {
             keys.push(key);
@@ -118,6 +123,10 @@ mod tests {
         let cases = [
             ("# nothing yet\n".to_owned(), "there is no key"),
             (format!("{new}\n\n{}\n", &old[1..]), "line 3: a key has 64 hexadecimal digits, not 63 characters"),
+            (
+                format!("{new} # new\r{old}\r"),
+                "line 1: it ends with a carriage return alone; save the file with Unix line ends",
+            ),
             (five.collect(), "line 10: there are more than 4 keys; remove those that no node seals with"),
         ];
         for (text, error) in cases {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_terminal::{output, slip};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ impl Control {
     /// Whether no agent listens on the socket yet.
     fn is_silent(&self) -> bool {
         match &self.control {
-            Some(path) => sockets::connect(path, ANSWER_WITHIN)
+            Some(path) => sockets::connect(slip::cleaned_path(path), ANSWER_WITHIN)
                 .is_err_and(|error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused)),
             None => sockets::find(&sockets::folders(), ANSWER_WITHIN).iter().all(|found| found.error.is_some()),
         }
@@ -91,6 +91,8 @@ impl Client {
     /// # Errors
     /// [`Code::Unreachable`] if no agent listens there.
     pub fn open(path: PathBuf) -> Result<Self, Failure> {
+        let path = slip::cleaned_path(&path).to_owned();
+        slip::check_path(&path, Code::Unreachable)?;
         let stream = sockets::connect(&path, ANSWER_WITHIN).map_err(|error| unreachable(&path, &error))?;
         if let Some(user) = sockets::stranger(&stream).map_err(|error| unreachable(&path, &error))?
             && sockets::anybody_could_make(&path)

@@ -6,31 +6,25 @@ use bruit_terminal::failure::{Code, Failure};
 
 /// Returns bytes as pairs of hexadecimal digits.
 pub fn to_hex(bytes: &[u8]) -> String {
-    let mut digits = Vec::with_capacity(2 * bytes.len());
-    append_hex(&mut digits, bytes);
-    digits.into_iter().map(char::from).collect()
+    hex::encode(bytes)
 }
 
 /// Appends bytes as pairs of hexadecimal digits.
 pub fn append_hex(out: &mut Vec<u8>, bytes: &[u8]) {
-    let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+    let begin = out.len();
+    out.resize(begin + 2 * bytes.len(), 0);
+    hex::encode_to_slice(bytes, &mut out[begin..]).expect("there are two digits for each byte");
 }
 
 /// Parses pairs of hexadecimal digits. Returns `None` if the text contains anything else.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    parse_hex(text, &mut bytes).map(|()| bytes)
+    hex::decode(text).ok()
 }
 
 /// Like [`from_hex`], but replaces the content of `bytes`.
 pub fn parse_hex(text: &str, bytes: &mut Vec<u8>) -> Option<()> {
-    let value = |digit: &u8| char::from(*digit).to_digit(16);
-    bytes.clear();
-    for pair in text.as_bytes().chunks(2) {
-        bytes.push((value(pair.first()?)? << 4 | value(pair.get(1)?)?) as u8);
-    }
-    Some(())
+    bytes.resize(text.len() / 2, 0);
+    hex::decode_to_slice(text, bytes).ok()
 }
 
 /// Returns the two payload fields of a request: text if the payload is UTF-8, and hexadecimal digits otherwise.

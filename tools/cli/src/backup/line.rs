@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
 
 use bruit::KEY_MAX;
 use bruit_agent::protocol::hex::from_hex;
 use bruit_agent::protocol::state::asked::Rule;
 use bruit_agent::protocol::state::spelling::spelled;
+use jiff::Timestamp;
+use jiff::fmt::temporal::Pieces;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -83,7 +84,7 @@ fn head(fields: &Fields<'_>, format: &RawValue) -> Result<Line, String> {
         return Err(format!("the format is `{}`, and not `{FORMAT}`", shortened(&format)));
     }
     let number = |name| -> Result<Option<u64>, String> {
-        let parsed = |text: String| whole(&text).parse().map_err(|_| format!("\"{name}\" must be a whole number"));
+        let parsed = |text: String| text.trim().parse().map_err(|_| format!("\"{name}\" must be a whole number"));
         fields.text(name)?.map(parsed).transpose()
     };
     let version = number("version")?.filter(|version| *version > 0).ok_or("\"version\" must be 1 or more")?;
@@ -108,7 +109,7 @@ fn content(fields: &Fields<'_>, set_bytes_max: usize) -> Result<Content, String>
         ("values", None | Some(Rule::Conflict)) => conflict(fields, expiry),
         ("value", Some(Rule::Counter)) => {
             let text = fields.text("value")?.unwrap_or_default();
-            whole(&text)
+            text.trim()
                 .parse()
                 .map(Content::Counter)
                 .map_err(|_| format!("a counter is a whole number from {} to {}", i64::MIN, i64::MAX))
@@ -194,24 +195,11 @@ fn text(name: &str, raw: &RawValue) -> Result<String, String> {
     }
 }
 
-/// Returns the digits of a whole number. Spreadsheets and data frames write 3 as 3.0.
-fn whole(text: &str) -> &str {
-    text.trim().strip_suffix(".0").unwrap_or(text.trim())
-}
-
-/// Parses a time as in RFC 3339, and returns the milliseconds since 1970.
+/// Parses a time as in RFC 3339, and returns the milliseconds since 1970, or 0 for an earlier time.
 fn time(text: &str) -> Option<u64> {
-    let text = text.trim().to_ascii_uppercase();
-    let (local, offset) = match text.rfind(['+', '-']).filter(|at| *at > "2026-01-01".len()) {
-        Some(at) => (&text[..at], &text[at..]),
-        None => (text.strip_suffix('Z')?, "+00:00"),
-    };
-    let (hours, minutes) = offset[1..].split_at_checked(2)?;
-    let minutes = if minutes.is_empty() { "0" } else { minutes.trim_start_matches(':') };
-    let minutes = u64::from(hours.parse::<u8>().ok()?) * 60 + u64::from(minutes.parse::<u8>().ok()?);
-    let local = humantime::parse_rfc3339_weak(local).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    let shift = Duration::from_secs(minutes * 60);
-    Some(millis(if offset.starts_with('+') { local.saturating_sub(shift) } else { local + shift }))
+    // `Timestamp` also takes offsets of 24 and 25 hours, which RFC 3339 does not have.
+    Pieces::parse(text).ok()?.to_numeric_offset().filter(|offset| offset.seconds().abs() < 24 * 60 * 60)?;
+    Some(text.parse::<Timestamp>().ok()?.as_millisecond().try_into().unwrap_or(0))
 }
 
 /// The fields of a JSON object, with their names in lower case.
@@ -258,9 +246,9 @@ impl<'a> Fields<'a> {
     fn expiry(&self) -> Result<Expiry, String> {
         match (self.text("expires")?, self.text("ttl")?) {
             (Some(_), Some(_)) => Err("\"expires\" or \"ttl\" is expected, not both".to_owned()),
-            (Some(text), None) => time(&text)
+            (Some(text), None) => time(text.trim())
                 .map(Expiry::At)
-                .ok_or_else(|| "\"expires\" is a time with its zone, like \"2031-05-17T08:30:00Z\"".to_owned()),
+                .ok_or_else(|| "\"expires\" is a time with its zone, like \"2031-05-17T08:30:00Z\" or \"2031-05-17T10:30:00+02:00\"".to_owned()),
             (None, Some(text)) => match humantime::parse_duration(text.trim()).map(millis) {
                 Ok(ms @ 1..=TTL_MAX_MS) => Ok(Expiry::After(ms)),
                 _ => Err("\"ttl\" is a duration like \"10m\", from 1ms to 49 days".to_owned()),
@@ -319,5 +307,23 @@ impl<'de, F: FnMut(usize, &RawValue) -> Result<(), String>> Visitor<'de> for &mu
             self.result = (self.each)(nth, raw);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_follow_rfc_3339() {
+        let forms = ["T00:00:00Z", "t00:00:00z", " 00:00:00.000-00:00", "T02:30:00+02:30", "T23:59:00+23:59"];
+        for form in forms {
+            assert_eq!(time(&format!("1970-01-02{form}")), Some(86_400_000), "{form}");
+        }
+        assert_eq!(time("1969-12-31T00:00:00Z"), Some(0));
+        for zone in ["", "+99:99", "+24:00", "-25:59", "+02:60", "+2:00", "+-2:00", " CET"] {
+            assert_eq!(time(&format!("2031-05-17T08:30:00{zone}")), None, "{zone}");
+        }
+        assert_eq!(time("2031-02-30T08:30:00Z"), None);
     }
 }

@@ -56,19 +56,15 @@ pub fn file(
     let name = path.map_or_else(|| STANDARD.to_owned(), |path| path.display().to_string());
     let stream: Box<dyn Read> = match path {
         Some(path) => {
-            let opened = INPUT.open(path)?;
-            let len = opened.file.metadata().map_or(0, |about| about.len());
+            let file = INPUT.open(path)?;
+            let len = file.metadata().map_or(0, |about| about.len());
             INPUT.check(&name, usize::try_from(len).unwrap_or(usize::MAX))?;
-            Box::new(opened)
+            Box::new(file)
         }
         None => Box::new(std::io::stdin().lock()),
     };
     let mut bytes = Vec::new();
     INPUT.read_into(stream, &name, &mut bytes)?;
-    if bytes.starts_with(&[0x1f, 0x8b]) {
-        return Err(Failure::new(Code::Failed, format_args!("{name} is compressed with gzip"))
-            .advise("unpack it, as in `zcat FILE | bruit import -`"));
-    }
     let text = text::decode(&bytes)
         .map_err(|why| Failure::new(Code::Failed, format_args!("{name}: {why}")).advise("nothing was written"))?;
     drop(bytes);
@@ -82,14 +78,17 @@ fn parse(name: &str, text: &str, limits: Size, progress: &Progress) -> Result<Fi
     let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
     // Exports that were joined have several first lines.
     let (mut announced, mut has_head) = (0_u64, false);
-    for (number, whole) in (1..).zip(text.split_inclusive('\n')) {
-        // Some programs of Windows end a file with the character 0x1a.
-        let text = whole.trim_matches(|c: char| c.is_whitespace() || c == '\u{1a}');
+    // The format permits the line ends of every system.
+    let lines = text.split('\n').flat_map(|line| line.trim_end_matches('\r').split('\r'));
+    let mut lines = (1..).zip(lines.map(str::trim)).peekable();
+    let (ends_line, mut last) = (text.ends_with('\r'), 0);
+    while let Some((number, text)) = lines.next() {
         if text.is_empty() || text.starts_with('#') || text.starts_with("//") {
             continue;
         }
         progress.show_text(|| format!("checking line {number}"));
-        match line::parse(text, whole.ends_with('\n'), limits.bytes) {
+        last = number;
+        match line::parse(text, ends_line || lines.peek().is_some(), limits.bytes) {
             Ok(Line::Head { version, .. }) if version > VERSION => {
                 let cause = format!(
                     "{name}, line {number}: the format has version {version}; this program reads up to {VERSION}"
@@ -124,7 +123,7 @@ fn parse(name: &str, text: &str, limits: Size, progress: &Progress) -> Result<Fi
             .advise("if it comes from `bruit export`, that command has failed: an export has at least one line"));
     }
     if ((entries.len() + expired) as u64) < announced {
-        let (found, last) = (count(entries.len() + expired, "key"), text.lines().count());
+        let found = count(entries.len() + expired, "key");
         let cause = format!(
             "{name} is truncated: it ends in line {last} with {found}, but its first line announces {announced}"
         );

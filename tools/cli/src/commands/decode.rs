@@ -12,7 +12,7 @@ use bruit_decode::input::{self, Datagrams};
 use bruit_decode::verify::{Checksum, Known};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, BAD, BOLD, DIM, GOOD, Paint, Table};
-use bruit_terminal::plain_file;
+use bruit_terminal::{plain_file, slip};
 
 /// Dissect datagrams from hexadecimal text (one per line) or a packet capture (pcap or pcapng)
 ///
@@ -114,6 +114,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 
 /// Opens the file, or standard input if there is no path.
 fn open(path: Option<&Path>) -> Result<File, Failure> {
+    path.into_iter().try_for_each(|path| slip::check_path(path, Code::Failed))?;
     match path {
         Some(path) if path.is_dir() => {
             Err(Failure::new(Code::Failed, format_args!("cannot read {}: it is a folder", path.display()))

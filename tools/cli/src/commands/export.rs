@@ -9,6 +9,7 @@ use bruit_agent::protocol::{Client, Control};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, count};
 use bruit_terminal::progress::Line;
+use bruit_terminal::slip;
 
 use crate::backup::held;
 use crate::backup::write::Export;
@@ -37,6 +38,7 @@ pub struct Args {
 
 /// Reads the keys and writes them.
 pub fn run(args: &Args) -> Result<(), Failure> {
+    args.file.iter().try_for_each(|path| slip::check_path(path, Code::Failed))?;
     let mut client = Client::connect(&args.control)?;
     let progress = Line::new("export");
     let info = held::ready(&mut client, args.timeout, &progress)?;

@@ -8,7 +8,7 @@ use bruit_agent::keys::{key_file, private_file};
 use bruit_config::named;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
-use bruit_terminal::shell;
+use bruit_terminal::{shell, slip};
 use zeroize::Zeroizing;
 
 /// Make a key with which the agents of a cluster encrypt and authenticate their datagrams
@@ -42,6 +42,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let Some(path) = &args.file else {
         return std::io::stdout().write_all(text.as_bytes()).map_err(|error| not_written("standard output", &error));
     };
+    slip::check_path(path, Code::Failed)?;
     let name = path.display().to_string();
     let mut file = private_file::create(path).map_err(|error| {
         if error.kind() == ErrorKind::AlreadyExists {

@@ -25,6 +25,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut command = Cli::command().disable_help_subcommand(args.dir.is_some());
     command.build();
     if let Some(folder) = &args.dir {
+        bruit_terminal::slip::check_path(folder, Code::Failed)?;
         fs::create_dir_all(folder).map_err(|error| unwritable(folder, &error))?;
         let pages = write_all(&command, folder)?;
         return output::print(&format!("wrote {} to {}\n", output::count(pages, "page"), folder.display()));

@@ -8,7 +8,8 @@ use bruit_agent::protocol::view::Published;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Publish, Refused, Request, hex, parse};
 use bruit_config::RumorClass;
 use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::{output, text};
+use bruit_terminal::output;
+use encoding_rs::{Encoding, UTF_8};
 
 use crate::input;
 
@@ -89,7 +90,7 @@ fn read_line(stdin: &mut impl BufRead, line: &mut Vec<u8>, number: u64) -> Resul
     line.clear();
     let read = stdin.take(input::MAX as u64 + 1).read_until(b'\n', line);
     let read = read.map_err(Failure::doing("cannot read standard input"))?;
-    if number == 1 && text::is_utf16(line) {
+    if number == 1 && Encoding::for_bom(line).is_some_and(|(encoding, _)| encoding != UTF_8) {
         return Err(Failure::new(Code::Usage, "standard input is UTF-16, so it cannot be split at its line feeds")
             .advise("nothing was published; convert it with `iconv -f UTF-16 -t UTF-8`"));
     }

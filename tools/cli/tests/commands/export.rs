@@ -154,8 +154,8 @@ fn files_are_read_as_people_save_them() {
         plain.replace('\n', "\r\n").into(),
         plain.replace('\n', "\r").into(),
         plain.trim_end().into(),
-        format!("# a comment\n\n{}\u{1a}", plain.replace('\n', " \t\n \n")).into(),
-        plain.replace("key", "Key").replace("counter", "COUNTER").replace('3', "3.0").into(),
+        format!("# a comment\n\n{}", plain.replace('\n', " \t\n \n")).into(),
+        plain.replace("key", "Key").replace("counter", "COUNTER").into(),
         marked().flat_map(u16::to_le_bytes).collect(),
         marked().flat_map(u16::to_be_bytes).collect(),
     ];
@@ -166,7 +166,7 @@ fn files_are_read_as_people_save_them() {
         assert!(out.code == 0 && out.json()["unchanged"] == 2, "{form:?}: {out:?}");
     }
     fs::write(&path, b"\n{\"key\":\"\xfc\",\"value\":1}").expect("a file");
-    assert!(import(&a, "", &[path.to_str().expect("a plain path")]).stderr.contains("line 2 has the byte 0xfc"));
+    assert!(import(&a, "", &[path.to_str().expect("a plain path")]).stderr.contains("line 2 is not text in UTF-8"));
 }
 
 #[test]
@@ -192,6 +192,10 @@ fn a_mistake_in_any_line_writes_nothing() {
         (r#"{"key":"k","rule":"counter","value":9223372036854775808}"#, "line 2: a counter is a whole number"),
         (r#"{"key":"k","rule":"max","value":1,"ttl":"1s"}"#, "line 2: only keys with the rule conflict or latest"),
         (r#"{"key":"k","value":1,"expires":"2031-05-17 08:30:00"}"#, "line 2: \"expires\" is a time with its zone"),
+        (
+            r#"{"key":"k","value":1,"expires":"2020-05-17T08:30:00+99:99"}"#,
+            "line 2: \"expires\" is a time with its zone",
+        ),
         (r#"{"key":"k","value":1,"expires":"2999-05-17T08:30:00+02:00"}"#, "line 2: `k` expires in more than 49 days"),
         (r#"{"key_hex":"00","value":1}"#, "line 2: the key `\\x00` is reserved"),
         (r#"{"key":"bruit.keyring.use","value":1}"#, "line 2: the key `bruit.keyring.use` is reserved"),

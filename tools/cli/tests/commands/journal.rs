@@ -27,6 +27,7 @@ fn log(name: &str, journal: &str, args: &[&str]) -> String {
     let dir = scratch(name);
     let (file, control) = (dir.join("a.toml"), dir.join("a.sock"));
     fs::write(&file, "").expect("a file");
+    fs::create_dir(dir.join("data\n<0>forged")).expect("a folder");
     let (_agent, output) = start(&dir, journal, &[args, &["--data-dir", "data\n<0>forged"]].concat());
     let ask = |args: &[&str]| bruit(&[args, &["--control", control.to_str().expect("a plain path")]].concat(), "").code;
     until("the agent answers", || ask(&["info"]) == 0);
@@ -48,7 +49,7 @@ fn each_line_has_the_priority_of_its_message() {
             assert!(log.lines().any(|line| line.contains(part) && line.starts_with(prefix)), "{part}: {log}");
         }
         assert!(log.lines().all(|line| matches!(line.get(..3), Some("<3>" | "<4>" | "<6>"))), "{log}");
-        let is_whole = |line: &str| line.contains("started") || line.contains("a.toml:");
+        let is_whole = |line: &str| ["started", "a.toml:", "--data-dir:"].iter().any(|part| line.contains(part));
         assert!(log.lines().filter(|line| line.contains("forged")).all(is_whole) && !log.contains('\0'), "{log}");
     }
 }

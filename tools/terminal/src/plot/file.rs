@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::Plot;
 use crate::failure::{Code, Failure};
+use crate::slip;
 
 /// Draws a plot and writes it to a file, if `path` is given. Commands print their result before they call this
 /// function, so that the result is not lost if the disk is full.
@@ -17,6 +18,7 @@ pub fn save(path: Option<&Path>, draw: impl FnOnce() -> Plot) -> Result<(), Fail
 /// Writes an SVG document to a file, if `path` is given, in the same way as [`save`].
 pub fn save_svg(path: Option<&Path>, draw: impl FnOnce() -> String) -> Result<(), Failure> {
     let Some(path) = path else { return Ok(()) };
+    slip::check_path(path, Code::Failed)?;
     write(path, draw().as_bytes()).map_err(|error| cannot_write(path, &error))
 }
 
@@ -24,6 +26,7 @@ pub fn save_svg(path: Option<&Path>, draw: impl FnOnce() -> String) -> Result<()
 /// before they draw. An existing file stays as it is.
 pub fn writable(path: Option<&Path>) -> Result<(), Failure> {
     let Some(path) = path else { return Ok(()) };
+    slip::check_path(path, Code::Failed)?;
     let is_new = !path.exists();
     let opened = OpenOptions::new().append(true).create(true).open(path);
     // If the path is a symbolic link, remove the file that was created behind it, not the link.

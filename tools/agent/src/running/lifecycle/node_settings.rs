@@ -52,11 +52,14 @@ pub fn params(settings: &Settings) -> Result<Params, Failure> {
 /// event loops on loopback that never run. Without such a socket, it is that of the node alone.
 ///
 /// # Errors
-/// As [`params`].
+/// As [`params`], and if the system refuses that memory.
 pub fn memory_bytes(settings: &Settings) -> Result<usize, Failure> {
     let (params, tags, bind) = (params(settings)?, tags(settings), ([127, 0, 0, 1], 0).into());
     let (of_node, identity) = (Node::memory_bytes(&params), identity(settings, &tags, bind, BootId::from_u64(1))?);
     let loops = Loop::divided(settings.loops, params, &identity, &[], &Options { bind, ..settings.net.clone() });
+    if let Err(StartError::Config(error)) = &loops {
+        return Err(bruit_config::invalid(error));
+    }
     Ok(loops.map_or(of_node, |(_loops, handle)| handle.info().memory_bytes))
 }
 

@@ -43,7 +43,8 @@ pub(super) fn run_with(
 ) -> Result<(), Failure> {
     let mut resolved = args.resolve()?;
     let settings = &resolved.settings;
-    settings.params()?;
+    // Read the key file while a signal still ends the process: a pipe may have no writer.
+    super::node_settings::params(settings)?;
     let log = start_log(settings).map_err(no_thread)?;
     let (main, inbox) = channel();
     signals::listen(main.clone())?;

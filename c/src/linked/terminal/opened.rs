@@ -1,1 +1,0 @@
-../../../../tools/terminal/src/opened.rs
