@@ -65,7 +65,7 @@ impl Roster {
     /// Returns the number of bytes that [`Roster::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(members: usize) -> usize {
-        2 * (members * size_of::<u32>() + SlotSet::memory_bytes(members)) + Marks::memory_bytes(members)
+        2 * members * size_of::<u32>() + SlotSet::memory_bytes(members) + Marks::memory_bytes(members)
     }
 
     /// Returns the number of members that are up.
