@@ -40,7 +40,7 @@ pub use zones::zone::ZoneTraffic;
 use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
-use crate::types::{Instant, Phase, Rng, Span};
+use crate::types::{Instant, Phase, Span};
 use admission::applicants::Refusals;
 use admission::check::Admission;
 use join::progress::Joining;
@@ -60,7 +60,6 @@ use repair::listings::ProfileExchange;
 use repair::reconnect::Reconnect;
 use sealing::Sealer;
 use sealing::unopened::Unopened;
-use suspicion::cut_off::CutOff;
 use suspicion::health::Health;
 use suspicion::pauses::Pauses;
 use suspicion::records::Suspicions;
@@ -101,7 +100,6 @@ pub(crate) struct Members {
     pub pauses: Pauses,
     /// The time at which the last authentic datagram from any member arrived.
     pub heard_anybody_at: Instant,
-    pub cut_off: CutOff,
     pub admission: Admission,
     pub refusals: Refusals,
     pub probes: Probes,
@@ -182,7 +180,6 @@ impl Members {
             probe_phase: ProbePhase::ALONE,
             ping_margin: PingMargin::UNMEASURED,
             heard_anybody_at: now,
-            cut_off: CutOff::default(),
             reconnect: Reconnect::default(),
             admission: Admission::new(now),
             refusals: Refusals::new(params),
@@ -305,10 +302,6 @@ impl Members {
 impl Members {
     pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
         self.topology().ack_timeout(cx, slot)
-    }
-
-    pub(crate) fn random_in_zone_of(&self, rng: &mut Rng, slot: MemberSlot) -> Option<MemberSlot> {
-        self.topology().random_in_zone_of(rng, slot)
     }
 
     pub(crate) fn shown_state(&self, slot: MemberSlot) -> State {

@@ -33,6 +33,7 @@ use crate::fences::Fences;
 use crate::life::Life;
 use crate::members::Members;
 use crate::members::join::cookie::CookieIssuer;
+use crate::members::suspicion::cut_off::CutOff;
 use crate::questions::Questions;
 use crate::rumors::{Closing, Order, Publication, Rumors};
 use crate::seal::SealDrops;
@@ -154,6 +155,7 @@ pub struct Node {
     cx: Context,
     access: NodeAccess,
     members: Members,
+    cut_off: CutOff,
     rumors: Rumors,
     states: States,
     averaging: Averaging,
@@ -209,6 +211,7 @@ impl Node {
             yielded_at: Instant::ZERO,
             seal_drops: SealDrops::default(),
             members: Members::new(&cx, phase_access, first_sequence, secret),
+            cut_off: CutOff::default(),
             rumors: Rumors::new(params, now),
             states: States::new(limits, now),
             averaging: Averaging::new(limits, now),

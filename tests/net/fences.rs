@@ -78,7 +78,7 @@ fn a_newcomer_knows_whether_a_dead_member_may_hold_a_fence() {
     let d = builder("d").seed(a.addr()).start().expect("it starts");
     until("d has a fence", || d.is_ready() && d.fence().is_valid());
     assert!(!c.fence().is_valid(), "the first fence of d waits for that of c");
-    assert!(d.members().iter().all(|member| member.id != c.id()), "d has never seen c");
+    assert!(d.view().member("c").is_none(), "d has never seen c up");
     until("d finds that c holds no fence", || d.may_hold_fence("c") == Ok(false));
     assert_eq!([d.may_hold_fence("a"), c.may_hold_fence("a"), c.may_hold_fence("c")], [Ok(true); 3]);
 

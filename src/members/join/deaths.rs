@@ -42,7 +42,7 @@ impl Members {
         }
         let texts_before = self.table.text_bytes().0;
         let Ok(slot) = self.table.insert(profile) else { return };
-        self.list_down_since(cx, slot, cx.now() - age);
+        self.list_down(cx, slot, cx.now() - age);
         self.note_changed(slot);
         self.emit_about(cx, slot, Event::Failed);
         self.table.warn_when_filling(cx);

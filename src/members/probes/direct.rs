@@ -9,6 +9,7 @@ use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
+use crate::members::suspicion::cut_off::CutOff;
 use crate::members::table::{Introduction, Table};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
@@ -212,7 +213,7 @@ impl Members {
             return;
         }
         cx.counters.probes_failed += 1;
-        self.check_if_cut_off(cx, &probe);
+        CutOff::note_failed_probe(cx, &probe);
         self.health.worsen(health_penalty(cx, &probe));
         self.end_probe(cx, index);
         if self.table.at(probe.target).is_none_or(|m| m.boot != probe.boot || !m.state.is_up()) {

@@ -30,65 +30,52 @@ impl CutOff {
     pub(crate) const fn reached(&self) -> Option<u32> {
         self.reached
     }
-}
 
-impl Members {
     /// Begins the check if most helpers of a failed probe have been silent. With voters, these decide about the majority.
-    pub(in crate::members) fn check_if_cut_off(&mut self, cx: &mut Context, probe: &Probe) {
+    pub(in crate::members) fn note_failed_probe(cx: &mut Context, probe: &Probe) {
         let is_doubtful = 2 * probe.silent_helpers().count() > probe.helpers().len();
-        if is_doubtful && cx.params.voters.is_none() && !cx.is_armed(Timer::CutOff) && self.has_majority_in_table(cx) {
-            self.draw_sample(cx);
-            self.ping_sample(cx);
+        if is_doubtful && cx.params.voters.is_none() && !cx.is_armed(Timer::CutOff) {
+            cx.arm(Timer::CutOff, cx.now());
         }
     }
 
     /// Judges the answers so far, and pings the silent members again.
-    pub(crate) fn on_cut_off_timer(&mut self, cx: &mut Context) {
-        let mut sample = core::mem::take(&mut self.cut_off.sample);
-        sample.retain(|slot| self.table.at(*slot).is_some() && self.is_reachable(*slot));
-        self.cut_off.sample = sample;
-        let reached = if self.has_majority_in_table(cx) { self.reached_if_too_few() } else { None };
-        let Some(reached) = reached else {
-            self.cut_off = CutOff::default();
+    pub(crate) fn on_timer(&mut self, cx: &mut Context, members: &Members) {
+        self.sample.retain(|slot| members.table.at(*slot).is_some() && members.is_reachable(*slot));
+        let has_majority_in_table =
+            cx.phase() == Phase::Joined && members.reachable_count() > members.missing.count().max(1);
+        let reached = self.reached_if_too_few(members);
+        if !has_majority_in_table || self.pings > 0 && reached.is_none() {
+            *self = Self::default();
             return;
-        };
-        if self.pauses.reads_old_datagrams(cx) || self.cut_off.sample.is_empty() {
-            self.draw_sample(cx);
-        } else if self.cut_off.pings == PINGS {
-            self.cut_off.reached = Some(reached);
-            self.draw_sample(cx);
         }
-        self.ping_sample(cx);
-    }
-
-    fn has_majority_in_table(&self, cx: &Context) -> bool {
-        cx.phase() == Phase::Joined && self.reachable_count() > self.missing.count().max(1)
+        if members.pauses.reads_old_datagrams(cx) || self.sample.is_empty() {
+            self.draw_sample(cx, members);
+        } else if self.pings == PINGS {
+            self.reached = reached;
+            self.draw_sample(cx, members);
+        }
+        for slot in self.sample.iter().filter(|slot| members.table.get(**slot).heard_at < self.drawn_at) {
+            members.table.ping_without_probe(cx, *slot);
+        }
+        self.pings += 1;
+        cx.arm(Timer::CutOff, cx.now() + cx.params.ack_ceiling);
     }
 
     /// Estimates from the sample how many members this node reaches. Returns `None` unless they are clearly no majority.
-    fn reached_if_too_few(&self) -> Option<u32> {
-        let CutOff { sample, drawn_at, .. } = &self.cut_off;
-        let answers = sample.iter().filter(|slot| self.table.get(**slot).heard_at >= *drawn_at).count() as u32;
-        let (asked, others) = (sample.len() as u32, self.reachable_count() - 1);
+    fn reached_if_too_few(&self, members: &Members) -> Option<u32> {
+        let has_answered = |slot: &&MemberSlot| members.table.get(**slot).heard_at >= self.drawn_at;
+        let answers = self.sample.iter().filter(has_answered).count() as u32;
+        let (asked, others) = (self.sample.len() as u32, members.reachable_count().saturating_sub(1));
         let reached = 1 + others * answers / asked.max(1);
         // A sample cannot tell a little more than half from a little less.
         let part = if asked == others { 2 } else { 4 };
-        (reached <= self.reachable_count().saturating_add(self.missing.count()) / part).then_some(reached)
+        (reached <= members.reachable_count().saturating_add(members.missing.count()) / part).then_some(reached)
     }
 
-    fn draw_sample(&mut self, cx: &mut Context) {
+    fn draw_sample(&mut self, cx: &mut Context, members: &Members) {
         let mut drawn = [MemberSlot::NONE; SAMPLE_MAX];
-        let found = self.roster.sample_all(&mut cx.rng, &mut drawn, |slot| self.is_reachable(slot));
-        let sample = drawn[..found].iter().copied().collect();
-        self.cut_off = CutOff { sample, drawn_at: cx.now(), pings: 0, reached: self.cut_off.reached };
-    }
-
-    fn ping_sample(&mut self, cx: &mut Context) {
-        let CutOff { sample, drawn_at, pings, .. } = &mut self.cut_off;
-        for slot in sample.iter().filter(|slot| self.table.get(**slot).heard_at < *drawn_at) {
-            self.table.ping_without_probe(cx, *slot);
-        }
-        *pings += 1;
-        cx.arm(Timer::CutOff, cx.now() + cx.params.ack_ceiling);
+        let found = members.roster.sample_all(&mut cx.rng, &mut drawn, |slot| members.is_reachable(slot));
+        (self.sample, self.drawn_at, self.pings) = (drawn[..found].iter().copied().collect(), cx.now(), 0);
     }
 }

@@ -35,7 +35,7 @@ impl Members {
         match state {
             _ if state == was => {}
             State::Alive | State::Suspect => self.list_up(cx, slot),
-            State::Dead | State::Left => self.list_down(cx, slot),
+            State::Dead | State::Left => self.list_down(cx, slot, cx.now()),
         }
         let contact = self.table.contact_mut(slot);
         if contact.rtt.smoothed() != member.rtt {

@@ -427,7 +427,7 @@ impl Members {
         member.state = claim.state;
         if !claim.state.is_up() {
             self.end_probe_of(cx, slot);
-            self.list_down(cx, slot);
+            self.list_down(cx, slot, now);
             cx.arm_earlier(Timer::Reconnect, now + cx.params.revive_interval);
             if was.is_up() {
                 self.greetings.greet_gone(cx, &self.table, &self.join.targets, slot);
@@ -490,13 +490,8 @@ impl Members {
         self.arm_forget(cx);
     }
 
-    /// Lists a member as down, and updates everything that depends on this.
-    pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot) {
-        self.list_down_since(cx, slot, cx.now());
-    }
-
-    /// Like [`Members::list_down`], for a member that went down at the time `since`.
-    pub(in crate::members) fn list_down_since(&mut self, cx: &mut Context, slot: MemberSlot, since: Instant) {
+    /// Lists a member as down from the time `since` on, and updates everything that depends on this.
+    pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot, since: Instant) {
         self.table.get_mut(slot).settles_or_down_at = since;
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;

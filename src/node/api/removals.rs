@@ -57,7 +57,7 @@ impl Node {
         };
         *removal = match *removal {
             Removal::Checking { .. } if zone.is_none() => {
-                if self.members.suspicions.len() > 0 || self.members.cut_off.reached().is_some() {
+                if self.members.suspicions.len() > 0 || self.cut_off.reached().is_some() {
                     return Err(Refusal::NotDeadYet);
                 }
                 self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;

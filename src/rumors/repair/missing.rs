@@ -485,7 +485,7 @@ impl Rumors {
 fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<MemberSlot> {
     if is_up {
         let slot = members.table.find(id).filter(|slot| members.zones.is_far(*slot))?;
-        return members.random_in_zone_of(&mut cx.rng, slot);
+        return members.topology().random_in_zone_of(&mut cx.rng, slot);
     }
     let mut drawn = [MemberSlot::NONE; 1];
     let found = members
