@@ -254,7 +254,7 @@ pub struct Held {
     pub met: bool,
     /// Whether the agent was ready. If not, it may not know all members yet, and `met` is false.
     pub ready: bool,
-    /// Whether the agent was stranded. If so, `met` is false.
+    /// Whether the agent was stranded, and has no declared voters. If so, `met` is false.
     pub stranded: bool,
     /// How many members hold the write. If the agent's configuration declares voters, only voters count.
     pub held: u32,

@@ -88,7 +88,8 @@ impl<'a> Waiting<'a> {
             *of += 1;
         }
         let missing = surveyed.members.iter().filter(|(_, progress)| !holds(&surveyed, progress));
-        let stranded = replica.handle.stranded().is_some();
+        // A share of the declared voters counts those that are missing.
+        let stranded = voters.is_none() && replica.handle.stranded().is_some();
         Ok(Held {
             met: is_enough((held, of)) && (self.is_ready && !stranded || self.asked.wait == 0.0),
             stranded,
