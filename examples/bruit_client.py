@@ -11,8 +11,8 @@ this file, and adds private agents, typed results, threads and asyncio.
             print(answer.name, answer.payload or answer.missing)
 
 Values and payloads are given as `str` or `bytes`, and returned as `bytes`. An `Agent` is for one thread. Each stream
-has a connection of its own, and can move to another thread. Any thread can close it. As a program, this file prints
-the members of each view.
+has a connection of its own, and can move to another thread. Any thread can close it. A forked child can use the
+`Agent`, but must open its own streams. As a program, this file prints the members of each view.
 """
 
 from __future__ import annotations
@@ -30,8 +30,6 @@ from typing import Any, Callable, Dict, Generic, Iterator, Mapping, NamedTuple, 
 Line = Dict[str, Any]
 _Item = TypeVar("_Item")
 _Self = TypeVar("_Self")
-# The default selector would open a file for each wait.
-_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
 
 class Answer(NamedTuple):
@@ -52,7 +50,7 @@ class Question(NamedTuple):
 
 
 class Rumor(NamedTuple):
-    """A message that another member has published."""
+    """A message that the member `origin` has published."""
 
     origin: str
     topic: str
@@ -104,19 +102,31 @@ def if_key_exists(request: Callable[..., Line], cmd: str, key: str | bytes) -> L
         raise
 
 
+def selector() -> selectors.BaseSelector:
+    """Returns a selector that opens no file. gevent and eventlet may replace the classes after this file's import."""
+    return getattr(selectors, "PollSelector", selectors.SelectSelector)()
+
+
 class Connection:
-    """Sends and receives lines of JSON. Waits are limited by `timeout`, at first `socket.getdefaulttimeout()`."""
+    """Sends and receives lines of JSON. Waits are limited by `timeout`, at first `socket.getdefaulttimeout()`.
+
+    It belongs to the process that has opened it. Two processes that shared it would get each other's answers.
+    """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         self.path = os.fspath(path)
         self.timeout = socket.getdefaulttimeout()
+        self._connect()
+
+    def _connect(self) -> None:
         self.closed = False
+        self._pid = os.getpid()
         self._partial = bytearray()
         # Guards each use of the socket. No thread waits while it holds this lock.
         self._lock = threading.RLock()
         self._sending = threading.Lock()
-        # The copies of the socket's descriptor on which threads or tasks wait, each with the id of its process.
-        self._waiting: dict[int, int] = {}
+        # The copies of the socket's descriptor on which threads or tasks wait.
+        self._waiting: set[int] = set()
         self._socket = socket.socket(socket.AF_UNIX)
         try:
             self._socket.connect(self.path)
@@ -125,7 +135,13 @@ class Connection:
             self.close()
             raise
 
+    @property
+    def is_inherited(self) -> bool:
+        """Whether another process has opened it. A server that forks in C, such as uWSGI, runs no hook of Python."""
+        return self._pid != os.getpid()
+
     def send(self, cmd: str, **fields: Any) -> None:
+        self.check_own()
         given = {name: value for name, value in fields.items() if value is not None}
         rest = memoryview(json.dumps({"cmd": cmd, **given}).encode() + b"\n")
         with self._sending:
@@ -154,6 +170,7 @@ class Connection:
 
     def poll(self) -> Line | None:
         """Returns the next line if all of it has arrived."""
+        self.check_own()
         with self._lock:
             self._check_open()
             while not self._partial.endswith(b"\n"):
@@ -173,23 +190,25 @@ class Connection:
 
     def wait(self, event: int, timeout: float | None) -> None:
         """Waits until the socket is ready for an event of `selectors`, or closed."""
-        with self.descriptor() as descriptor, _Selector() as selector:
-            selector.register(descriptor, event)
-            if not selector.select(timeout):
+        with self.descriptor() as descriptor, selector() as waiting:
+            waiting.register(descriptor, event)
+            if not waiting.select(timeout):
                 raise socket.timeout(f"timed out while waiting for the agent at {self.path}")
 
     @contextlib.contextmanager
     def descriptor(self) -> Iterator[int]:
         """Lends a descriptor to wait on. It is a copy, so it stays valid if another thread closes the connection."""
+        self.check_own()
         with self._lock:
             self._check_open()
             copy = os.dup(self._socket.fileno())
-            self._waiting[copy] = os.getpid()
+            self._waiting.add(copy)
         try:
             yield copy
         finally:
             with self._lock:
-                if self._waiting.pop(copy, None) is not None:
+                if copy in self._waiting:
+                    self._waiting.remove(copy)
                     os.close(copy)
 
     def request(self, cmd: str, **fields: Any) -> Line:
@@ -205,14 +224,23 @@ class Connection:
             raise
 
     def close(self) -> None:
-        """Closes the connection, and wakes the threads that wait for it."""
+        """Ends the connection, and wakes the threads that wait for it. A forked child only drops its copy."""
+        if self.is_inherited:
+            # The threads that held the lock or waited do not exist here.
+            self._lock = threading.RLock()
+            while self._waiting:
+                os.close(self._waiting.pop())
         with self._lock:
             self.closed = True
-            # A shutdown also ends the connection for forked processes, so it is used only to wake our own threads.
-            if os.getpid() in self._waiting.values():
+            if not self.is_inherited:
+                # Without this, the copy in a forked child would keep the connection open.
                 with contextlib.suppress(OSError):
                     self._socket.shutdown(socket.SHUT_RDWR)
             self._socket.close()
+
+    def check_own(self) -> None:
+        if self.is_inherited:
+            raise ConnectionError("this stream belongs to the parent process; open another one after the fork")
 
     def _check_open(self) -> None:
         if self.closed:
@@ -270,7 +298,13 @@ class Questions(Stream[Question]):
 
 
 class Agent(Connection):
-    """A connection to an agent. The agent closes it after five idle minutes, unless it has bound attributes."""
+    """A connection to an agent. The first request in a forked child opens one for that process."""
+
+    def send(self, cmd: str, **fields: Any) -> None:
+        if self.is_inherited and not self.closed:
+            self.close()
+            self._connect()
+        super().send(cmd, **fields)
 
     def view(self, prefix: str = "") -> Line:
         """Returns the usable members with their attributes, and the shared keys."""
@@ -303,6 +337,10 @@ class Agent(Connection):
         """
         found = if_key_exists(self.request, "get", key)
         return None if found is None else value_of(found)
+
+    def contains(self, key: str, element: str | bytes) -> bool:
+        """Returns whether a set has this element."""
+        return bool(self.request("contains", key=key, **encode("element", element))["contains"])
 
     def unset(self, key: str) -> None:
         """Removes a shared key, which must exist."""
@@ -340,15 +378,18 @@ class Agent(Connection):
         """Publishes a rumor to the other members."""
         self.request("publish", topic=topic, **encode("payload", payload))
 
-    def subscribe(self, topic: str) -> Stream[Rumor | Line]:
-        """Returns a stream with a `Rumor` for each rumor, and the agent's line for each loss."""
+    def subscribe(self, topic: str, local: bool = False) -> Stream[Rumor | Line]:
+        """Returns a stream with a `Rumor` for each rumor, and the agent's line for each loss.
+
+        With `local`, it also has the rumors that clients of this agent publish.
+        """
 
         def rumor(line: Line) -> Rumor | Line:
             if line["event"] != "rumor":
                 return line
             return Rumor(line["origin"], line["topic"], decode("payload", line) or b"")
 
-        return Stream(self.path, rumor, "subscribe", topic=topic)
+        return Stream(self.path, rumor, "subscribe", topic=topic, local=local)
 
 
 if __name__ == "__main__":

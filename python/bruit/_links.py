@@ -8,12 +8,12 @@ import re
 import socket
 import stat
 import threading
-import time
 import weakref
 from pathlib import Path
 from typing import Any
 
 from ._client import Connection, Line, Refused
+from ._log import Log
 
 # The seconds after which an agent counts as hanging, if the request does not wait for other members.
 PATIENCE = 60.0
@@ -21,8 +21,6 @@ PATIENCE = 60.0
 GRACE = 5.0
 # The most requests at one time. An agent takes 160 connections from all of its clients.
 _REQUESTS_MAX = 16
-# The agent closes a connection after five idle minutes. An earlier limit here keeps a request from meeting that moment.
-_IDLE_MAX = 240.0
 # The longest timeout that `poll` takes, almost 25 days. A longer one counts as no limit.
 _WAIT_MAX = 2**31 // 1000
 
@@ -30,14 +28,14 @@ _WAIT_MAX = 2**31 // 1000
 class Link(Connection):
     """A connection that closes when it is dropped, and does not depend on `socket.setdefaulttimeout`."""
 
-    def __init__(self, path: str) -> None:
-        self.is_inherited = False
-        self.used_at = time.monotonic()
+    def __init__(self, path: str, *, is_private: bool = False) -> None:
         try:
             _check_owner(path)
             super().__init__(path)
         except OSError as error:
             advice = "check that it runs, and that this is the path of its --control"
+            if is_private:
+                advice = "the private agent has ended, so close this node and call start again"
             raise ConnectionError(f"cannot reach an agent at {path}: {error.strerror or error}; {advice}") from error
         self.timeout = PATIENCE
 
@@ -64,18 +62,9 @@ class Link(Connection):
                 return True
         return False
 
-    def disown(self) -> None:
-        """Closes a forked child's descriptors, which leaves the parent's connection as it is."""
-        # The threads that held the locks do not exist in the child.
-        self._lock, self._sending = threading.RLock(), threading.Lock()
-        self.is_inherited = True
-        while self._waiting:
-            os.close(self._waiting.popitem()[0])
-        self.close()
-
     def __del__(self) -> None:
         if hasattr(self, "_socket"):
-            self._socket.close()
+            self.close()
 
 
 def _check_owner(path: str) -> None:
@@ -85,42 +74,72 @@ def _check_owner(path: str) -> None:
         raise PermissionError(f"the socket belongs to user {owner}, in a folder that all users can write to")
 
 
-class Links:
-    """All connections of this process to one agent."""
+class _Pool:
+    """The connections that one process has to an agent."""
 
-    def __init__(self, path: str) -> None:
-        self.path = path
+    def __init__(self) -> None:
+        self.lock = threading.RLock()
+        self.open: weakref.WeakSet[Link] = weakref.WeakSet()
+        self.idle: list[Link] = []
+        # Unlike a lock, a semaphore lets other greenlets run even if gevent patches the program later.
+        self.turns = threading.Semaphore(_REQUESTS_MAX)
+        self.binding = threading.Semaphore()
+        self.bound: Link | None = None
+
+    def take_idle(self) -> Link | None:
+        with self.lock:
+            while self.idle:
+                link = self.idle.pop()
+                if link.is_usable():
+                    return link
+                link.close()
+        return None
+
+
+class Links:
+    """All connections to one agent. A private one has a `log`."""
+
+    def __init__(self, path: str, log: Log | None) -> None:
+        self.path, self._log = path, log
         self._closed = False
-        self._reset()
+        self._pools: dict[int, _Pool] = {}
         _all.add(self)
 
-    def _reset(self) -> None:
-        self._lock = threading.RLock()
-        self._open: weakref.WeakSet[Link] = weakref.WeakSet()
-        self._idle: list[Link] = []
-        self._turns = threading.BoundedSemaphore(_REQUESTS_MAX)
-        self._binding = threading.Lock()
-        self._bound: Link | None = None
+    def _pool(self) -> _Pool:
+        """Returns the pool of this process. It takes no lock, since a forked child can inherit one that is held."""
+        if (pool := self._pools.get(os.getpid())) is None:
+            self.drop_inherited()
+            pool = self._pools.setdefault(os.getpid(), _Pool())
+        return pool
+
+    def drop_inherited(self) -> None:
+        """Closes a forked child's copies of its parent's connections."""
+        for pid in list(self._pools):
+            if pid != os.getpid() and (pool := self._pools.pop(pid, None)):
+                for link in list(pool.open):
+                    link.close()
 
     def open(self) -> Link:
         """Returns a new connection, which `close` closes too."""
         if not self._closed:
-            link = Link(self.path)
-            with self._lock:
+            pool, link = self._pool(), Link(self.path, is_private=self._log is not None)
+            with pool.lock:
                 if not self._closed:
-                    self._open.add(link)
+                    pool.open.add(link)
                     return link
         raise ConnectionError("this node is closed; use it inside its `with` block")
 
     def request(self, cmd: str, **fields: Any) -> Line:
         """Sends a request that the agent answers at once."""
-        with self._turns:
-            link = self._take_idle() or self.open()
+        if self._log is not None:
+            self._log.catch_up()
+        pool = self._pool()
+        with pool.turns:
+            link = pool.take_idle() or self.open()
             try:
                 return link.request(cmd, **fields)
             finally:
-                link.used_at = time.monotonic()
-                self._idle.append(link)
+                pool.idle.append(link)
 
     def request_alone(self, cmd: str, fields: Line, patience: float | None = None) -> Line:
         """Sends a request that may take long, on a connection of its own."""
@@ -130,41 +149,29 @@ class Links:
 
     def request_bound(self, cmd: str, **fields: Any) -> Line:
         """Sends a request on the one connection that holds bound attributes."""
-        with self._binding:
-            if self._bound is None or not self._bound.is_usable():
-                self._bound = self.open()
-            return self._bound.request(cmd, **fields)
-
-    def _take_idle(self) -> Link | None:
-        with self._lock:
-            while self._idle:
-                link = self._idle.pop()
-                if time.monotonic() - link.used_at < _IDLE_MAX and link.is_usable():
-                    return link
-                link.close()
-        return None
+        pool = self._pool()
+        with pool.binding:
+            if pool.bound is None or not pool.bound.is_usable():
+                pool.bound = self.open()
+            return pool.bound.request(cmd, **fields)
 
     def close(self) -> None:
-        with self._lock:
+        pool = self._pool()
+        with pool.lock:
             self._closed = True
-            links = list(self._open)
+            links = list(pool.open)
         for link in links:
             link.close()
-
-    def disown(self) -> None:
-        """Drops the connections that a forked child has inherited. Its next request opens a new one."""
-        for link in list(self._open):
-            link.disown()
-        self._reset()
 
 
 _all: weakref.WeakSet[Links] = weakref.WeakSet()
 
 
-def _disown_all() -> None:
+def _drop_all_inherited() -> None:
     for links in list(_all):
-        links.disown()
+        links.drop_inherited()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_disown_all)
+    # A child that never uses the node must not keep the connections of a killed parent open.
+    os.register_at_fork(after_in_child=_drop_all_inherited)

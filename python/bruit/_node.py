@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import functools
 import math
@@ -13,7 +14,7 @@ from typing import Any, Literal
 from . import _convert
 from ._client import encode, if_key_exists, value_of
 from ._links import GRACE, Link, Links
-from ._process import Process
+from ._process import Process, leave_at_sigterm
 from ._results import Answer, Change, Event, Lost, Member, Owner, Question, Rumor, View
 from ._stream import Stream
 
@@ -64,6 +65,7 @@ def start(
     flags += [f"--tag={key}={value}" for key, value in (tags or {}).items()]
     process = Process(flags)
     try:
+        leave_at_sigterm()
         process.wait_started(seeds, timeout)
         return Node(process.control, process)
     except BaseException:
@@ -111,7 +113,7 @@ class Node:
 
     def __init__(self, control: str, process: Process | None) -> None:
         self.control, self._process = control, process
-        self._links = Links(control)
+        self._links = Links(control, None if process is None else process.log)
         self.name = self._links.request("info")["name"]
 
     @property
@@ -158,6 +160,9 @@ class Node:
 
         Attributes end with the agent. Bound ones also end with this process, when this node is closed, and when an
         exception such as `KeyboardInterrupt` interrupts a call with `bound`. Bind them if the agent is not private.
+
+        Several processes can bind one attribute. It stays while any of them holds it, with the latest of their values.
+        With `bound`, None ends only the hold of this process.
         """
         for key, value in changes.items():
             if not isinstance(value, (str, type(None))):
@@ -201,6 +206,10 @@ class Node:
         if isinstance(value, bytes):
             raise TypeError(f"the key {key!r} is not a set; read it with get()")
         return value or frozenset()
+
+    def contains(self, key: str, element: str | bytes) -> bool:
+        """Returns whether a set has this element. A missing key has none. Raises `Refused` if the key is no set."""
+        return bool(self._links.request("contains", key_hex=_key(key).hex(), **encode("element", element))["contains"])
 
     def set(
         self,
@@ -286,14 +295,17 @@ class Node:
         topic: str,
         *,
         order: Literal["arrival", "origin"] = "arrival",
+        local: bool = False,
         on_loss: Callable[[Lost], object] | None = None,
     ) -> Stream[Rumor]:
         """Returns the rumors that other members publish from now on. With the order `origin`, those of each in order.
 
+        With `local`, it also has those that the clients of this agent publish, this node among them.
+
         In the place of lost rumors, the stream raises `Lost`, or calls `on_loss` with it. It then goes on.
         `on_loss` is never awaited: an `async def` raises `TypeError`, as does an awaitable result that is no future.
         """
-        return Stream(self._subscribe("subscribe", topic=topic, order=order), _convert.rumors, on_loss)
+        return Stream(self._subscribe("subscribe", topic=topic, order=order, local=local), _convert.rumors, on_loss)
 
     def ask(
         self,
@@ -319,7 +331,10 @@ class Node:
         return Stream(link, _convert.answers, ends_within=timeout)
 
     def answer(self, topic: str, *, at_once: int = 16) -> Stream[Question]:
-        """Returns the questions on a topic. At most `at_once` of them, up to 64, are without a reply at one time."""
+        """Returns the questions on a topic. At most `at_once` of them, up to 64, are without a reply at one time.
+
+        If several streams at one agent answer a topic, each question goes to one of them.
+        """
         link = self._subscribe("answer", topic=topic, at_once=at_once)
         return Stream(link, functools.partial(_convert.questions, link))
 
@@ -347,10 +362,20 @@ class Node:
                 self._process.stop()
 
     def __enter__(self) -> Node:
+        if self._process is not None:
+            # `start` cannot do this if it runs in another thread.
+            leave_at_sigterm()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    async def __aenter__(self) -> Node:
+        return self.__enter__()
+
+    async def __aexit__(self, *_: object) -> None:
+        # Other tasks run while the agent leaves.
+        await asyncio.to_thread(self.close)
 
     def __repr__(self) -> str:
         return f"<bruit.Node {self.name!r} at {self.control}>"

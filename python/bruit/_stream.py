@@ -29,7 +29,7 @@ class _Ended(ConnectionError):
 
 
 class Stream(Generic[Item]):
-    """Items as they arrive. Read them with `for`, `async for` or `receive`.
+    """Items as they arrive. Read them with `for`, `async for`, `receive` or `receive_async`.
 
     A stream ends when it or its node is closed, from any thread or task, and when the agent leaves the cluster. It
     raises `ConnectionError` if the agent is lost in another way. Cancelling a task that waits loses no item. If
@@ -69,9 +69,18 @@ class Stream(Generic[Item]):
                 with contextlib.suppress(ConnectionError):
                     self._link.wait(selectors.EVENT_READ, min(left, patience))
             except TimeoutError:
-                if patience < left:
-                    raise self._overdue() from None
-                raise TimeoutError(f"nothing has arrived within {timeout} s") from None
+                raise self._late(timeout, is_overdue=patience < left) from None
+        return found[0]
+
+    async def receive_async(self, timeout: float | None = None) -> Item:
+        """Like `receive`, for a task. Unlike `asyncio.wait_for` before Python 3.12, it swallows no cancellation."""
+        end = math.inf if timeout is None else time.monotonic() + timeout
+        # Other tasks run even during a flood. No await follows the taking of an item, so a cancellation loses none.
+        await asyncio.sleep(0)
+        while not (found := self._poll()):
+            left, patience = end - time.monotonic(), self._patience()
+            if not await self._readable(min(left, patience)):
+                raise self._late(timeout, is_overdue=patience < left)
         return found[0]
 
     def close(self) -> None:
@@ -82,13 +91,14 @@ class Stream(Generic[Item]):
         """Returns the seconds of silence after which the agent counts as hanging. A late reader gets the full grace."""
         return max(self._due - time.monotonic(), 0) + GRACE
 
-    def _overdue(self) -> TimeoutError:
-        return TimeoutError(f"the agent at {self._link.path} is silent beyond the timeout; check that it runs")
+    def _late(self, timeout: float | None, *, is_overdue: bool) -> TimeoutError:
+        if is_overdue:
+            return TimeoutError(f"the agent at {self._link.path} is silent beyond the timeout; check that it runs")
+        return TimeoutError(f"nothing has arrived within {timeout} s")
 
     def _poll(self) -> tuple[Item] | None:
         """Returns the next item if it has arrived, and reports the losses before it."""
-        if self._link.is_inherited:
-            raise ConnectionError("this stream belongs to the parent process; open another one after the fork")
+        self._link.check_own()
         while found := self._take():
             item = found[0]
             if not isinstance(item, Lost):
@@ -139,19 +149,20 @@ class Stream(Generic[Item]):
                     line = later
         return line
 
-    async def _readable(self) -> None:
-        loop, patience = asyncio.get_running_loop(), self._patience()
+    async def _readable(self, patience: float) -> bool:
+        """Waits until there is something to poll. Returns False if that takes longer than `patience`."""
+        loop = asyncio.get_running_loop()
         is_readable: asyncio.Queue[bool] = asyncio.Queue()
         with contextlib.suppress(ConnectionError), self._link.descriptor() as descriptor:
             loop.add_reader(descriptor, is_readable.put_nowait, True)
             timer = loop.call_later(patience, is_readable.put_nowait, False) if patience < math.inf else None
             try:
-                if not await is_readable.get():
-                    raise self._overdue()
+                return await is_readable.get()
             finally:
                 if timer is not None:
                     timer.cancel()
                 loop.remove_reader(descriptor)
+        return True
 
     def __iter__(self) -> Stream[Item]:
         return self
@@ -166,14 +177,10 @@ class Stream(Generic[Item]):
         return self
 
     async def __anext__(self) -> Item:
-        # Other tasks run even during a flood. No await follows the taking of an item, so a cancellation loses none.
-        await asyncio.sleep(0)
         try:
-            while not (found := self._poll()):
-                await self._readable()
+            return await self.receive_async()
         except _Ended:
             raise StopAsyncIteration from None
-        return found[0]
 
     def __enter__(self) -> Stream[Item]:
         return self

@@ -10,7 +10,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import bruit
 from bruit._process import _find_program
@@ -64,10 +64,10 @@ class Program:
 
 
 @contextlib.contextmanager
-def program(code: str, *args: str) -> Iterator[Program]:
+def program(code: str, *args: str, under: Sequence[str] = ()) -> Iterator[Program]:
     # A shell makes its background jobs ignore SIGINT, and children inherit that.
     code = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n" + code
-    command, pipe = [sys.executable, "-u", "-c", code, *args], subprocess.PIPE
+    command, pipe = [*under, sys.executable, "-u", "-c", code, *args], subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, start_new_session=True) as process:
         try:
             yield Program(process)

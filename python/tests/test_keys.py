@@ -54,6 +54,18 @@ def test_all_reads_choose_the_same_of_a_conflict(a: bruit.Node) -> None:
     assert a.view().conflicts == {"k": [b"1", b"2"]}
 
 
+def test_a_set_is_asked_for_one_element(a: bruit.Node) -> None:
+    for element in ("x", b"\xff", ""):
+        assert not a.contains("set", element)
+        a.insert("set", element)
+        assert a.contains("set", element)
+    a.remove("set", "x")
+    assert not a.contains("set", "x")
+    a.set("value", "x")
+    with pytest.raises(bruit.Refused, match="not a set"):
+        a.contains("value", "x")
+
+
 def test_a_value_expires(a: bruit.Node) -> None:
     a.set("lease", "a", ttl=0.05)
     assert a.wait_until(lambda view: "lease" not in view.keys).keys == {}

@@ -130,10 +130,63 @@ def test_a_stream_goes_on_after_a_timeout(a: bruit.Node) -> None:
     writer.join(LONG)
 
 
-def test_a_dropped_stream_frees_its_topic(a: bruit.Node) -> None:
-    a.answer("t")
-    with a.answer("t"), pytest.raises(bruit.Refused):
-        a.answer("t")
+def test_a_closed_or_dropped_stream_frees_its_room_at_once(a: bruit.Node) -> None:
+    # These leave room for one more stream, and for one more prefix.
+    others = [*(a.watch(f"{number}/") for number in range(15)), *(a.events() for _ in range(48))]
+    for number in range(20):
+        a.watch(f"job/{number}").close()
+        a.subscribe(f"reply/{number}").close()
+        a.answer(f"work/{number}")
+        a.events()
+        a.wait_until(bool)
+    with a.events(), pytest.raises(bruit.Refused, match=f"{len(others) + 1} clients"):
+        a.events()
+
+
+def test_a_subscriber_can_hear_its_own_agent(a: bruit.Node, b: bruit.Node) -> None:
+    with a.subscribe("t", local=True) as everything, a.subscribe("t") as remote, bruit.connect(a.control) as worker:
+        worker.publish("other", "no")
+        worker.publish("t", "near")
+        b.publish("t", "far")
+        near, far = bruit.Rumor("a", "t", b"near"), bruit.Rumor("b", "t", b"far")
+        assert [next(everything), next(everything), next(remote)] == [near, far, far]
+
+
+def test_a_task_with_a_timeout_can_be_cancelled(a: bruit.Node) -> None:
+    async def read(stream: bruit.Stream[bruit.Rumor], payloads: list[bytes]) -> None:
+        while True:
+            payloads.append((await stream.receive_async(LONG)).payload)
+
+    async def main(stream: bruit.Stream[bruit.Rumor]) -> list[bytes]:
+        payloads: list[bytes] = []
+        with pytest.raises(TimeoutError, match="nothing has arrived"):
+            await stream.receive_async(0.01)
+        for number in range(200):
+            a.publish("t", str(number))
+        # The task is cancelled at each of its steps in turn, while items wait.
+        for steps in range(12):
+            task = asyncio.ensure_future(read(stream, payloads))
+            for _ in range(steps):
+                await asyncio.sleep(0)
+            task.cancel()
+            await asyncio.wait([task], timeout=LONG)
+            assert task.cancelled()
+        return payloads + [(await stream.receive_async(LONG)).payload for _ in range(200 - len(payloads))]
+
+    with a.subscribe("t", local=True) as stream:
+        assert asyncio.run(main(stream)) == [b"%d" % number for number in range(200)]
+
+
+def test_other_tasks_run_while_a_node_closes(a: bruit.Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> bruit.Node:
+        async with await asyncio.to_thread(bruit.start, "b", bind=address(), seeds=[a.addr]) as node:
+            other = asyncio.ensure_future(asyncio.sleep(0))
+        assert other.done()
+        return node
+
+    monkeypatch.setenv("BRUIT_LEAVE_DELAY", "200ms")
+    with a.events() as events:
+        assert (Path(asyncio.run(main()).control).exists(), fate(events, "b")) == (False, "left")
 
 
 def test_tasks_ask_and_answer_in_one_loop(a: bruit.Node, b: bruit.Node) -> None:

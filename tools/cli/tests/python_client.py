@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import socket
 import sys
@@ -38,6 +39,7 @@ def views_and_keys() -> None:
 
 def unusual_keys_and_values() -> None:
     a.request("set", key="blocked", insert="x")
+    assert (a.contains("blocked", "x"), a.contains("blocked", b"y")) == (True, False)
     a.set("bruit.x", "v")
     try:
         a.set("port", 8080)  # type: ignore[arg-type]
@@ -45,6 +47,21 @@ def unusual_keys_and_values() -> None:
         assert (a.get("blocked"), a.get("bruit.x"), a.get("port")) == (frozenset([b"x"]), b"v", None)
     else:
         raise AssertionError("a number is a value")
+
+
+def forked_child() -> None:
+    a.set("parent", "1")
+    a.set("child", "2")
+    with a.subscribe("near", local=True) as rumors:
+        child = os.fork()
+        key, value = ("parent", b"1") if child else ("child", b"2")
+        is_right = all(a.get(key) == value for _ in range(300))
+        if not child:
+            a.publish("near", "from the child")
+            rumors.close()
+            os._exit(not is_right)
+        assert (is_right, os.waitpid(child, 0)[1]) == (True, 0)
+        assert next(rumors) == Rumor("a", "near", b"from the child")
 
 
 def timeout_and_close() -> None:
@@ -128,6 +145,7 @@ def rumors_until_the_agent_leaves() -> None:
 for test in [
     views_and_keys,
     unusual_keys_and_values,
+    forked_child,
     timeout_and_close,
     bound_attributes_and_owners,
     questions,

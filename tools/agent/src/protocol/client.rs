@@ -253,7 +253,7 @@ impl Client {
     /// Returns the failure for a connection that the agent has closed too early.
     pub fn closed(&self) -> Failure {
         Failure::new(Code::Unreachable, format_args!("the agent at {} has closed the connection", self.path.display()))
-            .advise("the agent has ended, or this client did not read its lines in time")
+            .advise("the agent has probably ended; check that it runs")
     }
 
     /// Returns the failure for a request that the agent does not answer.

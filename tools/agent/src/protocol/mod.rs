@@ -38,4 +38,4 @@ pub mod status;
 pub mod view;
 
 pub use client::{ANSWER_WITHIN, Client, Control, Next, Sender, line, parse};
-pub use request::{Framing, NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder};
+pub use request::{Framing, NOT_A_REQUEST, NOT_STARTED, Publish, REQUEST_MAX, Refused, Request, RumorOrder, Subscribe};

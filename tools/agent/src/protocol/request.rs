@@ -82,17 +82,7 @@ pub enum Request {
     PublishFrames {},
     /// Send every rumor of a topic that arrives after this request, one per line, until either side closes the
     /// connection.
-    Subscribe {
-        /// The name of the topic; all topics if missing.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        topic: Option<String>,
-        /// The order in which the rumors are sent.
-        #[serde(default)]
-        order: RumorOrder,
-        /// The form of everything after the first line.
-        #[serde(default)]
-        framing: Framing,
-    },
+    Subscribe(Subscribe),
     /// Publish rumors at a given rate for a load test. The agent reports its progress as
     /// [`Published`](crate::protocol::load::Published), one per line, until it has finished.
     Load(Publishing),
@@ -144,6 +134,8 @@ pub enum Request {
     SetAttributes(asked::SetAttributes),
     /// Return the value of a key.
     Get(asked::Named),
+    /// Say whether a set has an element.
+    Contains(asked::Contains),
     /// Remove the value of a key.
     Unset(asked::Unset),
     /// Wait until members hold all writes that the agent has made so far.
@@ -200,6 +192,22 @@ pub enum Request {
     ReloadKeys {},
     /// Read the agent's configuration again. The answer comes when it is applied or refused.
     Reload {},
+}
+
+/// A subscription to rumors.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Subscribe {
+    /// The name of the topic; all topics if missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+    /// The order in which the rumors are sent.
+    pub order: RumorOrder,
+    /// The form of everything after the first line.
+    pub framing: Framing,
+    /// Whether the rumors that the clients of this agent publish are sent too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub local: bool,
 }
 
 /// A rumor to publish.
@@ -263,7 +271,7 @@ mod tests {
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),
             (
-                Request::Subscribe { topic: None, order: RumorOrder::Origin, framing: Framing::Json },
+                Request::Subscribe(Subscribe { order: RumorOrder::Origin, ..Subscribe::default() }),
                 r#"{"cmd":"subscribe","order":"origin","framing":"json"}"#,
             ),
             (

@@ -1,14 +1,33 @@
 //! Starts the agent's threads, and locks the data that they share.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread::{Builder, JoinHandle};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Wake, Waker};
+use std::thread::{Builder, JoinHandle, Thread};
 
 use bruit_terminal::failure::{Code, Failure};
 
-/// Starts a thread of the agent. Its stack is small because no thread here needs more.
+/// Prepares a thread of the agent. Its stack is small because no thread here needs more.
+pub fn builder(name: &str) -> Builder {
+    Builder::new().name(name.to_owned()).stack_size(256 << 10)
+}
+
+/// Starts a thread of the agent.
 pub fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
-    Builder::new().name(name.to_owned()).stack_size(256 << 10).spawn(work)
+    builder(name).spawn(work)
+}
+
+/// Returns a waker that unparks this thread.
+pub fn waker() -> Waker {
+    struct Unpark(Thread);
+
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+
+    Waker::from(Arc::new(Unpark(std::thread::current())))
 }
 
 /// Returns the failure for a thread that could not be started.

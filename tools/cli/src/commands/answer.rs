@@ -20,7 +20,8 @@ use crate::program::Program;
 /// Runs the command once for each question, without a shell. It gets the payload on standard input, and the name of the
 /// asker in BRUIT_ASKER. If it succeeds, its standard output is the answer. If it fails or prints more than 64 KiB, the
 /// asker learns at once that this member is silent. The command and the processes that it starts are killed when the
-/// timeout of the question is over, or when `bruit answer` ends. Exit code 0 if the agent leaves the cluster.
+/// timeout of the question is over, or when `bruit answer` ends. Exit code 0 if the agent leaves the cluster. If several
+/// clients of one agent answer a topic, each question goes to one of them.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

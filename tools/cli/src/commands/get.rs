@@ -3,10 +3,10 @@
 use std::io::{IsTerminal, Write};
 
 use bruit_agent::protocol::state::asked;
-use bruit_agent::protocol::state::documents::{Got, Said};
+use bruit_agent::protocol::state::documents::{Contained, Got, Said};
 use bruit_agent::protocol::state::spelling::Spelled;
 use bruit_agent::protocol::{Client, Control, Request, hex};
-use bruit_terminal::failure::Failure;
+use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, DOUBTFUL, Paint};
 
 use super::{conflicts, keys};
@@ -31,6 +31,9 @@ pub struct Args {
     /// Print only the bytes of the value, unchanged. Of a key in conflict, print the value that programs read
     #[arg(long, conflicts_with = "json")]
     raw: bool,
+    /// Print nothing, and end with exit code 4 unless the key is a set with this element
+    #[arg(long, value_name = "V", conflicts_with_all = ["mine", "of", "raw"])]
+    contains: Option<String>,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
@@ -40,6 +43,14 @@ pub struct Args {
 pub fn run(args: &Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let (key, key_hex) = args.key.fields();
+    if args.contains.is_some() {
+        let asked = asked::Contains { key, key_hex, element: args.contains.clone(), element_hex: None };
+        let answer: Contained = client.ask(&Request::Contains(asked))?;
+        if args.json {
+            output::print_json(&answer)?;
+        }
+        return answer.contains.ok_or_else(|| Failure::new(Code::NotMet, "the set has no such element"));
+    }
     let named = asked::Named { key, key_hex, mine: args.mine, of: args.of.clone(), timeout_ms: None };
     let line = client.ask_raw(&Request::Get(named))?;
     if args.json {

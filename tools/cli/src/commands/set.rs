@@ -47,7 +47,8 @@ pub struct Args {
     /// Keep the attribute after the agent has gone, until it is unset. Only data folders keep it if all agents restart
     #[arg(long, requires = "mine")]
     durable: bool,
-    /// Keep running, and let the attribute end with this command, even if it is killed
+    /// Keep running, and let the attribute end with this command, even if it is killed. If several commands bind one
+    /// attribute, it ends with the last of them
     #[arg(long, requires = "mine", conflicts_with = "durable")]
     bound: bool,
     /// The time after which the value expires at all members [default: never]

@@ -3,7 +3,7 @@
 use std::io::{BufRead, IsTerminal, Write};
 
 use bruit_agent::protocol::compact::{self, Frame};
-use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Framing, Request, RumorOrder, parse, rumor};
+use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Framing, Request, RumorOrder, Subscribe, parse, rumor};
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output::{self, DIM, Paint};
 
@@ -28,6 +28,9 @@ pub struct Args {
     /// The order of the rumors
     #[arg(long, value_enum, default_value_t = RumorOrder::Arrival)]
     order: RumorOrder,
+    /// Also print the rumors that are published at this agent
+    #[arg(long)]
+    local: bool,
     /// End after this many rumors
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -49,7 +52,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let limits = Limits::start(args.count, args.timeout);
     let mut client = Client::connect(&args.control)?;
     let framing = if args.payloads { Framing::Compact } else { Framing::Json };
-    let subscribed = client.ask_raw(&Request::Subscribe { topic: args.topic.clone(), order: args.order, framing })?;
+    let asked = Subscribe { topic: args.topic.clone(), order: args.order, framing, local: args.local };
+    let subscribed = client.ask_raw(&Request::Subscribe(asked))?;
     if args.json {
         output::print(&format!("{subscribed}\n"))?;
     } else if std::io::stderr().is_terminal() {

@@ -114,6 +114,17 @@ fn unread_answers_are_counted() {
         drop(client);
         until("nothing is held any more", || unread().0 == 0);
     }
+
+    // Together, their listings are larger than the memory for all clients. So the first ones give theirs up.
+    let mut stalled = Vec::new();
+    until("all of them watch", || {
+        let mut client = Client::new(&agent);
+        stalled.extend((client.ask(r#"{"cmd":"watch"}"#)["event"] == "subscribed").then_some(client));
+        stalled.len() == 36
+    });
+    stalled.truncate(1);
+    let current = std::iter::repeat_with(|| stalled[0].line()).take(9_000).find(|line| line["event"] == "current");
+    assert_eq!(current.expect("it has kept its stream")["keys"], 3_000);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 use crate::not_run::not_run;
-use crate::support::{Agent, Client, cluster, command, run, scratch, until};
+use crate::support::{Agent, Client, Subscription, bruit, cluster, command, run, scratch, until};
 
 /// Returns the attributes of the first member of an agent's view, as `KEY=VALUE`.
 fn attributes(agent: &Agent) -> Vec<String> {
@@ -85,9 +85,73 @@ fn bound_attributes_end_with_their_connection_unless_overwritten() {
 }
 
 #[test]
+fn a_bound_attribute_stays_while_any_client_holds_it() {
+    let [a] = cluster(&scratch("bound-shared"));
+    let hold = |release: &str, own: &str| {
+        let mut client = Client::new(&a);
+        let set = json!({"ready": "true", "release": release, own: "1"});
+        assert_eq!(client.ask(&json!({"cmd": "set_attributes", "set": set, "bound": true}).to_string())["bound"], true);
+        client
+    };
+    let (mut first, second, third) = (hold("1", "a"), hold("2", "b"), hold("3", "c"));
+    drop(third);
+    until("the third has ended", || attributes(&a) == ["a=1", "b=1", "ready=true", "release=2"]);
+    assert_eq!(first.ask(r#"{"cmd":"set_attributes","unset":["a","ready"],"bound":true}"#)["bound"], true);
+    assert_eq!(attributes(&a), ["b=1", "ready=true", "release=2"]);
+    drop(second);
+    until("the second has ended", || attributes(&a) == ["release=1"]);
+
+    let request = r#"{"cmd":"set","key":"release","value":"4","mine":true,"bound":true,"ttl_ms":9999999}"#;
+    assert_eq!(first.ask(request)["key"], "release");
+    drop(hold("5", "d"));
+    until("the value is back with its time to live", || {
+        let held = a.ask(&["get", "--mine", "release", "--json"]).json();
+        held["value"] == "4" && held["ttl_ms"].is_u64()
+    });
+    drop(first);
+    until("all have ended", || attributes(&a).is_empty());
+}
+
+#[test]
+fn the_commands_ask_for_an_element_and_for_local_rumors() {
+    let [a] = cluster(&scratch("contains-local"));
+    assert_eq!(a.ask(&["set", "done", "--insert", "x"]).code, 0);
+    assert_eq!(["x", "y"].map(|element| a.ask(&["get", "done", "--contains", element]).code), [0, 4]);
+    assert_eq!(Client::new(&a).ask(r#"{"cmd":"contains","key":"done"}"#)["code"], 2);
+    let mut subscription = Subscription::start("subscribe", &a, &["t", "--local"]);
+    assert_eq!(bruit(&["publish", "t", "--lines", "--control", &a.control], "one\ntwo\n").code, 0);
+    for payload in ["one", "two"] {
+        let rumor = subscription.next();
+        assert_eq!((&rumor["origin"], &rumor["payload"], &rumor["hops"]), (&json!("a"), &json!(payload), &json!(0)));
+    }
+}
+
+#[test]
+fn busy_clients_keep_their_answers() {
+    let [a] = cluster(&scratch("busy"));
+    let (mut answerer, mut asker, mut lister) = (Client::new(&a), Client::new(&a), Client::new(&a));
+    // As JSON, the answer and the listing are each larger than the buffer of a socket.
+    let long = "\u{1}".repeat(65_536);
+    for key in 0..100 {
+        assert!(
+            lister.ask(&json!({"cmd": "set", "key": key.to_string(), "value": long[..900]}).to_string())["error"]
+                .is_null()
+        );
+    }
+    lister.send(r#"{"cmd":"keys"}"#);
+    assert_eq!(answerer.ask(r#"{"cmd":"answer","topic":"t"}"#)["event"], "subscribed");
+    asker.send(r#"{"cmd":"ask","topic":"t","timeout_ms":999000}"#);
+    let id = answerer.line()["id"].clone();
+    answerer.send(&json!({"cmd": "reply", "id": id, "payload": long}).to_string());
+    // The pause is more than twice the time for which the commands wait for an answer.
+    std::thread::sleep(std::time::Duration::from_secs(11));
+    assert!(asker.line()["payload"] == long);
+    assert_eq!(lister.line()["keys"].as_array().map(Vec::len), Some(100));
+}
+
+#[test]
 fn bound_connections_leave_room_and_are_not_displaced() {
-    // `cluster` would wait with a reader, whose slot is free only a second later.
-    let a = Agent::start(&scratch("bound-room"), "a", &[]);
+    let [a] = cluster(&scratch("bound-room"));
     let bind = |n: usize| {
         let mut client = Client::new(&a);
         let answer =
@@ -114,5 +178,5 @@ fn the_python_client_works() {
     let mut python = Command::new("python3");
     python.args(["-B", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python_client.py"), &a.control, &b.control]);
     let out = run(python, "");
-    assert_eq!((out.code, out.stdout.matches("passed: ").count()), (0, 7), "{}{}", out.stdout, out.stderr);
+    assert_eq!((out.code, out.stdout.matches("passed: ").count()), (0, 8), "{}{}", out.stdout, out.stderr);
 }

@@ -84,8 +84,7 @@ fn a_closed_pipe_hides_no_missing_answer() {
 #[test]
 fn mistakes_are_explained() {
     let [a] = cluster(&scratch("ask-mistakes"));
-    let _answerer = Answerer::start(&a, &["taken"], &["cat"]);
-    let cases: [(&[&str], i32, &str); 10] = [
+    let cases: [(&[&str], i32, &str); 9] = [
         (&["ask", "t", "--to", "nobody"], 1, "no member has the name \"nobody\""),
         (&["ask", "t", "--tag", "role=none"], 1, "no member has these tags"),
         (&["ask", "t", "--tag", "k=1", "--tag", "k=2"], 2, "two values"),
@@ -94,7 +93,6 @@ fn mistakes_are_explained() {
         (&["ask", "t", "-"], 1, "65537 bytes"),
         (&["ask", "bruit.x"], 2, "for itself"),
         (&["answer", "bruit.x", "--", "cat"], 2, "for itself"),
-        (&["answer", "taken", "--", "cat"], 1, "answers this topic already"),
         (&["answer", "t", "--", "echo hello"], 1, "no such executable"),
     ];
     for (args, code, said) in cases {
@@ -198,6 +196,34 @@ fn a_client_gets_no_more_questions_than_it_takes_at_once() {
         assert_eq!(asker.line()["event"], "done");
         assert_eq!(asker.ask(r#"{"cmd":"reply","id":1}"#)["code"], 2);
     }
+}
+
+#[test]
+fn each_question_goes_to_one_of_the_clients_that_answer() {
+    let [a] = cluster(&scratch("answer-several"));
+    let [mut busy, mut free] = [(); 2].map(|()| {
+        let mut answerer = Client::new(&a);
+        assert_eq!(answerer.ask(r#"{"cmd":"answer","topic":"t"}"#)["event"], "subscribed");
+        answerer
+    });
+    let ask = |payload: &str| {
+        let mut asker = Client::new(&a);
+        asker.send(&json!({"cmd": "ask", "topic": "t", "payload": payload, "timeout_ms": 999_000}).to_string());
+        asker
+    };
+    let serve = |answerer: &mut Client, payload: &str| {
+        let (mut asker, question) = (ask(payload), answerer.line());
+        answerer.send(&json!({"cmd": "reply", "id": question["id"], "payload": question["payload"]}).to_string());
+        assert_eq!(asker.line()["payload"], payload);
+    };
+    serve(&mut busy, "idle clients");
+    serve(&mut free, "take turns");
+    let mut waiting = ask("long job");
+    assert_eq!(busy.line()["payload"], "long job");
+    ["all", "go to", "the free one"].iter().for_each(|payload| serve(&mut free, payload));
+    drop(busy);
+    assert_eq!(waiting.line()["reason"], "silent");
+    serve(&mut free, "the topic stays");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -244,7 +244,6 @@ fn paused_listeners_stay_subscribed() {
     let [a, b] = pair_with(&dir, SMALL_BUFFER);
     let mut paused = Subscription::start("subscribe", &b, &["t"]);
     paused.child.signal("STOP");
-    let stopped = Instant::now();
     let stream = UnixStream::connect(&a.control).expect("the socket");
     let (mut publisher, mut answers) = (stream.try_clone().expect("a second end"), BufReader::new(stream).lines());
     let mut publish = || {
@@ -256,8 +255,6 @@ fn paused_listeners_stay_subscribed() {
     // The stopped listener reads nothing. Publish more rumors than its pipe, its socket and the agent's queue can hold,
     // so that some are lost.
     (0..N).for_each(|_| publish());
-    // The pause is longer than the 5 s for which a client may leave an answer unread.
-    std::thread::sleep(Duration::from_secs(7).saturating_sub(stopped.elapsed()));
     paused.child.signal("CONT");
     let (mut heard, mut lost) = (0, 0);
     while heard + lost < N {

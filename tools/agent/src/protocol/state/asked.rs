@@ -218,6 +218,31 @@ key_request! {
     }
 }
 
+key_request! {
+    /// A request that asks whether a set has an element.
+    pub struct Contains {
+        /// The element as text.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub element: Option<String>,
+        /// The element as hexadecimal digits, instead of `element`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub element_hex: Option<String>,
+    }
+}
+
+impl Contains {
+    /// Returns the bytes of the element.
+    ///
+    /// # Errors
+    /// [`Code::Usage`] unless exactly one of `element` and `element_hex` is present, and it is valid.
+    pub fn element(&self) -> Result<Vec<u8>, Failure> {
+        if self.element.is_some() == self.element_hex.is_some() {
+            return Err(Failure::new(Code::Usage, "one of element and element_hex is expected"));
+        }
+        bytes("element", self.element.as_deref().unwrap_or_default(), self.element_hex.as_deref())
+    }
+}
+
 /// A request that selects keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

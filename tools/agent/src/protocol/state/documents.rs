@@ -115,6 +115,15 @@ pub struct Got {
     pub key: Key,
 }
 
+/// Says whether a set has an element.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Contained {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// Whether it has.
+    pub contains: bool,
+}
+
 /// The answer to `bruit keys`. `bruit conflicts` uses it too, with only the keys in conflict.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Keys {

@@ -2,9 +2,8 @@
 //! dropped, and it is told how many. The writer never waits.
 
 use std::collections::VecDeque;
-use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::lines::Taken;
 use crate::running::threads::locked;
@@ -76,11 +75,9 @@ impl Backlog {
         }
     }
 
-    /// Returns the next bytes, or how many rumors were lost after the previous ones. The memory of `spare` is reused.
-    ///
-    /// # Errors
-    /// If nothing comes within `patience`, or if the queue is closed and empty.
-    pub fn take(&self, spare: Vec<u8>, patience: Duration) -> Result<Taken<Vec<u8>>, RecvTimeoutError> {
+    /// Waits for the next bytes, or the number of rumors that were lost after the previous ones. Returns `None` if the
+    /// queue is closed and empty. The memory of `spare` is reused.
+    pub fn take(&self, spare: Vec<u8>) -> Option<Taken<Vec<u8>>> {
         let mut state = locked(&self.state);
         if state.spare.capacity() == 0 {
             state.spare = spare;
@@ -90,16 +87,15 @@ impl Backlog {
             state.reader_sleeps = state.bytes == 0 && state.lost == 0 && !state.is_closed;
             state.reader_sleeps
         };
-        state = self.filled.wait_timeout_while(state, patience, sleeps).unwrap_or_else(PoisonError::into_inner).0;
+        state = self.filled.wait_while(state, sleeps).unwrap_or_else(PoisonError::into_inner);
         if let Some(chunk) = state.chunks.pop_front() {
             state.bytes -= chunk.bytes.len();
             state.unread_since = (state.bytes > 0).then(Instant::now);
-            return Ok(Taken::One(chunk.bytes));
+            return Some(Taken::One(chunk.bytes));
         }
         match std::mem::take(&mut state.lost) {
-            0 if state.is_closed => Err(RecvTimeoutError::Disconnected),
-            0 => Err(RecvTimeoutError::Timeout),
-            lost => Ok(Taken::Lost(lost)),
+            0 => None,
+            lost => Some(Taken::Lost(lost)),
         }
     }
 
@@ -182,23 +178,23 @@ impl State {
 mod tests {
     use super::*;
 
-    fn next(backlog: &Backlog) -> Result<Taken<Vec<u8>>, RecvTimeoutError> {
-        backlog.take(b"old".to_vec(), Duration::ZERO)
+    fn next(backlog: &Backlog) -> Option<Taken<Vec<u8>>> {
+        backlog.take(b"old".to_vec())
     }
 
     #[test]
     fn losses_are_reported_in_their_place() {
         let backlog = Backlog::new(5);
         backlog.put([(&b"abc"[..], 1), (b"de", 1), (b"f", 1), (b"40 were lost", 40)].into_iter());
-        assert_eq!((backlog.unread_bytes(), next(&backlog)), (5, Ok(Taken::One(b"abcde".to_vec()))));
+        assert_eq!((backlog.unread_bytes(), next(&backlog)), (5, Some(Taken::One(b"abcde".to_vec()))));
         backlog.put([(&b"g"[..], 1)].into_iter());
-        assert_eq!(next(&backlog), Ok(Taken::Lost(42)));
-        assert_eq!(next(&backlog), Err(RecvTimeoutError::Timeout));
+        assert_eq!(next(&backlog), Some(Taken::Lost(42)));
+        assert_eq!(backlog.unread_bytes(), 0);
         backlog.put([(&b"longer than the limit"[..], 1)].into_iter());
         backlog.close();
         backlog.put([(&b"late"[..], 1)].into_iter());
-        assert_eq!(next(&backlog), Ok(Taken::One(b"longer than the limit".to_vec())));
-        assert_eq!(next(&backlog), Err(RecvTimeoutError::Disconnected));
+        assert_eq!(next(&backlog), Some(Taken::One(b"longer than the limit".to_vec())));
+        assert_eq!(next(&backlog), None);
     }
 
     #[test]
@@ -207,7 +203,7 @@ mod tests {
         let all: Vec<u8> = (0..3 * CHUNK).map(|at| (at % 251) as u8).collect();
         backlog.put(all.chunks(CHUNK / 2 + 1).map(|item| (item, 1)));
         assert_eq!(locked(&backlog.state).chunks.iter().map(|chunk| chunk.bytes.capacity()).sum::<usize>(), all.len());
-        assert!(all.chunks(CHUNK).all(|chunk| next(&backlog) == Ok(Taken::One(chunk.to_vec()))));
+        assert!(all.chunks(CHUNK).all(|chunk| next(&backlog) == Some(Taken::One(chunk.to_vec()))));
     }
 
     #[test]
@@ -215,19 +211,19 @@ mod tests {
         let backlog = Backlog::new(9 * CHUNK);
         let long = vec![7; 2 * CHUNK + 5];
         backlog.put([(&long[..], 1), (b"a", 1), (&long, 1), (b"40 were lost", 40)].into_iter());
-        assert_eq!(next(&backlog), Ok(Taken::One(vec![7; CHUNK])));
+        assert_eq!(next(&backlog), Some(Taken::One(vec![7; CHUNK])));
         backlog.cut();
         let rest = [Taken::One(vec![7; CHUNK]), Taken::One(vec![7; 5]), Taken::Lost(42)];
-        assert!(std::iter::from_fn(|| next(&backlog).ok()).eq(rest) && backlog.unread_bytes() == 0);
+        assert!(std::iter::from_fn(|| next(&backlog)).eq(rest) && backlog.unread_bytes() == 0);
     }
 
     #[test]
     fn new_items_wake_the_reader() {
         let backlog = Backlog::new(5);
         std::thread::scope(|scope| {
-            let reading = scope.spawn(|| backlog.take(Vec::new(), Duration::from_secs(600)));
+            let reading = scope.spawn(|| backlog.take(Vec::new()));
             backlog.put([(&b"up"[..], 1)].into_iter());
-            assert_eq!(reading.join().expect("no panic"), Ok(Taken::One(b"up".to_vec())));
+            assert_eq!(reading.join().expect("no panic"), Some(Taken::One(b"up".to_vec())));
         });
     }
 }

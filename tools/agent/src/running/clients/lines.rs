@@ -100,7 +100,7 @@ impl<T: Waiting> Writer<T> {
     /// reports five lost events counts as five. Returns whether the reader still exists.
     pub fn put_for(&self, one: &T, several: u64) -> bool {
         let mut state = self.0.state();
-        if state.reader_has_gone {
+        if state.reader_has_gone || state.writer_has_gone {
             return false;
         }
         let bytes = one.bytes();
@@ -136,6 +136,14 @@ impl<T> Writer<T> {
     /// Returns the number of bytes that wait to be read.
     pub fn unread_bytes(&self) -> usize {
         self.0.state().bytes
+    }
+}
+
+impl<T> Reader<T> {
+    /// Returns a function with which another thread ends the queue. The items that wait can still be read.
+    pub fn closer(&self) -> impl FnOnce() + use<T> {
+        let writer = Writer(Arc::clone(&self.0));
+        move || drop(writer)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The resources of connected clients: connection slots, queues of lines, memory for answers, and subscriptions.
 
+pub mod answerers;
 pub mod asker;
 pub mod backlog;
 pub mod farewells;

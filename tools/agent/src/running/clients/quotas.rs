@@ -7,6 +7,7 @@ use std::time::Duration;
 use bruit::net::CommandError;
 use bruit_terminal::failure::{Code, Failure};
 
+use super::answerers::Answerers;
 use super::farewells::Farewells;
 use super::slots::{Pool, Slot, Slots};
 use super::unread::Unread;
@@ -43,11 +44,18 @@ pub struct Connections {
     pub answers: Unread,
     /// The last lines of subscriptions.
     pub farewells: Farewells,
+    /// The clients that answer questions.
+    pub answerers: Answerers,
 }
 
 impl Default for Connections {
     fn default() -> Self {
-        Self { slots: Slots::new(CONNECTIONS_MAX, GRACE), answers: Unread::default(), farewells: Farewells::default() }
+        Self {
+            slots: Slots::new(CONNECTIONS_MAX, GRACE),
+            answers: Unread::default(),
+            farewells: Farewells::default(),
+            answerers: Answerers::default(),
+        }
     }
 }
 
@@ -71,7 +79,7 @@ pub fn needs(request: &Request) -> Needs {
         }
         Request::View(asked) => needs(asked.follow.then_some(READERS), false),
         Request::Owner(asked) => Needs { lists_members: asked.count > Some(SHORT_LIST), ..needs(None, false) },
-        Request::Subscribe { topic, .. } => needs(Some(READERS), topic.as_deref() == Some(TOPIC)),
+        Request::Subscribe(asked) => needs(Some(READERS), asked.topic.as_deref() == Some(TOPIC)),
         Request::Load(_) | Request::LoadStep(_) => needs(Some(WAITERS), true),
         Request::Set(asked) => needs(asked.wait.map(|_| WAITERS), false),
         Request::Unset(asked) => needs(asked.wait.map(|_| WAITERS), false),
@@ -98,6 +106,7 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Reply(_)
         | Request::Decline { .. }
         | Request::Get(_)
+        | Request::Contains(_)
         | Request::Keys(_)
         | Request::Agg(_)
         | Request::Estimate(_)
@@ -118,15 +127,24 @@ pub const fn binds(request: &Request) -> bool {
 /// # Errors
 /// If too many requests of this kind run already.
 pub fn admit(slot: &Slot, request: &Request) -> Result<(), Failure> {
+    let Needs { pool, is_load_test, .. } = needs(request);
+    if binds(request) || pool == Some(READERS) {
+        // A stream that was closed just before this request may still have its slot, its prefix or its topic.
+        slot.wait_for_the_gone(READERS);
+    }
     if binds(request) && !slot.keep_until_closed(READERS) {
         return Err(not_admitted(slot, READERS));
     }
-    let Needs { pool: Some(pool), is_load_test, .. } = needs(request) else { return Ok(()) };
+    let Some(pool) = pool else { return Ok(()) };
     if pool == RESERVE {
         // These requests are never refused. They end by themselves, and a displaced connection still gets its answer.
         slot.keep(RESERVE);
         return Ok(());
     }
+    if slot.keep(pool) {
+        return Ok(());
+    }
+    slot.wait_for_the_gone(pool);
     if slot.keep(pool) || is_load_test && slot.keep(RESERVE) {
         return Ok(());
     }

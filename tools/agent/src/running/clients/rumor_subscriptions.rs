@@ -6,16 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bruit::net::{CommandError, Delivery, Handle};
 use bruit::{Order, Refusal, Topic};
 
 use super::backlog::Backlog;
-use crate::protocol::Framing;
 use crate::protocol::encoder::Encoder;
 use crate::protocol::load::TOPIC;
 use crate::protocol::names::Names;
+use crate::protocol::{Framing, Subscribe};
 use crate::running::threads::locked;
 
 /// The number of topics that the agent reserves in addition to `limits.topics`: one, for load tests.
@@ -41,6 +42,9 @@ pub struct RumorSubscriptions {
     all: Mutex<Subscribers>,
     /// The subscriptions that the node has now. The lock is held while they are being changed.
     subscribed: Mutex<Topics>,
+    /// The number of subscribers that want local rumors: those that the clients of this agent publish.
+    local_count: AtomicUsize,
+    local_batch: Mutex<Batch>,
 }
 
 #[derive(Debug, Default)]
@@ -57,13 +61,14 @@ struct Subscriber {
     order: Order,
     /// The framing of the client. `None` if the rumors are only counted (see [`RumorSubscriptions::add_silent`]).
     framing: Option<Framing>,
+    wants_local: bool,
     backlog: Arc<Backlog>,
 }
 
 impl Subscriber {
     /// Whether the client gets a delivery on this topic. `None` stands for a report, which concerns all topics.
-    fn wants(&self, topic: Option<Topic>) -> bool {
-        self.topic.is_none() || topic.is_none() || self.topic == topic
+    fn wants(&self, topic: Option<Topic>, is_local: bool) -> bool {
+        (self.wants_local || !is_local) && (self.topic.is_none() || topic.is_none() || self.topic == topic)
     }
 }
 
@@ -78,7 +83,7 @@ pub struct RumorSubscription<'a> {
 
 impl Drop for RumorSubscription<'_> {
     fn drop(&mut self) {
-        locked(&self.subscriptions.all).list.retain(|subscriber| subscriber.number != self.number);
+        self.subscriptions.change(|all| all.list.retain(|subscriber| subscriber.number != self.number));
         // Ignore an error: the node then keeps delivering rumors that no subscriber wants, until the next subscriber
         // comes or goes.
         let _ = self.subscriptions.tell_node(self.handle);
@@ -88,7 +93,21 @@ impl Drop for RumorSubscription<'_> {
 impl RumorSubscriptions {
     /// Creates an empty list, for clients that may subscribe to `topics_max` topics and leave `bytes_max` bytes unread.
     pub fn new(topics_max: u32, bytes_max: usize) -> Self {
-        Self { topics_max, bytes_max, all: Mutex::default(), subscribed: Mutex::default() }
+        Self {
+            topics_max,
+            bytes_max,
+            all: Mutex::default(),
+            subscribed: Mutex::default(),
+            local_count: AtomicUsize::new(0),
+            local_batch: Mutex::default(),
+        }
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Subscribers) -> T) -> T {
+        let mut all = locked(&self.all);
+        let changed = change(&mut all);
+        self.local_count.store(all.list.iter().filter(|one| one.wants_local).count(), Ordering::SeqCst);
+        changed
     }
 
     /// Adds a subscriber for one topic, or for all if `topic` is `None`. The subscriber receives every rumor that the
@@ -100,10 +119,9 @@ impl RumorSubscriptions {
         &'a self,
         handle: &'a Handle,
         topic: Option<Topic>,
-        order: Order,
-        framing: Framing,
+        asked: &Subscribe,
     ) -> Result<RumorSubscription<'a>, CommandError> {
-        self.add_with(handle, (topic, order), Some(framing))
+        self.add_with(handle, (topic, asked.order.into()), Some(asked.framing), asked.local)
     }
 
     /// Subscribes the node to a topic whose rumors the agent only counts, in a load test. No client receives them as
@@ -117,7 +135,7 @@ impl RumorSubscriptions {
         topic: Topic,
         order: Order,
     ) -> Result<RumorSubscription<'a>, CommandError> {
-        self.add_with(handle, (Some(topic), order), None)
+        self.add_with(handle, (Some(topic), order), None, false)
     }
 
     fn add_with<'a>(
@@ -125,19 +143,21 @@ impl RumorSubscriptions {
         handle: &'a Handle,
         (topic, order): (Option<Topic>, Order),
         framing: Option<Framing>,
+        wants_local: bool,
     ) -> Result<RumorSubscription<'a>, CommandError> {
-        let mut all = locked(&self.all);
-        let mut topics: BTreeSet<Topic> =
-            all.list.iter().filter_map(|subscriber| subscriber.topic).chain(topic).collect();
-        topics.remove(&Topic::new(TOPIC));
-        if topics.len() > self.topics_max as usize {
-            return Err(CommandError::Refused(Refusal::TooManyTopics { max: self.topics_max }));
-        }
-        all.numbered += 1;
-        let number = all.numbered;
         let backlog = Arc::new(Backlog::new(self.bytes_max));
-        all.list.push(Subscriber { number, topic, order, framing, backlog: Arc::clone(&backlog) });
-        drop(all);
+        let number = self.change(|all| {
+            let mut topics: BTreeSet<Topic> =
+                all.list.iter().filter_map(|subscriber| subscriber.topic).chain(topic).collect();
+            topics.remove(&Topic::new(TOPIC));
+            if topics.len() > self.topics_max as usize {
+                return Err(CommandError::Refused(Refusal::TooManyTopics { max: self.topics_max }));
+            }
+            all.numbered += 1;
+            let (number, backlog) = (all.numbered, Arc::clone(&backlog));
+            all.list.push(Subscriber { number, topic, order, framing, wants_local, backlog });
+            Ok(number)
+        })?;
         let subscription = RumorSubscription { subscriptions: self, handle, number, backlog };
         self.tell_node(handle).map(|()| subscription)
     }
@@ -181,7 +201,24 @@ impl RumorSubscriptions {
     /// Begins to pass a batch of deliveries to the subscribers. None can come or go until it is finished.
     pub fn fan_out<'a>(&'a self, batch: &'a mut Batch) -> FanOut<'a> {
         batch.encoder.refresh();
-        FanOut { subscribers: locked(&self.all), batch, deliveries: 0, bytes_max: self.bytes_max * FULL_BACKLOGS_MAX }
+        FanOut {
+            subscribers: locked(&self.all),
+            batch,
+            deliveries: 0,
+            is_local: false,
+            bytes_max: self.bytes_max * FULL_BACKLOGS_MAX,
+        }
+    }
+
+    /// Returns the batch for local rumors, if a subscriber wants them. A publisher holds it while it publishes, so that
+    /// they arrive in the order of their numbers.
+    pub fn local_batch(&self) -> Option<MutexGuard<'_, Batch>> {
+        (self.local_count.load(Ordering::SeqCst) > 0).then(|| locked(&self.local_batch))
+    }
+
+    /// Like [`RumorSubscriptions::fan_out`], for local rumors.
+    pub fn fan_out_local<'a>(&'a self, batch: &'a mut Batch) -> FanOut<'a> {
+        FanOut { is_local: true, ..self.fan_out(batch) }
     }
 }
 
@@ -219,6 +256,7 @@ pub struct FanOut<'a> {
     subscribers: MutexGuard<'a, Subscribers>,
     batch: &'a mut Batch,
     deliveries: usize,
+    is_local: bool,
     /// The most bytes that wait for all subscribers together.
     bytes_max: usize,
 }
@@ -235,7 +273,8 @@ impl FanOut<'_> {
             Delivery::Reread { .. } => return,
         };
         for Encoded { framing, bytes, items } in &mut self.batch.encoded {
-            if self.subscribers.list.iter().any(|one| one.framing == Some(*framing) && one.wants(topic)) {
+            if self.subscribers.list.iter().any(|one| one.framing == Some(*framing) && one.wants(topic, self.is_local))
+            {
                 let start = bytes.len();
                 self.batch.encoder.write(delivery, *framing, names, bytes);
                 items.push(Item { topic, bytes: start..bytes.len(), rumors });
@@ -252,7 +291,7 @@ impl FanOut<'_> {
     pub fn finish(self) {
         for Encoded { framing, bytes, items } in &mut self.batch.encoded {
             for subscriber in self.subscribers.list.iter().filter(|one| one.framing == Some(*framing)) {
-                let wanted = items.iter().filter(|item| subscriber.wants(item.topic));
+                let wanted = items.iter().filter(|item| subscriber.wants(item.topic, self.is_local));
                 subscriber.backlog.put(wanted.map(|item| (&bytes[item.bytes.clone()], item.rumors)));
             }
             bytes.clear();
@@ -289,26 +328,33 @@ mod tests {
             topic: None,
             order: Order::Arrival,
             framing: Some(Framing::Json),
+            wants_local: false,
             backlog: Arc::clone(backlog),
         }));
-        let take = |backlog: &Backlog| backlog.take(Vec::new(), std::time::Duration::ZERO);
+        let take = |backlog: &Backlog| backlog.take(Vec::new());
         let mut batch = Batch::default();
         for _ in 0..200 {
             let mut fan_out = subscriptions.fan_out(&mut batch);
             fan_out.add(&Delivery::Resync { lost: 1 }, &Names::default());
             fan_out.finish();
             assert!(subscriptions.unread_bytes() <= FULL_BACKLOGS_MAX * BYTES_MAX);
-            assert!(matches!(take(&backlogs[0]), Ok(Taken::One(_))), "a subscriber that reads loses nothing");
+            assert!(matches!(take(&backlogs[0]), Some(Taken::One(_))), "a subscriber that reads loses nothing");
         }
-        assert_eq!(take(&backlogs[1]), Ok(Taken::Lost(200)));
+        assert_eq!(take(&backlogs[1]), Some(Taken::Lost(200)));
     }
 
     #[test]
     fn each_topic_is_subscribed_once() {
         use Order::{Arrival, Origin};
         let [a, b] = ["a", "b"].map(|name| Some(Topic::new(name)));
-        let subscriber =
-            |(topic, order)| Subscriber { number: 0, topic, order, framing: None, backlog: Arc::new(Backlog::new(0)) };
+        let subscriber = |(topic, order)| Subscriber {
+            number: 0,
+            topic,
+            order,
+            framing: None,
+            wants_local: false,
+            backlog: Arc::new(Backlog::new(0)),
+        };
         let cases: [(&[_], &[_]); 5] = [
             (&[], &[]),
             (&[(a, Arrival), (a, Arrival)], &[(a, Arrival)]),

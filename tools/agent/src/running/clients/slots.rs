@@ -49,6 +49,8 @@ struct Entry {
     home: Option<Pool>,
     /// Shuts the socket down, which wakes the thread of the connection.
     shut: Box<dyn Fn(Shutdown) + Send>,
+    /// Tells whether the client has closed the connection.
+    has_gone: Box<dyn Fn() -> bool + Send>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +69,12 @@ pub struct Slot {
     number: u64,
     /// Whether another connection was displaced for this one.
     pub has_displaced: bool,
+}
+
+impl Entry {
+    fn is_in(&self, pool: Pool) -> bool {
+        self.state == State::Kept(pool) || self.home == Some(pool)
+    }
 }
 
 impl Table {
@@ -134,7 +142,8 @@ impl Slots {
         }
         table.numbered += 1;
         let (number, now) = (table.numbered, Instant::now());
-        table.list.push(Entry { number, opened: now, state: State::Open(now), home: None, shut: Box::new(shut) });
+        let (shut, has_gone) = (Box::new(shut), Box::new(|| false));
+        table.list.push(Entry { number, opened: now, state: State::Open(now), home: None, shut, has_gone });
         Some(Slot { slots: Arc::clone(self), number, has_displaced })
     }
 
@@ -163,6 +172,22 @@ impl Slots {
 }
 
 impl Slot {
+    /// Says how other threads can tell that the client has closed the connection.
+    pub fn set_has_gone(&self, has_gone: impl Fn() -> bool + Send + 'static) {
+        if let Some(entry) = self.slots.table().list.iter_mut().find(|entry| entry.number == self.number) {
+            entry.has_gone = Box::new(has_gone);
+        }
+    }
+
+    /// Waits briefly for the threads of a pool whose clients have gone, so that all of their room is free.
+    pub fn wait_for_the_gone(&self, pool: Pool) {
+        let table = self.slots.table();
+        let others = table.list.iter().filter(|entry| entry.is_in(pool) && entry.number != self.number);
+        let gone: Vec<u64> = others.filter(|entry| (entry.has_gone)()).map(|entry| entry.number).collect();
+        let lingers = |table: &mut Table| table.list.iter().any(|entry| gone.contains(&entry.number));
+        drop(self.slots.wait_while(table, CLOSED_WITHIN, lingers));
+    }
+
     /// Resets the idle time, when a request begins or has been answered. The connection leaves its pool.
     pub fn touch(&self) {
         self.change(&mut self.slots.table(), State::Open(Instant::now()));
@@ -172,8 +197,7 @@ impl Slot {
     /// full, or if the connection has been displaced already.
     pub fn keep(&self, pool: Pool) -> bool {
         let mut table = self.slots.table();
-        let is_in_pool = |entry: &&Entry| entry.state == State::Kept(pool) || entry.home == Some(pool);
-        let others = table.list.iter().filter(is_in_pool).filter(|entry| entry.number != self.number).count();
+        let others = table.list.iter().filter(|entry| entry.is_in(pool) && entry.number != self.number).count();
         others < pool.max && self.change(&mut table, State::Kept(pool))
     }
 

@@ -1,43 +1,73 @@
-//! Writes answers and refusals to the socket of a client.
+//! Reads requests from the socket of a client, and writes answers and refusals.
+//!
+//! Neither has a time limit: a client may be busy for hours. The slots limit the number of clients, and each kind of
+//! answer limits its memory.
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 use bruit_terminal::failure::Failure;
 use bruit_terminal::output;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
 use serde::Serialize;
 
 use crate::protocol::Refused;
+use crate::protocol::framing::{self, Line};
 use crate::protocol::sockets::Stream;
 
 /// How long a refused client may take to send its request. Without this wait, the client would write to a closed
 /// connection and never read the reason.
 pub const ASKS_WITHIN: Duration = Duration::from_millis(50);
-/// The agent closes a connection if the client sends no request for this long, or does not read the lines of its
-/// subscription for this long.
-pub const IDLE_MAX: Duration = Duration::from_secs(300);
-/// How often the agent checks whether a client has gone while there is nothing to send to it.
+/// How often a thread that waits for its client looks for another reason to end.
 pub const LOOK_FOR_END: Duration = Duration::from_secs(1);
 
 /// Waits until a client has sent something or has gone, but not longer than `patience`. Returns whether it has.
 pub fn is_readable(stream: &Stream, patience: Duration) -> bool {
     let ready = poll(&mut [PollFd::new(stream, PollFlags::IN)], Timespec::try_from(patience).ok().as_ref());
-    // After an error, the attempt to read will tell.
-    ready != Ok(0)
+    // After another error, the attempt to read will tell.
+    !matches!(ready, Ok(0) | Err(Errno::INTR))
 }
 
-/// Whether the client of a subscription has closed the connection. Discards anything that it sends.
-pub fn has_gone(mut stream: &Stream) -> std::io::Result<bool> {
-    stream.set_read_timeout(Some(Duration::from_millis(1)))?;
-    match stream.read(&mut [0; 64]) {
-        Ok(read) => Ok(read == 0),
-        Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => Ok(false),
-        // A signal or a pause of the process interrupts a read with a timeout, and the kernel never repeats it.
-        Err(error) if error.kind() == ErrorKind::Interrupted => Ok(false),
-        Err(error) => Err(error),
+/// Whether a client has closed both directions of its connection. Any thread can call this.
+pub fn has_hung_up(stream: &Stream) -> bool {
+    let mut polled = [PollFd::new(stream, PollFlags::IN)];
+    poll(&mut polled, Some(&Timespec::default())).is_ok() && polled[0].revents().contains(PollFlags::HUP)
+}
+
+/// Returns the next line from the client. Returns `None` at the end of the stream, after an error, or if `gives_up`
+/// says so while the client is silent.
+pub fn next_line(reader: &mut BufReader<&Stream>, gives_up: impl Fn() -> bool) -> Option<Line> {
+    framing::next_line(reader, |stream| {
+        // Windows does not wake a thread when its socket is shut down, so the thread looks from time to time.
+        while !is_readable(stream, LOOK_FOR_END) {
+            if gives_up() {
+                return None;
+            }
+        }
+        Some(())
+    })
+}
+
+/// Writes bytes of an answer whose memory other clients may need. Each time the client has read nothing for
+/// [`LOOK_FOR_END`], it calls `on_stall`, which can free that memory or fail the write.
+pub fn write_yielding(
+    mut stream: &Stream,
+    mut bytes: &[u8],
+    mut on_stall: impl FnMut() -> io::Result<()>,
+) -> io::Result<()> {
+    stream.set_write_timeout(Some(LOOK_FOR_END))?;
+    while !bytes.is_empty() {
+        match stream.write(bytes) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(written) => bytes = &bytes[written..],
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => on_stall()?,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
     }
+    stream.set_write_timeout(None)
 }
 
 /// Tells a client why it is refused, and closes the writing half of the connection. Then reads what the client is still

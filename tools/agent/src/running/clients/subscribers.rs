@@ -61,6 +61,11 @@ impl Subscribers {
 }
 
 impl Subscription<'_> {
+    /// Returns a function with which another thread ends the lines.
+    pub fn closer(&self) -> impl FnOnce() + use<> {
+        self.lines.closer()
+    }
+
     /// Returns the next line.
     ///
     /// # Errors

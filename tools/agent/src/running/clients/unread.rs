@@ -31,6 +31,8 @@ struct Held {
     bytes: usize,
     /// The part of `bytes` beyond what each connection may always hold. [`SHARED_MAX`] limits this part.
     shared: usize,
+    /// The number of requests that wait for memory.
+    waiting: usize,
 }
 
 /// Memory reserved for one answer. Dropping this value releases it.
@@ -56,8 +58,11 @@ impl Unread {
     fn reserve_within(&self, bytes: usize, patience: Duration) -> Result<Reservation<'_>, Failure> {
         let wanted = shared(bytes);
         let is_full = |held: &mut Held| wanted > 0 && held.shared > 0 && held.shared + wanted > SHARED_MAX;
+        let mut held = self.held();
+        held.waiting += 1;
         let (mut held, waited) =
-            self.freed.wait_timeout_while(self.held(), patience, is_full).unwrap_or_else(PoisonError::into_inner);
+            self.freed.wait_timeout_while(held, patience, is_full).unwrap_or_else(PoisonError::into_inner);
+        held.waiting -= 1;
         if waited.timed_out() {
             let unread = held.shared >> 20;
             drop(held);
@@ -70,6 +75,11 @@ impl Unread {
         held.bytes += bytes;
         held.shared += wanted;
         Ok(Reservation { unread: self, bytes })
+    }
+
+    /// Whether a request waits for memory.
+    pub fn is_needed(&self) -> bool {
+        self.held().waiting > 0
     }
 
     /// Returns the bytes that are reserved for all clients.

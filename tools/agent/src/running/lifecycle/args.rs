@@ -128,6 +128,9 @@ pub struct Args {
     /// Keep the memory of the node in RAM, so that the event loops never wait for a page. Linux only [default: false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     lock_memory: Option<bool>,
+    /// Live exactly as long as the program that holds the lifeline in this folder. The package for Python uses this
+    #[arg(long, value_name = "DIR", hide = true)]
+    pub(super) private: Option<PathBuf>,
 }
 
 impl Args {

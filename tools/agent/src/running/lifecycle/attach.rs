@@ -213,3 +213,32 @@ impl fmt::Display for AttachError {
 }
 
 impl error::Error for AttachError {}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+
+    use bruit::net::Builder;
+
+    use super::*;
+    use crate::protocol::sockets::Stream;
+    use crate::running::server::connection;
+
+    #[test]
+    fn no_client_has_a_time_limit() {
+        let node = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        let attached = Attach::new().without_control().to(&node).expect("the first");
+        let gate = &attached.listening.gate;
+        for cmd in [r#""keys""#, r#""events""#, r#""watch""#, r#""view","follow":true"#, r#""answer","topic":"t""#] {
+            let (agent, mut client) = Stream::pair().expect("sockets");
+            let slot = gate.connections.slots.take(|_| {}).expect("a slot");
+            let limits = std::thread::scope(|scope| {
+                scope.spawn(|| connection::answer(&agent, gate, &slot));
+                writeln!(client, r#"{{"cmd":{cmd}}}"#).expect("it is read");
+                BufReader::new(client).read_line(&mut String::new()).expect("the first line");
+                [agent.read_timeout().ok(), agent.write_timeout().ok()]
+            });
+            assert_eq!(limits, [Some(None); 2], "{cmd}");
+        }
+    }
+}

@@ -32,6 +32,7 @@ pub fn until_resolved(
     loop {
         let outcome = match gate.delay_left().and_then(|left| inbox.recv_timeout(left).ok()) {
             Some(request @ (Message::Signal(_) | Message::Reload(_))) => Err(request),
+            Some(Message::Leave { .. }) => return Ok(None),
             Some(_) => continue,
             None => first(settings, resolver, log, (main, inbox))?,
         };
@@ -86,8 +87,8 @@ fn first(
             match inbox.recv() {
                 Ok(Message::Resolved(found)) => break found,
                 Ok(request @ (Message::Signal(_) | Message::Reload(_))) => return Ok(Err(request)),
+                Ok(Message::Leave { .. }) | Err(_) => return Ok(Err(Message::Signal(Signal::End))),
                 Ok(_) => {}
-                Err(_) => return Ok(Err(Message::Signal(Signal::End))),
             }
         };
         logged.report_new(&found, |seed, why| seeds::log_failure(log, seed, why));

@@ -20,7 +20,7 @@ use crate::running::threads::thread;
 const WOKEN_WITHIN: Duration = Duration::from_secs(1);
 
 /// The control sockets and the HTTP address at which the agent answers. Dropping this value removes the files of the
-/// sockets.
+/// sockets, and frees the port.
 pub struct Listening {
     pub sockets: Arc<Sockets>,
     pub http: Option<SocketAddr>,
@@ -56,14 +56,17 @@ impl Listening {
 
     /// Stops accepting clients, closes their connections, and waits for the threads.
     pub fn stop(&mut self) {
-        self.gate.close();
+        self.stop_http();
         self.sockets.wake();
+        // A panic has been reported already.
+        let _ = self.control_thread.take().map(JoinHandle::join);
+    }
+
+    fn stop_http(&mut self) {
+        self.gate.close();
         // Without a connection, the thread of the HTTP port ends only after its next client.
         let is_awake = |thread: &JoinHandle<()>| self.http.is_some_and(knock) || thread.is_finished();
-        for thread in self.http_thread.take().filter(is_awake).into_iter().chain(self.control_thread.take()) {
-            // A panic has been reported already.
-            let _ = thread.join();
-        }
+        let _ = self.http_thread.take().filter(is_awake).map(JoinHandle::join);
     }
 }
 
@@ -78,5 +81,7 @@ fn knock(mut addr: SocketAddr) -> bool {
 impl Drop for Listening {
     fn drop(&mut self) {
         self.sockets.close();
+        // The successor of a private agent may take the port before this process has ended.
+        self.stop_http();
     }
 }

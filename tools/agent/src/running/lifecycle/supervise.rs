@@ -26,6 +26,8 @@ use crate::running::server::socket::Sockets;
 use crate::running::server::{self, http};
 use crate::running::state::storage;
 use crate::running::system::heap;
+#[cfg(unix)]
+use crate::running::system::lifeline::Lifeline;
 use crate::running::system::{children, signals, systemd};
 use crate::running::threads::no_thread;
 
@@ -47,11 +49,21 @@ pub(super) fn run_with(
     super::node_settings::params(settings)?;
     let log = start_log(settings).map_err(no_thread)?;
     let (main, inbox) = channel();
-    signals::listen(main.clone())?;
+    signals::listen(main.clone(), args.private.is_some())?;
     let resolver = Resolver::of_system();
+    // This is declared before the sockets, so that its folder is empty when it is dropped.
+    #[cfg(unix)]
+    let _lifeline;
     let sockets = Sockets::claim(control_paths(settings), resolved.origin("control"), &log)?;
     if let Some(path) = systemd::socket() {
         sockets.add(path);
+    }
+    #[cfg(unix)]
+    if let Some(folder) = &args.private {
+        _lifeline = Lifeline::hold(folder, settings, main.clone())?;
+        if !_lifeline.wait_for_predecessors(&log) {
+            return Ok(());
+        }
     }
     let http = settings.http.map(|addr| http::listen(addr.0)).transpose()?;
     let gate = Gate::new(settings, resolver.clone(), log.recent(), main.clone());

@@ -16,7 +16,7 @@ use super::socket::Sockets;
 use crate::protocol::event::Level;
 use crate::protocol::sockets::{self, Listener, Stream};
 use crate::running::clients::quotas;
-use crate::running::clients::stream::{ASKS_WITHIN, refuse};
+use crate::running::clients::stream::{ASKS_WITHIN, has_hung_up, refuse};
 use crate::running::log::Log;
 use crate::running::threads::{no_thread, thread};
 
@@ -117,6 +117,8 @@ fn begin(stream: Stream, listener: &Arc<Listener>, gate: &Arc<Gate>, log: &Log) 
             if slot.has_displaced {
                 log.say(Level::Warn, &quotas::displaced().cause);
             }
+            let polled = Arc::clone(&stream);
+            slot.set_has_gone(move || has_hung_up(&polled));
             let (listener, gate) = (Arc::clone(listener), Arc::clone(gate));
             let answer = move || {
                 // On some systems, a connection inherits the mode of its listener, which does not block.

@@ -14,7 +14,7 @@ use crate::protocol::view::{
     Asked, Clients, Counts, Distribution, FenceOfMember, Fingerprints, Info, Member, Members, Pairs, Seal, Socket,
     Stat, Usage, Zones,
 };
-use crate::protocol::{Framing, Request, RumorOrder, event};
+use crate::protocol::{Request, Subscribe, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
 use crate::running::convert::{fence, millis, phase, refused, zone};
@@ -237,18 +237,10 @@ pub fn join(shared: &Shared, names: &[String]) -> Result<Asked, Failure> {
     Ok(Asked { schema: 1, asked: others.iter().map(ToString::to_string).collect(), waiting: text(&found.waiting) })
 }
 
-/// Lets a client receive the rumors of one topic, or of all topics if `topic` is `None`.
-pub fn subscribe<'a>(
-    shared: &'a Shared,
-    topic: Option<&str>,
-    order: RumorOrder,
-    framing: Framing,
-) -> Result<RumorSubscription<'a>, Failure> {
-    let topic = topic.map(named).transpose()?.map(|name| shared.names.topic(name));
-    shared
-        .subscriptions
-        .add(&shared.cx.handle, topic, order.into(), framing)
-        .map_err(|error| quotas::over_limit(&shared.cx.log, error))
+/// Lets a client receive the rumors that it asks for.
+pub fn subscribe<'a>(shared: &'a Shared, asked: &Subscribe) -> Result<RumorSubscription<'a>, Failure> {
+    let topic = asked.topic.as_deref().map(named).transpose()?.map(|name| shared.names.topic(name));
+    shared.subscriptions.add(&shared.cx.handle, topic, asked).map_err(|error| quotas::over_limit(&shared.cx.log, error))
 }
 
 /// Returns the name of a topic, or an error if the name is empty.

@@ -16,7 +16,7 @@ use crate::running::clients::stream::send_document;
 use crate::running::convert::millis;
 
 /// How often the agent checks whether the client has gone, which cancels its question.
-const LOOK_FOR_END: Duration = Duration::from_millis(250);
+const LOOK_FOR_END: Duration = Duration::from_millis(50);
 /// The longest timeout of a [`Question`].
 const TIMEOUT_MAX_MS: u64 = 86_400_000;
 

@@ -13,7 +13,7 @@ pub fn permit(cx: &Context, request: &Request) -> Result<(), Failure> {
     let (cause, advice) = match request {
         _ if !cx.is_attached() => return Ok(()),
         Request::Leave { .. } => ("decides when it leaves", "stop that program"),
-        Request::Subscribe { .. } => ("receives its rumors", "subscribe at an agent of the same cluster"),
+        Request::Subscribe(_) => ("receives its rumors", "subscribe at an agent of the same cluster"),
         Request::Load(_) | Request::LoadStep(_) => {
             ("takes no part in load tests", "run the test through an agent of the same cluster")
         }

@@ -1,61 +1,54 @@
 //! Answers the requests of one client that is connected to the agent's control socket.
 
-use std::io::{BufReader, Write};
-use std::sync::Arc;
+use std::io::{BufReader, ErrorKind, Write};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::gate::{Gate, Waiting};
 use super::holder::Holder;
 use super::publishing::Publisher;
-use super::{answering, answers, asking, attached, setting, subscribing, views};
-use crate::protocol::framing::{self, Line, parse, refusal};
+use super::{answering, answers, asking, attached, duplex, setting, subscribing, views};
+use crate::protocol::framing::{Line, parse, refusal};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked;
 use crate::protocol::state::documents::Key;
-use crate::protocol::view::{Left, Pairs};
-use crate::protocol::{REQUEST_MAX, Request, questions};
+use crate::protocol::view::Left;
+use crate::protocol::{REQUEST_MAX, Request};
 use crate::running::clients::asker::Asker;
 use crate::running::clients::farewells::Farewell;
 use crate::running::clients::quotas;
 use crate::running::clients::slots::Slot;
 use crate::running::clients::stream::{
-    ASKS_WITHIN, IDLE_MAX, LOOK_FOR_END, has_gone, is_readable, refuse, send, send_document,
+    ASKS_WITHIN, LOOK_FOR_END, next_line, refuse, send, send_document, write_yielding,
 };
+use crate::running::clients::unread::Unread;
 use crate::running::encryption::requests;
 use crate::running::inbox::{self, Message};
 use crate::running::membership::{removal, tags};
 use crate::running::monitor::history::Monitor;
 use crate::running::shared::Shared;
-use crate::running::state::{self, Watcher};
+use crate::running::state::{self, Listing, Watcher};
 use crate::running::{examine, load, monitor};
 
-/// The agent closes a connection if the client does not read an answer for this long.
-const WRITE_WITHIN: Duration = Duration::from_secs(5);
+/// How long a client may go on sending a request that is too long, before it reads the refusal.
+const SENT_WITHIN: Duration = Duration::from_secs(5);
 /// The number of bytes of a long answer that are written at once.
 const CHUNK: usize = 64 << 10;
 /// The most bytes of requests that are read at once.
 const READ_MAX: usize = 32 << 10;
 
-/// Answers the requests of a client, until the client goes, sends no request for too long, does not read its
-/// answers, or is displaced.
+/// Answers the requests of a client, until the client goes or is displaced.
 pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
-    // Ignore the result, because this call fails only for a timeout of zero.
-    let _ = stream.set_write_timeout(Some(WRITE_WITHIN));
     let mut out = stream;
     let mut reader = BufReader::with_capacity(READ_MAX, stream);
     let mut publisher = Publisher::default();
     let mut holder: Option<Holder> = None;
     loop {
-        if let Some(holder) = &holder {
-            holder.wait_for_request(&reader);
-        }
-        let line = next_line(&mut reader, || slot.is_displaced());
+        let line = next_line(&mut reader, || slot.is_displaced() || holder.as_ref().is_some_and(Holder::has_ended));
         if slot.is_displaced() {
             return refuse(stream, &quotas::displaced(), ASKS_WITHIN);
         }
@@ -66,7 +59,7 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             Line::Text(line) => line,
             Line::TooLong => {
                 let no = Failure::new(Code::Usage, format_args!("a request can have at most {REQUEST_MAX} bytes"));
-                return refuse(stream, &no, WRITE_WITHIN);
+                return refuse(stream, &no, SENT_WITHIN);
             }
         };
         let shared = &match gate.pass() {
@@ -84,17 +77,15 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
         if request.as_ref().is_ok_and(quotas::binds) {
             holder.get_or_insert_with(|| Holder::new(shared, stream));
         }
-        // Each of these functions returns an error if the client has gone or does not read.
+        // Each of these functions returns an error if the client has gone.
         let goes_on = match request {
-            Ok(Request::Events {}) => events(stream, shared).map(|()| false),
-            Ok(Request::Subscribe { topic, order, framing }) => {
-                subscribing::rumors(stream, shared, topic.as_deref(), order, framing).map(|()| false)
-            }
-            Ok(Request::Watch(asked)) => changes(stream, shared, &asked).map(|()| false),
-            Ok(Request::View(asked)) if asked.follow => follow_view(stream, shared, &asked.prefix).map(|()| false),
+            Ok(Request::Events {}) => events(&mut reader, shared).map(|()| false),
+            Ok(Request::Subscribe(asked)) => subscribing::rumors(&mut reader, shared, &asked).map(|()| false),
+            Ok(Request::Watch(asked)) => changes(&mut reader, shared, &asked).map(|()| false),
+            Ok(Request::View(asked)) if asked.follow => follow_view(&mut reader, shared, &asked.prefix).map(|()| false),
             Ok(Request::View(asked)) => views::send(stream, &shared.cx.handle, &asked.prefix).map(|()| true),
             Ok(Request::Ask(asked)) => asking::ask(stream, &shared.cx.handle, &asked).map(|()| true),
-            Ok(Request::Answer(asked)) => answer_topic(&mut reader, shared, &asked).map(|()| false),
+            Ok(Request::Answer(asked)) => answering::serve(&mut reader, shared, &asked).map(|()| false),
             Ok(Request::Publish(first)) => publisher.lines(&mut reader, shared, &first).map(|()| true),
             Ok(Request::PublishFrames {}) => publisher.frames(&mut reader, shared).map(|()| false),
             Ok(Request::Set(first)) if setting::is_plain(&first) => {
@@ -106,10 +97,8 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
                 let [timeout, delay] = [timeout_ms, delay_ms].map(|ms| ms.map(Duration::from_millis));
                 leave(&mut out, shared, timeout, delay).map(|()| false)
             }
-            Ok(Request::Keys(asked)) => {
-                send_keys(&mut out, shared, state::keys(&shared.replica, &asked)).map(|()| true)
-            }
-            Ok(Request::Conflicts {}) => send_keys(&mut out, shared, state::conflicts(&shared.replica)).map(|()| true),
+            Ok(Request::Keys(asked)) => send_keys(stream, shared, state::keys(&shared.replica, &asked)).map(|()| true),
+            Ok(Request::Conflicts {}) => send_keys(stream, shared, state::conflicts(&shared.replica)).map(|()| true),
             Ok(request) => send_answer(&mut out, &request, shared, &gate.monitor, Asker::new(stream)).map(|()| true),
             Err(no) => send(&mut out, &refusal(&no)).map(|()| true),
         };
@@ -136,22 +125,6 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
     }
 }
 
-/// Returns the next line from the client. Returns `None` at the end of the stream, after an error, or if the whole line
-/// does not arrive within [`IDLE_MAX`] and before the connection is displaced.
-fn next_line(reader: &mut BufReader<&Stream>, is_displaced: impl Fn() -> bool) -> Option<Line> {
-    let end = Instant::now() + IDLE_MAX;
-    framing::next_line(reader, |stream| {
-        // Windows does not wake a thread when its socket is shut down, so the thread looks from time to time.
-        while !is_readable(stream, LOOK_FOR_END) {
-            if is_displaced() || Instant::now() >= end {
-                return None;
-            }
-        }
-        // When the time is over, the timeout is zero. `set_read_timeout` refuses this value.
-        stream.set_read_timeout(Some(end.saturating_duration_since(Instant::now()))).ok()
-    })
-}
-
 /// Answers a request that has a single answer, unlike a subscription.
 fn send_answer(
     out: &mut &Stream,
@@ -166,7 +139,20 @@ fn send_answer(
     };
     let line = answer_to(request, shared, monitor, asker);
     reservation.resize(line.len());
-    send(out, &line)
+    if reservation.is_shared() {
+        write_long(out, &(line + "\n"), &shared.connections.answers)
+    } else {
+        send(out, &line)
+    }
+}
+
+/// Writes a part of an answer that takes memory of all clients. Fails if another one needs that, and this one does not read.
+fn write_long(stream: &Stream, text: &str, memory: &Unread) -> std::io::Result<()> {
+    write_yielding(
+        stream,
+        text.as_bytes(),
+        || if memory.is_needed() { Err(ErrorKind::TimedOut.into()) } else { Ok(()) },
+    )
 }
 
 fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker<'_>) -> String {
@@ -193,6 +179,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
             refusal(&Failure::new(Code::Usage, "only the connection that has received a question can reply to it"))
         }
         Request::Get(asked) => document(state::get(replica, asked)),
+        Request::Contains(asked) => document(state::contains(replica, asked)),
         Request::Unset(asked) => document(state::unset(replica, asker, asked)),
         Request::WaitHeld(asked) => document(state::wait_held(replica, asker, *asked)),
         Request::Agg(asked) => document(state::agg(replica, asked)),
@@ -212,7 +199,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         | Request::Keys(_)
         | Request::Conflicts {}
         | Request::Events {}
-        | Request::Subscribe { .. }
+        | Request::Subscribe(_)
         | Request::View(_)
         | Request::Ask(_)
         | Request::Answer(_)
@@ -230,24 +217,23 @@ fn document<T: Serialize>(answer: Result<T, Failure>) -> String {
 
 /// Sends a list of keys. All keys together may take more memory than the agent permits for one client, so it sends the
 /// first keys while it still looks up later ones.
-fn send_keys(
-    out: &mut &Stream,
-    shared: &Shared,
-    keys: Result<impl Iterator<Item = Result<Key, Failure>>, Failure>,
-) -> std::io::Result<()> {
+fn send_keys(mut stream: &Stream, shared: &Shared, keys: Result<Listing<'_>, Failure>) -> std::io::Result<()> {
     let keys = match keys {
         Ok(keys) => keys,
-        Err(no) => return send(out, &refusal(&no)),
+        Err(no) => return send(&mut stream, &refusal(&no)),
     };
-    write_keys(out, shared.cx.handle.name().as_str(), keys)
+    let is_long = keys.takes_shared_memory();
+    write_keys(shared.cx.handle.name().as_str(), keys, |text| {
+        if is_long { write_long(stream, text, &shared.replica.unread) } else { stream.write_all(text.as_bytes()) }
+    })
 }
 
 /// Writes the JSON document [`Keys`](crate::protocol::state::documents::Keys) in parts, so that it never has to be in
 /// memory as a whole.
 fn write_keys(
-    out: &mut impl Write,
     own: &str,
     keys: impl Iterator<Item = Result<Key, Failure>>,
+    mut write: impl FnMut(&str) -> std::io::Result<()>,
 ) -> std::io::Result<()> {
     let mut text = format!("{{\"schema\":1,\"self\":{},\"keys\":[", output::json(&own));
     let mut comma = "";
@@ -259,20 +245,27 @@ fn write_keys(
         text += &output::json(&key);
         comma = ",";
         if text.len() >= CHUNK {
-            out.write_all(text.as_bytes())?;
+            write(&text)?;
             text.clear();
         }
     }
     text += "]}\n";
-    out.write_all(text.as_bytes())
+    write(&text)
 }
 
 /// Sends each event of the node as a line, until the client closes the connection.
-fn events(stream: &Stream, shared: &Shared) -> std::io::Result<()> {
-    let subscription = shared.cx.subscribers.add();
-    let (first, farewell) = (answers::subscribed(shared, Vec::new()), farewell(shared));
-    stream_lines(stream, &first, |patience| (subscription.next(patience), IDLE_MAX))?;
-    farewell.send(stream)
+fn events(reader: &mut BufReader<&Stream>, shared: &Shared) -> std::io::Result<()> {
+    let (mut stream, subscription, farewell) = (*reader.get_ref(), shared.cx.subscribers.add(), farewell(shared));
+    send_document(&mut stream, &answers::subscribed(shared, Vec::new()))?;
+    duplex::send_only(reader, subscription.closer(), || {
+        loop {
+            match subscription.next(LOOK_FOR_END) {
+                Ok(line) => send(&mut stream, &line)?,
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return farewell.send(stream),
+            }
+        }
+    })
 }
 
 fn farewell(shared: &Shared) -> Farewell<'_> {
@@ -280,62 +273,39 @@ fn farewell(shared: &Shared) -> Farewell<'_> {
 }
 
 /// Sends the view, and each next one, until the client closes the connection.
-fn follow_view(mut stream: &Stream, shared: &Shared, prefix: &str) -> std::io::Result<()> {
+fn follow_view(reader: &mut BufReader<&Stream>, shared: &Shared, prefix: &str) -> std::io::Result<()> {
     let farewell = farewell(shared);
-    send_document(&mut stream, &answers::subscribed(shared, vec![("prefix", prefix.into())]))?;
-    stream.set_write_timeout(Some(IDLE_MAX))?;
-    views::follow(stream, &shared.cx.handle, prefix, farewell)
-}
-
-/// Lets the client answer the questions on a topic, until it closes the connection.
-fn answer_topic(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &questions::Answer) -> std::io::Result<()> {
-    let (mut stream, farewell) = (*reader.get_ref(), farewell(shared));
-    let begun = match answering::begin(&shared.cx.handle, asked) {
-        Ok(begun) => begun,
-        Err(no) => return send(&mut stream, &refusal(&no)),
-    };
-    send_document(&mut stream, &answers::subscribed(shared, vec![("topic", asked.topic.as_str().into())]))?;
-    stream.set_write_timeout(Some(IDLE_MAX))?;
-    answering::serve(reader, &shared.cx.handle, begun, farewell)
+    send_document(reader.get_mut(), &answers::subscribed(shared, vec![("prefix", prefix.into())]))?;
+    views::follow(reader, &shared.cx.handle, prefix, farewell)
 }
 
 /// Sends each key with the requested prefix as a line. Then sends each change of such a key, until the client closes
 /// the connection.
-fn changes(stream: &Stream, shared: &Shared, asked: &asked::Watch) -> std::io::Result<()> {
+fn changes(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &asked::Watch) -> std::io::Result<()> {
+    let mut stream = *reader.get_ref();
     let mut watcher = match asked.prefix().and_then(|prefix| Watcher::new(&shared.replica, prefix)) {
         Ok(watcher) => watcher,
-        Err(no) => return send(&mut &*stream, &refusal(&no)),
+        Err(no) => return send(&mut stream, &refusal(&no)),
     };
     let hex = asked.prefix_hex.as_ref().map(|hex| ("prefix_hex", hex.as_str().into()));
     let what = [("prefix", asked.prefix.as_str().into())].into_iter().chain(hex).collect();
-    stream_lines(stream, &answers::subscribed(shared, what), |patience| {
-        let line = watcher.next(patience);
-        (line, if watcher.is_in_the_way() { WRITE_WITHIN } else { IDLE_MAX })
+    send_document(&mut stream, &answers::subscribed(shared, what))?;
+    duplex::send_only(reader, watcher.closer(), || {
+        loop {
+            match watcher.next(LOOK_FOR_END) {
+                Ok(line) if watcher.takes_shared_memory() => {
+                    write_yielding(stream, format!("{line}\n").as_bytes(), || {
+                        watcher.make_room();
+                        Ok(())
+                    })?;
+                }
+                Ok(line) => send(&mut stream, &line)?,
+                // A watcher that waits for memory does not look at its queue.
+                Err(RecvTimeoutError::Timeout) if !Asker::new(stream).has_gone() => {}
+                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => return Ok(()),
+            }
+        }
     })
-}
-
-/// Sends a first line, and then each line that `next` returns, until the client closes the connection. `next` also
-/// returns for how long the client may leave that line unread.
-fn stream_lines(
-    stream: &Stream,
-    first: &Pairs<Value>,
-    mut next: impl FnMut(Duration) -> (Result<Arc<str>, RecvTimeoutError>, Duration),
-) -> std::io::Result<()> {
-    let mut out = stream;
-    send(&mut out, &output::json(first))?;
-    let mut patience = None;
-    loop {
-        let (line, write_within) = next(LOOK_FOR_END);
-        if patience != Some(write_within) {
-            stream.set_write_timeout(Some(write_within))?;
-            patience = Some(write_within);
-        }
-        match line {
-            Ok(line) => send(&mut out, &line)?,
-            Err(RecvTimeoutError::Timeout) if !has_gone(stream)? => {}
-            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => return Ok(()),
-        }
-    }
 }
 
 /// Asks the agent's main thread to leave the cluster. Sends the outcome to the client before the process ends.
@@ -381,7 +351,8 @@ mod tests {
     fn streamed_keys_match_the_document() {
         for names in [&[][..], &["a"], &["a", "b \"quoted\""]] {
             let mut written = Vec::new();
-            write_keys(&mut written, "me", names.iter().map(|name| Ok(key(name)))).expect("a vector takes all");
+            let keys = names.iter().map(|name| Ok(key(name)));
+            write_keys("me", keys, |text| written.write_all(text.as_bytes())).expect("a vector takes all");
             let document = Keys { schema: 1, own: "me".to_owned(), keys: names.iter().map(|name| key(name)).collect() };
             assert_eq!(String::from_utf8_lossy(&written), format!("{}\n", output::json(&document)));
         }

@@ -1,18 +1,12 @@
 //! A connection to which attributes may be bound.
 
-use std::io::BufReader;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::protocol::sockets::Stream;
 use crate::running::clients::asker::{Asker, ClientId};
-use crate::running::clients::stream::is_readable;
 use crate::running::shared::Shared;
 
-/// How often a silent connection checks whether the node has ended.
-const LOOK_AFTER: Duration = Duration::from_secs(1);
-
-/// Removes the bound attributes of a connection when it is dropped.
+/// Ends the holds on attributes of a connection when it is dropped.
 pub struct Holder {
     shared: Arc<Shared>,
     client: ClientId,
@@ -23,9 +17,9 @@ impl Holder {
         Self { shared: Arc::clone(shared), client: Asker::new(stream).id() }
     }
 
-    /// Waits until the client sends something or goes. It may stay silent for as long as the node runs.
-    pub fn wait_for_request(&self, reader: &BufReader<&Stream>) {
-        while reader.buffer().is_empty() && !is_readable(reader.get_ref(), LOOK_AFTER) && !self.shared.cx.has_ended() {}
+    /// Whether the attributes have ended with the node. The client learns that from the end of its connection.
+    pub fn has_ended(&self) -> bool {
+        self.shared.cx.has_ended()
     }
 }
 

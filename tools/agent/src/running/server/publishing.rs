@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use bruit::net::CommandError;
+use bruit::net::{CommandError, Delivery, Rumor};
 use bruit::{Class, Publication, Refusal, RumorId, Topic};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -16,6 +16,7 @@ use crate::protocol::framing::{self, append_json, refusal};
 use crate::protocol::sockets::Stream;
 use crate::protocol::view::Published;
 use crate::protocol::{Framing, Publish, event, hex};
+use crate::running::clients::rumor_subscriptions::Batch;
 use crate::running::clients::stream::{LOOK_FOR_END, is_readable, send, send_document};
 use crate::running::convert::refused;
 use crate::running::shared::Shared;
@@ -168,8 +169,12 @@ impl Publisher {
 fn attempt(shared: &Shared, publications: &[Publication<'_>], full_since: &mut Option<Instant>) -> Vec<Outcome> {
     let handle = &shared.cx.handle;
     let may_wait = full_since.is_none_or(|since| since.elapsed() < ROOM_WITHIN);
+    let local_batch = shared.subscriptions.local_batch();
     let mut outcomes =
         if may_wait { handle.publish_until_full(publications) } else { handle.publish_all(publications) };
+    if let Some(mut batch) = local_batch {
+        deliver_locally(shared, publications, &outcomes, &mut batch);
+    }
     if outcomes.iter().any(Result::is_ok) {
         *full_since = None;
     }
@@ -179,6 +184,19 @@ fn attempt(shared: &Shared, publications: &[Publication<'_>], full_since: &mut O
         full_since.get_or_insert_with(Instant::now);
     }
     outcomes
+}
+
+/// Passes the rumors that the node has accepted to the subscribers of this agent that want them.
+fn deliver_locally(shared: &Shared, publications: &[Publication<'_>], outcomes: &[Outcome], batch: &mut Batch) {
+    shared.names.look_for(shared.cx.handle.id(), &shared.cx.handle);
+    let mut fan_out = shared.subscriptions.fan_out_local(batch);
+    for (&Publication { topic, class, payload }, outcome) in publications.iter().zip(outcomes) {
+        if let Ok(id) = *outcome {
+            let rumor = Rumor { id, topic, class, age: Duration::ZERO, hops: 0, payload: payload.to_vec() };
+            fan_out.add(&Delivery::Rumor(rumor), &shared.names);
+        }
+    }
+    fan_out.finish();
 }
 
 fn write_lines(shared: &Shared, (drafts, topics): (&[Draft], &str), outcomes: &[Outcome], out: &mut Vec<u8>) {

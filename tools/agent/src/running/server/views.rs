@@ -1,7 +1,9 @@
 //! Answers requests from the node's view: the owners of a key, the view, and each next view.
 
 use std::hash::{DefaultHasher, Hasher};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufReader, BufWriter, Write};
+use std::task::{Context, Poll};
+use std::thread;
 use std::time::Duration;
 
 use bruit::net::{Handle, View, ViewMember, ViewValue};
@@ -9,6 +11,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::json;
 use serde::Serialize;
 
+use super::duplex;
 use crate::protocol::event::timestamp;
 use crate::protocol::owners::{Owner, Owners, Owning};
 use crate::protocol::sockets::Stream;
@@ -17,11 +20,11 @@ use crate::protocol::state::spelling;
 use crate::protocol::view::Pairs;
 use crate::running::clients::asker::Asker;
 use crate::running::clients::farewells::Farewell;
+use crate::running::clients::stream::LOOK_FOR_END;
+use crate::running::threads::waker;
 
 /// The least time between two views for one client. Each is written whole, so a busy key must not cost one per write.
 const PAUSE: Duration = Duration::from_millis(20);
-/// How often the agent checks whether a client has gone while the view stays the same.
-const LOOK_FOR_END: Duration = Duration::from_secs(1);
 
 /// Returns the owners of a key.
 pub fn owners(handle: &Handle, asked: &Owner) -> Result<Owners, Failure> {
@@ -53,22 +56,33 @@ pub fn send(stream: &Stream, handle: &Handle, prefix: &str) -> io::Result<()> {
 
 /// Sends the present view and each next one whose line differs, until the client goes or the node ends.
 /// No views queue up for a slow client: it gets the latest.
-pub fn follow(stream: &Stream, handle: &Handle, prefix: &str, farewell: Farewell<'_>) -> io::Result<()> {
+pub fn follow(
+    reader: &mut BufReader<&Stream>,
+    handle: &Handle,
+    prefix: &str,
+    farewell: Farewell<'_>,
+) -> io::Result<()> {
+    let (stream, waker) = (*reader.get_ref(), waker());
     let (mut views, mut sent) = (handle.views(), None);
-    while !views.has_ended() {
-        if let Some(view) = views.next_within(LOOK_FOR_END) {
-            let mut digest = Digest::default();
-            write_view(&mut digest, &view, prefix)?;
-            if sent.replace(digest.0.finish()) != Some(digest.0.finish()) {
-                send_line(stream, &format!(r#""time":{},"event":"view","#, json(&timestamp())), &view, prefix)?;
+    let send = || {
+        // A client that has closed only its sending side goes on reading.
+        while !Asker::new(stream).has_gone() {
+            match views.poll_next(&mut Context::from_waker(&waker)) {
+                Poll::Ready(Some(view)) => {
+                    let mut digest = Digest::default();
+                    write_view(&mut digest, &view, prefix)?;
+                    if sent.replace(digest.0.finish()) != Some(digest.0.finish()) {
+                        send_line(stream, &format!(r#""time":{},"event":"view","#, json(&timestamp())), &view, prefix)?;
+                    }
+                    thread::sleep(PAUSE);
+                }
+                Poll::Ready(None) => return farewell.send(stream),
+                Poll::Pending => thread::park_timeout(LOOK_FOR_END),
             }
-            std::thread::sleep(PAUSE);
         }
-        if Asker::new(stream).has_gone() {
-            return Ok(());
-        }
-    }
-    farewell.send(stream)
+        Ok(())
+    };
+    duplex::send_only(reader, || waker.wake_by_ref(), send)
 }
 
 /// Hashes the bytes that are written to it.

@@ -19,6 +19,6 @@ pub use aggregating::agg;
 pub use averaging::{contribute, estimate, withdraw};
 pub use comparing::{reset, trace, views};
 pub use holding::{require_ready, wait_held};
-pub use reading::{conflicts, get, keys};
+pub use reading::{Listing, conflicts, contains, get, keys};
 pub use watching::Watcher;
 pub use writing::{set, set_all, set_attributes, unset};

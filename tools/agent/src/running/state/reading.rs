@@ -11,7 +11,7 @@ use bruit_terminal::shell;
 
 use super::replica::Replica;
 use super::roster::Roster;
-use crate::protocol::state::documents::{Got, Key, Said, Writer};
+use crate::protocol::state::documents::{Contained, Got, Key, Said, Writer};
 use crate::protocol::state::spelling::{self, spelled};
 use crate::protocol::state::{asked, is_hidden};
 use crate::running::clients::unread::Reservation;
@@ -31,6 +31,20 @@ pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
         None => shared_key_with_ages(&replica.handle, &roster, &name)?,
     };
     found.map(|key| Got { schema: 1, key }).ok_or_else(|| missing(&roster, asked, &name))
+}
+
+/// Returns whether a set has an element. A key that does not exist has none.
+pub fn contains(replica: &Replica, asked: &asked::Contains) -> Result<Contained, Failure> {
+    let (key, element) = (asked.key()?, asked.element()?);
+    let contains = match replica.handle.shared(&key).map_err(convert::refused)?.map(|found| found.value) {
+        Some(Merged::Set(elements)) => elements.contains(&element),
+        None | Some(Merged::Absent) => false,
+        Some(Merged::Bytes(_) | Merged::Number(_) | Merged::Conflict) => {
+            let cause = format!("the shared key `{}` is not a set", spelled(&key));
+            return Err(Failure::new(Code::Failed, cause).advise("read its value with get"));
+        }
+    };
+    Ok(Contained { schema: 1, contains })
 }
 
 /// Returns the owner of the attribute that the request names, or `None` if it names a shared key.
@@ -73,6 +87,8 @@ pub struct Listing<'a> {
     handle: &'a Handle,
     roster: Roster,
     rest: Values,
+    /// Whether the listing leaves out the keys that are not in conflict.
+    is_of_conflicts: bool,
     /// The JSON documents for the key name that was looked up last, without those that the iterator has already
     /// returned.
     ready: std::vec::IntoIter<Key>,
@@ -91,7 +107,14 @@ impl<'a> Listing<'a> {
         values.retain(wanted);
         reservation.resize(values.iter().map(size).sum());
         let (handle, roster) = (&replica.handle, Roster::now(&replica.handle));
-        Ok(Self { handle, roster, rest: values.into_iter().peekable(), ready: Vec::new().into_iter(), reservation })
+        Ok(Self {
+            handle,
+            roster,
+            rest: values.into_iter().peekable(),
+            is_of_conflicts: false,
+            ready: Vec::new().into_iter(),
+            reservation,
+        })
     }
 
     /// Whether this listing takes so much memory that other clients may have to wait for memory until it has been read.
@@ -105,7 +128,7 @@ impl Iterator for Listing<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(key) = self.ready.next() {
+            if let Some(key) = self.ready.find(|key| key.conflict || !self.is_of_conflicts) {
                 return Some(Ok(key));
             }
             self.rest.peek()?;
@@ -141,9 +164,8 @@ pub fn keys<'a>(replica: &'a Replica, asked: &asked::Keys) -> Result<Listing<'a>
 }
 
 /// Returns the shared keys that are in conflict.
-pub fn conflicts(replica: &Replica) -> Result<impl Iterator<Item = Result<Key, Failure>> + use<'_>, Failure> {
-    let shared_keys = Listing::new(replica, &[], |value| value.shared)?;
-    Ok(shared_keys.filter(|key| key.as_ref().map_or(true, |key| key.conflict)))
+pub fn conflicts(replica: &Replica) -> Result<Listing<'_>, Failure> {
+    Ok(Listing { is_of_conflicts: true, ..Listing::new(replica, &[], |value| value.shared)? })
 }
 
 /// Takes all values of the next key name from `rest`. Returns one document for the shared key of this name, if it has a

@@ -133,9 +133,21 @@ impl<'a> Watcher<'a> {
         Ok(watcher)
     }
 
+    /// Returns a function with which another thread ends the changes.
+    pub fn closer(&self) -> impl FnOnce() + use<> {
+        self.updates.closer()
+    }
+
     /// Whether other clients may have to wait for memory until this client has read more.
-    pub fn is_in_the_way(&self) -> bool {
+    pub fn takes_shared_memory(&self) -> bool {
         self.listing.as_ref().is_some_and(Listing::takes_shared_memory)
+    }
+
+    /// Gives up a listing whose memory another client waits for. The listing then begins again.
+    pub fn make_room(&mut self) {
+        if self.takes_shared_memory() && self.replica.unread.is_needed() {
+            (self.listing, self.behind) = (None, Some(1));
+        }
     }
 
     /// Returns the next line.

@@ -8,6 +8,7 @@ use bruit::net::{CommandError, KeyOp, KeyWrite};
 use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
 use bruit_terminal::failure::{Code, Failure};
 
+use super::bindings::Change;
 use super::holding::Waiting;
 use super::replica::Replica;
 use super::roster::Roster;
@@ -126,10 +127,11 @@ fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: &KeyOp) 
     };
     let (key, value, class) = (&asked.key()?[..], &value[..], Class::from(asked.class));
     let ttl = asked.ttl_ms.map(Span::millis);
-    let write = || replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
+    let write =
+        |_: &[Change<'_>]| replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
     refuse_if_ending(replica)?;
     let client = asked.bound.then(|| asker.id());
-    let stored = replica.bindings.write(&replica.handle, client, &[(key, Some(value))], write);
+    let stored = replica.bindings.write(&replica.handle, client, &[(key, Some(value))], ttl.map(Into::into), write);
     stored.map_err(|error| refused(replica, error, false))?;
     // An error must not hide that the write counts.
     let value = replica.handle.value(replica.handle.id(), key).ok().flatten();
@@ -150,8 +152,8 @@ pub fn set_attributes(
     refuse_if_ending(replica)?;
     let values = set.iter().map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
     let changes: Vec<_> = values.chain(unset.iter().map(|key| (key.as_bytes(), None))).collect();
-    let write = || replica.handle.set_attributes(changes.iter().copied());
-    let stored = replica.bindings.write(&replica.handle, bound.then(|| asker.id()), &changes, write);
+    let write = |changes: &[Change<'_>]| replica.handle.set_attributes(changes.iter().copied());
+    let stored = replica.bindings.write(&replica.handle, bound.then(|| asker.id()), &changes, None, write);
     stored.map_err(|error| refused(replica, error, false))?;
     Ok(AttributesSet { schema: 1, set: set.keys().cloned().collect(), unset: unset.clone(), bound: *bound })
 }
@@ -232,7 +234,8 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
     }
     if asked.mine {
         let write = Write { key: &key, value: None, class: Class::Normal, durable: false, ttl: None };
-        let removed = replica.bindings.write(&replica.handle, None, &[(&key, None)], || replica.handle.write(&write));
+        let removed =
+            replica.bindings.write(&replica.handle, None, &[(&key, None)], None, |_| replica.handle.write(&write));
         removed.map_err(|error| match error {
             CommandError::Refused(Refusal::NoSuchKey) => reading::missing(&roster, asked, &key),
             other => convert::refused(other),

@@ -3,6 +3,8 @@
 pub mod children;
 pub mod event_program;
 pub mod heap;
+#[cfg(unix)]
+pub mod lifeline;
 pub mod signals;
 #[cfg(target_os = "linux")]
 pub mod systemd;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::view::Info;
-use bruit_agent::protocol::{Client, Framing, Next, Request, RumorOrder, parse};
+use bruit_agent::protocol::{Client, Next, Request, Subscribe, parse};
 use bruit_terminal::failure::Failure;
 use serde::Deserialize;
 
@@ -53,11 +53,7 @@ impl Listener {
     /// rumors published afterwards arrive.
     pub fn start(agent: &Agent, origin: &Info) -> Result<Self, Failure> {
         let mut client = Client::open(agent.path.clone())?;
-        client.ask_raw(&Request::Subscribe {
-            topic: Some(TOPIC.to_owned()),
-            order: RumorOrder::Arrival,
-            framing: Framing::Json,
-        })?;
+        client.ask_raw(&Request::Subscribe(Subscribe { topic: Some(TOPIC.to_owned()), ..Subscribe::default() }))?;
         // The boot id is random and changes at each start of the publisher. A rumor contains only its low half.
         let boot = origin.boot_id.get(8..).unwrap_or_default().to_owned();
         Ok(Self { client, origin_id: origin.id.clone(), boot })

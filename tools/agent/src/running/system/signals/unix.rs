@@ -7,6 +7,7 @@
 use std::sync::mpsc;
 
 use bruit_terminal::failure::{Code, Failure};
+use nix::sys::signal::SigSet;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::SignalsInfo;
 
@@ -19,12 +20,17 @@ type Known = signal_hook::iterator::exfiltrator::WithOrigin;
 #[cfg(not(target_os = "linux"))]
 type Known = signal_hook::iterator::exfiltrator::SignalOnly;
 
-/// Starts a thread that passes each signal to the main thread.
-pub fn listen(main: mpsc::Sender<Message>) -> Result<(), Failure> {
+/// Starts a thread that passes each signal to the main thread. No signal ends a private agent: a service manager sends
+/// it to the program too, which still needs its node.
+pub fn listen(main: mpsc::Sender<Message>, is_private: bool) -> Result<(), Failure> {
     // `nohup` starts a program with SIGHUP ignored. Check this before our own handler replaces that setting.
     let outlives_terminal = std::fs::read_to_string("/proc/self/status").is_ok_and(|status| ignores_hangup(&status));
     let mut signals = SignalsInfo::<Known>::new([SIGINT, SIGTERM, SIGHUP, SIGXFSZ])
         .map_err(|error| Failure::new(Code::Failed, format_args!("cannot listen for signals: {error}")))?;
+    // A process inherits the blocked signals of its parent, and would pass them on to the programs of `on_event`.
+    SigSet::empty()
+        .thread_set_mask()
+        .map_err(|error| Failure::because(format_args!("cannot unblock signals: {error}")))?;
     let work = move || {
         for received in signals.forever() {
             let (signal, sender) = number_and_sender(received);
@@ -33,6 +39,9 @@ pub fn listen(main: mpsc::Sender<Message>) -> Result<(), Failure> {
                 continue;
             }
             let Some(signal) = meaning(signal, sender, outlives_terminal) else { continue };
+            if is_private && signal == Signal::End {
+                continue;
+            }
             if main.send(Message::Signal(signal)).is_err() {
                 // The main thread has ended, so the process is ending too.
                 return;
