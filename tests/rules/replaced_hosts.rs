@@ -72,7 +72,8 @@ fn a_process_that_nobody_remembers_yields_too() {
         let (mut world, hosts) = five(restarts);
         (0..restarts).for_each(|_| restart(&mut world, hosts[4], hosts[0]));
         world.pause(hosts[4]);
-        world.run_for(Span::secs(20));
+        // Until it is forgotten, the members would pass it on to those that restart.
+        world.run_for(Span::secs(400));
         (0..4).for_each(|nth| restart(&mut world, hosts[nth], hosts[(nth + 1) % 4]));
         let new = replace(&mut world);
         assert_eq!(own_incarnation(&world, new).generation(), 1);
