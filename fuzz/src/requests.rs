@@ -77,6 +77,7 @@ fn check_valid(request: &Request) {
         Request::Set(asked) => asked.key(),
         Request::Get(asked) | Request::Trace(asked) => asked.key(),
         Request::Unset(asked) => asked.named().key(),
+        Request::Contains(asked) => asked.key().and_then(|_| asked.element()),
         Request::Agg(asked) => asked.key(),
         Request::Estimate(asked) | Request::Withdraw(asked) => asked.key(),
         Request::Contribute(asked) => asked.key(),

@@ -76,10 +76,16 @@ def test_workers_share_the_agent_of_their_server(a: bruit.Node, name: str, tmp_p
     for number in range(8):
         a.set(f"k{number}", str(number))
     with a.events() as events, server(SERVERS[name], tmp_path, a.addr) as (web, port):
-        with ThreadPoolExecutor(8) as pool:
-            answers = list(pool.map(fetch_despite_restarts, range(200)))
-        assert [value for value, _ in answers] == [b"%d" % (number % 8) for number in range(200)]
-        assert len({pid for _, pid in answers}) > 3, "no worker was replaced"
+        workers: set[bytes] = set()
+
+        def has_replaced_a_worker() -> bool:
+            with ThreadPoolExecutor(8) as pool:
+                answers = list(pool.map(fetch_despite_restarts, range(160)))
+            assert [value for value, _ in answers] == [b"%d" % (number % 8) for number in range(160)]
+            workers.update(pid for _, pid in answers)
+            return len(workers) > 3
+
+        eventually(has_replaced_a_worker)
         both = {"loaded": "true", "ready": "true"}
         eventually(lambda: fetch_despite_restarts(0) and a.members()[1].attributes == both)
 

@@ -26,7 +26,7 @@ pub(crate) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Re
     if nanos == 0 {
         return serializer.serialize_str("0s");
     }
-    let (unit, length) = UNITS.into_iter().find(|(_, length)| nanos % length == 0).unwrap_or(("ns", 1));
+    let (unit, length) = UNITS.into_iter().find(|(_, length)| nanos.is_multiple_of(*length)).unwrap_or(("ns", 1));
     serializer.collect_str(&format_args!("{}{unit}", nanos / length))
 }
 

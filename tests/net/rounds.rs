@@ -327,7 +327,7 @@ fn busiest_round(looped: &mut Loop, now: &mut Instant, call: impl FnOnce() + Sen
         while !caller.is_finished() && began.elapsed() < 4 * PATIENCE {
             let before = looped.node(0).entries_touched();
             // A caller takes a loop whose time stands still for one that hangs.
-            *now = *now + Span::nanos(1);
+            *now += Span::nanos(1);
             round(looped, *now);
             let touched = looped.node(0).entries_touched() - before;
             most = most.max(touched);
@@ -357,7 +357,7 @@ fn the_first_view_has_all_keys_however_long_it_takes() {
     let view = std::thread::scope(|scope| {
         let (reader, began) = (scope.spawn(|| handle.view()), std::time::Instant::now());
         while !reader.is_finished() && began.elapsed() < PATIENCE {
-            now = now + Span::micros(1);
+            now += Span::micros(1);
             round(&mut a, now);
             // For two seconds, there are too few rounds to copy the keys.
             std::thread::sleep(Duration::from_millis(if began.elapsed() < Duration::from_secs(2) { 200 } else { 1 }));

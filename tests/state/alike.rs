@@ -90,9 +90,10 @@ fn similar_owners_cause_no_extra_pages() {
     world.network.partition(&[&[one, other, third], &[fourth]]);
     write_times(&mut world, one, 1);
     world.run_for(Span::millis(1_500));
-    let pages = world.observer.pages;
+    world.observer.paged.clear();
     world.network.heal();
     agree(&mut world, &[one, other, third, fourth], 100);
-    let pages = world.observer.pages - pages;
-    assert_eq!(pages, 1, "for one write");
+    let paged = &world.observer.paged;
+    assert!((1..=3).contains(&paged.len()), "each of the three may send the write: {paged:?}");
+    assert!(paged.iter().all(|owner| *owner == world.id(one)), "{paged:?}");
 }

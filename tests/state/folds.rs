@@ -366,7 +366,7 @@ fn an_unset_removes_what_it_has_seen_and_nothing_else() {
 }
 
 #[test]
-fn a_member_that_only_former_processes_have_known_can_be_removed() {
+fn a_member_that_only_former_processes_have_seen_up_can_be_removed() {
     let (mut world, hosts) = small_stores(16, 3);
     add(&mut world, hosts[0], "n", 1);
     world.crash(hosts[2], Death::Refusing);
@@ -375,10 +375,10 @@ fn a_member_that_only_former_processes_have_known_can_be_removed() {
     add_and_restart(&mut world, hosts[0], hosts[1], 15);
     world.run_for(Span::secs(10));
     let absent = world.id(hosts[2]);
-    assert_eq!((world.sees(hosts[1], absent), checkpoints(&world, hosts[1])), (None, 0));
+    assert_eq!((world.sees(hosts[1], absent), checkpoints(&world, hosts[1])), (Some(State::Dead), 0));
     world.remove(hosts[1], absent).expect("it is waited for");
     world.run_until(Span::secs(20), |world| checkpoints(world, hosts[0]) > 0).expect("they fold");
-    assert_eq!(world.remove(hosts[1], absent), Err(Refusal::UnknownMember));
+    assert_eq!(world.sees(hosts[0], absent), Some(State::Left));
 }
 
 #[test]

@@ -16,6 +16,8 @@ pub struct Watch {
     pub datagrams: u64,
     pub bytes: u64,
     pub pages: u64,
+    /// The owner of each page.
+    pub paged: Vec<NodeId>,
     pub sums: u64,
     pub deaths: u64,
 }
@@ -26,7 +28,10 @@ impl Observer for Watch {
         self.bytes += passing.bytes.len() as u64;
         for section in passing.sections().into_iter().flatten() {
             match section {
-                Section::StatePage(_) => self.pages += 1,
+                Section::StatePage(page) => {
+                    self.pages += 1;
+                    self.paged.push(page.head().owner);
+                }
                 Section::StateSums(_) => self.sums += 1,
                 _ => {}
             }

@@ -15,7 +15,7 @@ pub fn flags() -> BTreeMap<&'static str, String> {
         (key(path.trim()).path, format!("--{}", argument.replace('_', "-")))
     };
     let flags: BTreeMap<_, _> = code.split(" flag!(").skip(1).map(flag).collect();
-    assert_eq!(flags.len() + 1, code.matches("#[arg(").count(), "each flag but --config sets one key");
+    assert_eq!(flags.len() + 2, code.matches("#[arg(").count(), "each flag but --config and --private sets one key");
     flags
 }
 

@@ -29,7 +29,10 @@ const OBSTACLES: [(&str, &str); 6] = [
     ("unsealed", "This agent has a key, but its seed does not encrypt. Give all agents the same --key-file"),
     ("join_refused", "A member has refused it. The line about the refusal says why"),
     ("other_cluster", "Its seed has another cluster label. Give both the same --cluster"),
-    ("other_protocol", "Its seed speaks another version of the protocol. Stop all older agents, and start the new ones"),
+    (
+        "other_protocol",
+        "Its seed speaks another version of the protocol. Stop all older agents, and start the new ones",
+    ),
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.

@@ -28,7 +28,16 @@ pub fn checks(status: &Status) -> Vec<Check> {
         ("process", &["loop_stands_still", "unhealthy"], Some(process.into())),
         (
             "joined",
-            &["not_joined", "leaving", "no_seed_answers", "other_cluster", "other_protocol", "join_refused", "unknown_key", "unsealed"],
+            &[
+                "not_joined",
+                "leaving",
+                "no_seed_answers",
+                "other_cluster",
+                "other_protocol",
+                "join_refused",
+                "unknown_key",
+                "unsealed",
+            ],
             Some(format!("the agent is a member of the cluster {}{also}", agent.cluster)),
         ),
         ("resolver", &["unresolved", "slow_resolver"], resolved(status)),
