@@ -58,7 +58,6 @@ pub enum bruit_question_kind {
     /// The member had no room for the question.
     BRUIT_MISSING_BUSY = 5,
     /// Is never reported.
-    #[expect(dead_code, reason = "programs name it")]
     BRUIT_MISSING_TOO_OLD = 6,
     /// The member has not answered in time, or has declined. It may have handled the question.
     BRUIT_MISSING_SILENT = 7,
