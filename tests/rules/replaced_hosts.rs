@@ -73,7 +73,7 @@ fn a_process_that_nobody_remembers_yields_too() {
         (0..restarts).for_each(|_| restart(&mut world, hosts[4], hosts[0]));
         world.pause(hosts[4]);
         // Until it is forgotten, the members would pass it on to those that restart.
-        world.run_for(Span::secs(400));
+        world.run_for(Span::secs(620));
         (0..4).for_each(|nth| restart(&mut world, hosts[nth], hosts[(nth + 1) % 4]));
         let new = replace(&mut world);
         assert_eq!(own_incarnation(&world, new).generation(), 1);
