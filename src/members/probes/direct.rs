@@ -9,7 +9,6 @@ use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
-use crate::members::suspicion::cut_off::CutOff;
 use crate::members::table::{Introduction, Table};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
@@ -213,7 +212,11 @@ impl Members {
             return;
         }
         cx.counters.probes_failed += 1;
-        CutOff::note_failed_probe(cx, &probe);
+        // If most helpers were silent too, this node may be cut off. With voters, these decide about the majority.
+        let is_doubtful = 2 * probe.silent_helpers().count() > probe.helpers().len();
+        if is_doubtful && cx.params.voters.is_none() && !cx.is_armed(Timer::CutOff) {
+            cx.arm(Timer::CutOff, cx.now());
+        }
         self.health.worsen(health_penalty(cx, &probe));
         self.end_probe(cx, index);
         if self.table.at(probe.target).is_none_or(|m| m.boot != probe.boot || !m.state.is_up()) {

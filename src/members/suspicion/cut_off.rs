@@ -8,7 +8,6 @@ use arrayvec::ArrayVec;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::members::probes::in_flight::Probe;
 use crate::types::{Instant, Phase};
 
 /// The largest sample. In a cluster with no more members, the result is exact.
@@ -31,15 +30,7 @@ impl CutOff {
         self.reached
     }
 
-    /// Begins the check if most helpers of a failed probe have been silent. With voters, these decide about the majority.
-    pub(in crate::members) fn note_failed_probe(cx: &mut Context, probe: &Probe) {
-        let is_doubtful = 2 * probe.silent_helpers().count() > probe.helpers().len();
-        if is_doubtful && cx.params.voters.is_none() && !cx.is_armed(Timer::CutOff) {
-            cx.arm(Timer::CutOff, cx.now());
-        }
-    }
-
-    /// Judges the answers so far, and pings the silent members again.
+    /// Begins the check, or judges the answers so far and pings the silent members again.
     pub(crate) fn on_timer(&mut self, cx: &mut Context, members: &Members) {
         self.sample.retain(|slot| members.table.at(*slot).is_some() && members.is_reachable(*slot));
         let has_majority_in_table =

@@ -171,7 +171,10 @@ impl Node {
         let Some(mut handover) = cx.life.handover.as_ref().map(|handing| handing.rumors) else { return };
         let (last, sent_at) = handover.sent();
         let is_sent = rumors.unsent_up_to(cx, members, last, 1) == 0;
-        let confirmation = is_sent.then(|| rumors.confirmation(cx, members, last, sent_at));
+        let (confirmation, to_ask) = is_sent.then(|| rumors.confirmation(cx, members, last, sent_at)).unzip();
+        if let Some(peer) = to_ask.flatten() {
+            rumors.begin_rumor_walk(cx, members, peer, true, Some(cx.me.id));
+        }
         match handover.next(cx.now(), cx.is_member(), confirmation) {
             Some(until) => cx.arm(Timer::RumorHandover, until.min(cx.now() + CHECK_EVERY)),
             None => cx.disarm(Timer::RumorHandover),

@@ -72,37 +72,38 @@ impl Rumors {
     }
 
     /// Says what is known of this node's rumors up to the sequence number `last`, all of which have been sent since `sent_at`.
-    /// Asks a member if nobody has confirmed them.
+    /// Also returns the member to ask for its digest, if that is due.
     pub(crate) fn confirmation(
         &mut self,
         cx: &mut Context,
         members: &Members,
         last: u64,
         sent_at: Instant,
-    ) -> Confirmation {
-        let Some(own) = self.origins.find(cx.me.id, cx.me.boot.tag()) else { return Confirmation::Held };
+    ) -> (Confirmation, Option<MemberSlot>) {
+        let Some(own) = self.origins.find(cx.me.id, cx.me.boot.tag()) else { return (Confirmation::Held, None) };
         let (now, published_at) = (cx.now(), self.origins.get(own).last_published);
         let has_others = members.roster.up_len() > 0 || members.missing.count() > 0;
         let is_needed = cx.params.rumor_digests && has_others && now < published_at + cx.params.rumor_retention;
         if !is_needed || self.confirmed.sequence >= last {
-            return Confirmation::Held;
+            return (Confirmation::Held, None);
         }
         let active_at = sent_at.max(self.confirmed.lacked_at);
         if self.confirmed.arrived >= last {
             // A member that cannot supply them may have joined since, so others get the time to request them.
             let is_settled = now >= active_at.max(published_at) + members.settle_time();
-            return if is_settled { Confirmation::Held } else { Confirmation::Awaited };
+            return (if is_settled { Confirmation::Held } else { Confirmation::Awaited }, None);
         }
         if members.roster.up_len() == 0 || now >= active_at + members.settle_time() + cx.params.ack_ceiling * 2 {
-            return Confirmation::Missing;
+            return (Confirmation::Missing, None);
         }
         let mut peer = [MemberSlot::NONE];
         if now >= self.confirmed.asked_at + cx.params.gossip_interval
+            && self.walks.peer().is_none()
             && members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1
         {
             self.confirmed.asked_at = now;
-            self.request_own_digest(cx, members, peer[0]);
+            return (Confirmation::Awaited, Some(peer[0]));
         }
-        Confirmation::Awaited
+        (Confirmation::Awaited, None)
     }
 }

@@ -36,7 +36,7 @@ impl Rumors {
         let prints = FingerprintPair::from_16_bits(self.root(), header.rumors, header.counter);
         let is_restless = self.is_restless(cx, members);
         if self.walks.on_other_fingerprint(cx, members, slot, prints, self.origins.len(), is_restless) {
-            self.begin_rumor_walk(cx, members, slot, is_restless);
+            self.begin_rumor_walk(cx, members, slot, is_restless, None);
         }
     }
 
@@ -47,27 +47,21 @@ impl Rumors {
     }
 
     /// Begins to request the digests of all origins from a member. `is_restless` is set if the reason is a difference
-    /// while the fingerprint of this node changes.
-    pub(super) fn begin_rumor_walk(
+    /// while the fingerprint of this node changes. `first` is an origin that the first page must show.
+    pub(crate) fn begin_rumor_walk(
         &mut self,
         cx: &mut Context,
         members: &Members,
         slot: MemberSlot,
         is_restless: bool,
+        first: Option<NodeId>,
     ) {
         let nonce = cx.rng.next_u32();
         cx.counters.rumor_walks += 1;
-        let start = NodeId::from_u64(if members.zones.is_limited(slot) { cx.rng.next_u64() } else { 0 });
+        let start = first
+            .unwrap_or_else(|| NodeId::from_u64(if members.zones.is_limited(slot) { cx.rng.next_u64() } else { 0 }));
         self.walks.begin(slot, members.table.get(slot).boot, nonce, start, is_restless);
         self.request_page(cx, members);
-    }
-
-    /// Begins a walk whose first page shows which of this node's own rumors a member has, unless another walk is under way.
-    pub(in crate::rumors) fn request_own_digest(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
-        if self.walks.peer().is_none() {
-            self.walks.begin(slot, members.table.get(slot).boot, cx.rng.next_u32(), cx.me.id, true);
-            self.request_page(cx, members);
-        }
     }
 
     /// Requests the next page of digests from the peer. Ends the walk if the peer is no longer up, or does not answer.

@@ -27,7 +27,7 @@ impl Rumors {
             self.join_is_blurred_until = cx.now() + tolerated_delay(cx.params.gossip_interval);
         }
         match seed {
-            Some(slot) if cx.params.rumor_digests => self.begin_rumor_walk(cx, members, slot, false),
+            Some(slot) if cx.params.rumor_digests => self.begin_rumor_walk(cx, members, slot, false, None),
             Some(_) | None => self.learn_start_positions(cx, members),
         }
     }
@@ -40,7 +40,7 @@ impl Rumors {
         if found == 0 || !self.before_join.keeps_trying(cx.now(), members.settle_time()) || !cx.params.rumor_digests {
             self.starting = false;
         } else {
-            self.begin_rumor_walk(cx, members, drawn[0], false);
+            self.begin_rumor_walk(cx, members, drawn[0], false, None);
         }
     }
 }
