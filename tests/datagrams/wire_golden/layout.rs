@@ -386,7 +386,7 @@ fn profile(cut: &mut Cut<'_>) {
     claim(cut);
     cut.hex(8, "boot id");
     cut.addr("address");
-    cut.number(1, "always");
+    cut.number(1, "oldest protocol version");
     cut.number(1, "protocol version");
     let name = cut.number(1, "length of the name");
     let zone = cut.number(1, "length of the zone");

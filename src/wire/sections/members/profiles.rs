@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  0  claim (24 bytes, as in kind 5)      24  boot id u64           32  address (18 bytes)
-//! 50  always 1                            51  protocol version u8   52  name's length u8
+//! 50  oldest protocol version u8          51  protocol version u8   52  name's length u8
 //! 53  zone's length u8                    54  tags' length u16      56  name, zone, tags
 //! ```
 //! Tags are a sequence of pairs of a key and a value. Each key and each value has a length byte in front.
@@ -56,7 +56,7 @@ impl Profile<'_> {
             claim: RawClaim::new(&self.claim),
             boot: self.boot.as_u64().into(),
             addr: RawAddr::new(self.addr),
-            one: 1,
+            oldest_protocol: self.protocol,
             protocol: self.protocol,
             name_len: self.name.len() as u8,
             zone_len: self.zone.len() as u8,
@@ -79,7 +79,7 @@ pub struct RawProfile {
     claim: RawClaim,
     boot: U64,
     addr: RawAddr,
-    one: u8,
+    oldest_protocol: u8,
     protocol: u8,
     name_len: u8,
     zone_len: u8,
@@ -146,8 +146,9 @@ fn read(bytes: &[u8]) -> Option<(Profile<'_>, &[u8])> {
         zone: text(zone)?,
         tags: Some(tags).filter(|t| tags_are_whole(t))?,
     };
-    let consistent =
-        NodeId::from_name(profile.name) == claim.subject && profile.boot.short() == claim.boot && raw.one == 1;
+    let consistent = NodeId::from_name(profile.name) == claim.subject
+        && profile.boot.short() == claim.boot
+        && raw.oldest_protocol <= raw.protocol;
     consistent.then_some((profile, rest))
 }
 
