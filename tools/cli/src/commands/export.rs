@@ -74,12 +74,15 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether a regular file begins like an export with keys.
+/// Whether a regular file begins like an export with keys, in any encoding that `import` reads.
 fn has_keys(path: &Path) -> bool {
     let mut start = Vec::new();
-    path.is_file()
-        && fs::File::open(path).and_then(|file| file.take(4_096).read_to_end(&mut start)).is_ok()
-        && [r#""key""#, r#""key_hex""#].iter().any(|field| String::from_utf8_lossy(&start).contains(field))
+    if !path.is_file() || fs::File::open(path).and_then(|file| file.take(4_096).read_to_end(&mut start)).is_err() {
+        return false;
+    }
+    // UTF-16 has a zero beside each ASCII character.
+    start.retain(|byte| *byte != 0);
+    [r#""key""#, r#""key_hex""#].iter().any(|field| String::from_utf8_lossy(&start).contains(field))
 }
 
 /// Writes a temporary file and renames it, so that a failure or a power cut never costs the previous backup.

@@ -124,6 +124,9 @@ fn an_agent_without_keys_replaces_no_backup_unasked() {
     let refused = a.ask(&["export", &path]);
     assert!(refused.code == 1 && refused.stderr.contains("--allow-empty"), "{refused:?}");
     assert_eq!(fs::read_to_string(&path).expect("a file"), SAMPLE);
+    fs::write(&path, format!("\u{feff}{SAMPLE}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .expect("a file");
+    assert_eq!(a.ask(&["export", &path]).code, 1, "UTF-16 can be imported too");
     assert_eq!(a.ask(&["export", &path, "--allow-empty", "--json"]).json()["keys"], 0);
     assert_eq!(a.ask(&["export", &path]).code, 0, "an empty export may replace an empty one");
 }

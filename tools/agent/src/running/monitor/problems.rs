@@ -31,7 +31,7 @@ const OBSTACLES: [(&str, &str); 6] = [
     ("other_cluster", "Its seed has another cluster label. Give both the same --cluster"),
     (
         "other_protocol",
-        "Its seed speaks another version of the protocol. Stop all older agents, and start the new ones",
+        "A node that it has asked speaks another version of the protocol. Stop all older agents, and start the new ones",
     ),
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
