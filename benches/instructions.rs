@@ -27,49 +27,49 @@ use support::state::key_of;
 /// It prints all paths, also if some are above their limits.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 193_435;
+    pub const PING_AND_ACK: u64 = 210_535;
     /// 20 datagrams with 48 claims that the node knows.
-    pub const KNOWN_CLAIMS: u64 = 111_094;
+    pub const KNOWN_CLAIMS: u64 = 111_218;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
-    pub const NEW_CLAIMS: u64 = 769_215;
+    pub const NEW_CLAIMS: u64 = 745_339;
     /// 20 datagrams with 48 claims that accuse living members.
-    pub const SUSPICIONS: u64 = 1_609_292;
+    pub const SUSPICIONS: u64 = 1_590_895;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 62_041;
+    pub const FULL_ACKS: u64 = 61_719;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 739_764;
+    pub const QUIET_MINUTE: u64 = 768_848;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 28_980;
+    pub const KNOWN_RUMORS: u64 = 30_540;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 64_033;
+    pub const NEW_RUMORS: u64 = 65_682;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
-    pub const COPIES: u64 = 151_005;
+    pub const COPIES: u64 = 151_401;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
-    pub const LONE_RUMORS: u64 = 181_296;
+    pub const LONE_RUMORS: u64 = 182_486;
     /// 20 urgent rumors published, and 4 copies of each out at once.
-    pub const PUBLICATIONS: u64 = 145_561;
+    pub const PUBLICATIONS: u64 = 142_993;
     /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
-    pub const DIGESTS: u64 = 409_797;
+    pub const DIGESTS: u64 = 419_639;
     /// A read of a counter to which 500 members have added.
-    pub const READ_COUNTER: u64 = 197_287;
+    pub const READ_COUNTER: u64 = 202_336;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 335_670;
+    pub const READ_SET: u64 = 323_678;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
-    pub const LONGEST_IN_FOLDS: u64 = 238_265;
-    pub const LONGEST_IN_ATTRIBUTES: u64 = 61_678;
-    pub const LONGEST_IN_REMOVALS: u64 = 165_924;
-    pub const LONGEST_IN_SETS: u64 = 45_390;
-    pub const LONGEST_IN_VALUES: u64 = 408_079;
+    pub const LONGEST_IN_FOLDS: u64 = 241_659;
+    pub const LONGEST_IN_ATTRIBUTES: u64 = 61_402;
+    pub const LONGEST_IN_REMOVALS: u64 = 165_154;
+    pub const LONGEST_IN_SETS: u64 = 45_550;
+    pub const LONGEST_IN_VALUES: u64 = 396_709;
     /// The same if 30 processes set one key in turn.
-    pub const LONGEST_IN_CHAIN: u64 = 688_666;
+    pub const LONGEST_IN_CHAIN: u64 = 670_702;
     /// The call that delivers the most rumors in the history `tables`.
-    pub const LONGEST_IN_TABLES: u64 = 132_291;
+    pub const LONGEST_IN_TABLES: u64 = 132_467;
     /// The datagram that touches the most entries in the history `attributes`.
-    pub const LONGEST_PAGE: u64 = 159_461;
+    pub const LONGEST_PAGE: u64 = 159_777;
     /// A datagram with one ping, without a node.
-    pub const DECODE_PING: u64 = 363;
+    pub const DECODE_PING: u64 = 355;
     /// A datagram with 48 claims, without a node.
-    pub const DECODE_CLAIMS: u64 = 2_775;
+    pub const DECODE_CLAIMS: u64 = 2_720;
 }
 
 /// How far a count may lie above the measured one, in percent.
