@@ -9,10 +9,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import bruit
 import pytest
 from helpers import LONG, address, eventually, names
-
-import bruit
 
 OLD = Path(__file__).resolve().parents[2]
 HEADERS = ["present_header", "old_header"]
