@@ -103,7 +103,7 @@ pub struct Clock {
     pub ahead_ms: i64,
 }
 
-/// Who hears whom in a sample of the members. Each direction counts as a link.
+/// The result of testing the links among a sample of the members. Each direction counts as a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestedLinks {
     /// The size of the sample, with the agent.
