@@ -22,7 +22,8 @@ type Names = BTreeMap<&'static str, usize>;
 #[derive(Clone, Debug, Default)]
 struct File {
     bytes: Arc<Vec<u8>>,
-    is_synced: bool,
+    /// This many bytes are on the disk, and the others only in the cache.
+    synced_len: usize,
 }
 
 /// A change of the folder, which happens whole or not at all: a name may go, and a name may get a file.
@@ -45,6 +46,8 @@ impl Change {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Losses {
     pub has_torn_file: bool,
+    /// Whether a file that had been synced has lost something that was appended since.
+    pub has_torn_addition: bool,
     pub has_dropped_change: bool,
 }
 
@@ -69,13 +72,14 @@ pub(super) struct SimDisk {
 impl SimDisk {
     /// Returns a disk with a copy of all files, which is synced.
     pub fn copy(&self) -> Self {
-        let files = self.files.iter().map(|(id, file)| (*id, File { is_synced: true, ..file.clone() }));
+        let files = self.files.iter().map(|(id, file)| (*id, File { synced_len: file.bytes.len(), ..file.clone() }));
         let mut copy = Self { names: self.names.clone(), synced_names: self.names.clone(), ..Self::default() };
         copy.files.extend(files);
         copy
     }
 
-    /// Keeps any subset of the changes of the folder. A file that was not synced is cut off, and lacks some sectors.
+    /// Keeps any subset of the changes of the folder. The end of a file that was not synced is cut off at any byte,
+    /// and lacks some sectors.
     pub fn cut_power(&mut self, rng: &mut Rng) -> Losses {
         let mut losses = Losses::default();
         for change in self.changes.drain(..) {
@@ -87,12 +91,17 @@ impl SimDisk {
         }
         self.names.clone_from(&self.synced_names);
         self.forget_unnamed_files();
-        for file in self.files.values_mut().filter(|file| !file.is_synced) {
-            losses.has_torn_file |= !file.bytes.is_empty();
+        for file in self.files.values_mut().filter(|file| file.synced_len < file.bytes.len()) {
+            let (whole, synced) = (Arc::clone(&file.bytes), file.synced_len);
             let bytes = Arc::make_mut(&mut file.bytes);
-            bytes.truncate(rng.below(2 * bytes.len() as u32 + 1) as usize);
-            bytes.chunks_mut(SECTOR).filter(|_| rng.below(2) == 0).for_each(|sector| sector.fill(0));
-            file.is_synced = true;
+            bytes.truncate(synced + rng.below(2 * (bytes.len() - synced) as u32 + 1) as usize);
+            for sector in (synced / SECTOR * SECTOR..bytes.len()).step_by(SECTOR).filter(|_| rng.below(2) == 0) {
+                let end = bytes.len().min(sector + SECTOR);
+                bytes[sector.max(synced)..end].fill(0);
+            }
+            losses.has_torn_file |= synced == 0;
+            losses.has_torn_addition |= synced > 0 && *bytes != *whole;
+            file.synced_len = bytes.len();
         }
         losses
     }
@@ -103,12 +112,14 @@ impl SimDisk {
             return false;
         }
         let id = self.names[SNAPSHOTS[rng.below(2) as usize]];
-        let bytes = Arc::make_mut(&mut self.files.entry(id).or_default().bytes);
+        let file = self.files.entry(id).or_default();
+        let bytes = Arc::make_mut(&mut file.bytes);
         let at = rng.below(bytes.len() as u32) as usize;
         match bytes.get_mut(at).filter(|_| rng.below(2) == 0) {
             Some(byte) => *byte ^= 1 << rng.below(8),
             None => bytes.truncate(at),
         }
+        file.synced_len = file.synced_len.min(bytes.len());
         true
     }
 
@@ -151,6 +162,16 @@ impl Disk for SimDisk {
         Ok(())
     }
 
+    fn can_reopen(&self) -> bool {
+        true
+    }
+
+    fn reopen(&mut self, name: &'static str) -> io::Result<()> {
+        self.call()?;
+        self.open = Some(*self.names.get(name).ok_or(io::ErrorKind::NotFound)?);
+        Ok(())
+    }
+
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.call()?;
         let fits = if self.is_full { bytes.len() / 2 } else { bytes.len() };
@@ -160,7 +181,8 @@ impl Disk for SimDisk {
 
     fn sync(&mut self) -> io::Result<()> {
         self.call()?;
-        self.open_file()?.is_synced = true;
+        let file = self.open_file()?;
+        file.synced_len = file.bytes.len();
         self.open = None;
         Ok(())
     }
@@ -219,5 +241,25 @@ mod tests {
         assert_eq!(outcomes(3, true), [None].into(), "the file is not renamed");
         let torn = [vec![], vec![0], vec![1], vec![0, 0], vec![1, 2]].map(Some);
         assert_eq!(outcomes(5, false), torn.into(), "the file is not synced");
+    }
+
+    #[test]
+    fn an_append_is_torn_at_any_byte_and_harms_no_earlier_one() {
+        let outcome = |seed| {
+            let mut disk = SimDisk::default();
+            let calls = [
+                disk.create("a"),
+                disk.append(&[1]),
+                disk.sync(),
+                disk.sync_folder(),
+                disk.reopen("a"),
+                disk.append(&[2, 3]),
+            ];
+            assert!(calls.iter().all(Result::is_ok));
+            disk.cut_power(&mut Rng::from_seed(seed));
+            disk.read("a").expect("reading never fails")
+        };
+        let torn = [vec![1], vec![1, 0], vec![1, 2], vec![1, 0, 0], vec![1, 2, 3]].map(Some);
+        assert_eq!((0..100).map(outcome).collect::<BTreeSet<_>>(), torn.into());
     }
 }

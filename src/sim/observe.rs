@@ -296,14 +296,18 @@ pub enum FolderEvent {
     /// The new process has read the folder with a wall clock that has jumped ahead, or an earlier process has. This
     /// follows [`FolderEvent::Opened`].
     OpenedLate,
-    /// The node has begun a snapshot.
+    /// The node has begun a snapshot or an addition.
     SnapshotBegun,
     /// The node has been told that its snapshot is stored.
     SnapshotStored,
+    /// The node has been told that an addition to its snapshot is stored.
+    AdditionStored,
     /// The node has been told that its snapshot could not be written.
     SnapshotFailed,
     /// A power cut has torn a file that was not synced.
     FileTorn,
+    /// A power cut has torn an addition that was not synced.
+    AdditionTorn,
     /// A power cut has undone the creation, renaming or removal of a file.
     ChangeDropped,
     /// One of the two snapshots has been damaged.
@@ -326,6 +330,8 @@ impl FolderEvent {
             Self::SnapshotBegun => "snapshot_begun",
             Self::SnapshotStored => "snapshot_stored",
             Self::SnapshotFailed => "snapshot_failed",
+            Self::AdditionStored => "addition_stored",
+            Self::AdditionTorn => "addition_torn",
             Self::FileTorn => "file_torn",
             Self::ChangeDropped => "change_dropped",
             Self::Damaged => "damaged",

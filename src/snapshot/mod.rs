@@ -5,6 +5,10 @@
 //! ```
 //! A reader skips an unknown kind from 128 on, and refuses a snapshot with an unknown kind below 128. It ignores bytes
 //! after the fields of a record with a fixed layout.
+//!
+//! An *addition* is a list of further records, which also ends with [`Kind::End`]. Its records of the replicated state
+//! apply on top of the earlier ones. It has either all members or none, and either all of the node's own records or
+//! none. [`read`] skips the ones that these replace.
 
 mod error;
 pub(crate) mod outline;
@@ -45,8 +49,10 @@ pub(crate) enum Kind {
     Tags = 9,
     /// The proposed checkpoints (compactions of shared keys) to which this node has agreed.
     Pledges = 10,
-    /// The wall clock in milliseconds. It is the last record.
+    /// The wall clock in milliseconds. It is the last record of a snapshot, and of each addition.
     End = 11,
+    /// Nothing. The members that follow replace all earlier ones.
+    NewMembers = 20,
     /// The number of missing members, and the members that are missing or gone, as in the section `departures`.
     Missing = 160,
     /// The seats of the voters, as in the section `seating`.
@@ -56,7 +62,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Begin,
         Self::Member,
         Self::Clock,
@@ -68,10 +74,17 @@ impl Kind {
         Self::Tags,
         Self::Pledges,
         Self::End,
+        Self::NewMembers,
         Self::Missing,
         Self::Seating,
         Self::Voters,
     ];
+
+    /// Whether this is a kind of the node's own records, which are replaced together.
+    const fn is_own(self) -> bool {
+        use Kind::{Begin, Clock, End, Log, Member, NewMembers, Page, Removal};
+        !matches!(self, Begin | Member | NewMembers | Clock | Page | Log | Removal | End)
+    }
 }
 
 /// Identifies the node and the cluster of a snapshot, and has the limits with which it was written.
@@ -110,7 +123,7 @@ pub(crate) struct RawLog {
     pub lost: u8,
 }
 
-/// Removes an entry of an earlier page, which was dropped while the snapshot was being written.
+/// Removes an entry of an earlier page or, with the version 0, an empty log.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawRemoval {
@@ -181,8 +194,30 @@ impl Record<'_> {
     }
 }
 
-/// Calls `visit` with each record of a known kind, until it fails.
+/// Calls `visit` with each record of a known kind that no addition has replaced, until it fails.
 pub(crate) fn read<'a>(
+    snapshot: &'a [u8],
+    mut visit: impl FnMut(Record<'a>) -> Result<(), RestoreError>,
+) -> Result<(), RestoreError> {
+    let (mut last_end, mut members_from, mut own_from) = (0, 0, 0);
+    read_all(snapshot, |record| {
+        if record.kind == Kind::End {
+            last_end = record.at;
+        } else if record.kind == Kind::NewMembers {
+            members_from = record.at;
+        } else if record.kind == Kind::Own {
+            own_from = last_end;
+        }
+        Ok(())
+    })?;
+    read_all(snapshot, |record| {
+        let is_replaced =
+            record.kind == Kind::Member && record.at < members_from || record.kind.is_own() && record.at < own_from;
+        if is_replaced { Ok(()) } else { visit(record) }
+    })
+}
+
+fn read_all<'a>(
     snapshot: &'a [u8],
     mut visit: impl FnMut(Record<'a>) -> Result<(), RestoreError>,
 ) -> Result<(), RestoreError> {
@@ -193,7 +228,7 @@ pub(crate) fn read<'a>(
         let (&[code, len @ ..], after) = rest.split_first_chunk::<RECORD_HEAD>().ok_or(malformed)?;
         let (body, after) = after.split_at_checked(u32::from_le_bytes(len) as usize).ok_or(malformed)?;
         rest = after;
-        if (at == 0) != (code == Kind::Begin as u8) || rest.is_empty() != (code == Kind::End as u8) {
+        if (at == 0) != (code == Kind::Begin as u8) || rest.is_empty() && code != Kind::End as u8 {
             return Err(malformed);
         }
         match Kind::ALL.into_iter().find(|kind| *kind as u8 == code) {

@@ -111,7 +111,8 @@ const FEATURES: &[&str] = &[
 /// The events of shared keys and data folders that some histories must have.
 const SHARED: &str = "conflict latest max min counter set unset add insert remove ttl long confirmed_by_disk \
                       checkpoints_installed rival_checkpoint store_full";
-const FOLDERS: &str = "opened snapshot_stored snapshot_failed file_torn change_dropped damaged restored cloned";
+const FOLDERS: &str = "opened snapshot_stored addition_stored snapshot_failed file_torn addition_torn change_dropped \
+                       damaged restored cloned";
 const QUESTIONS: &str = "answered dead no_handler silent calm disturbed";
 const NOTICES: &str = "write_dropped fold_waits store_failed store_recovered file_damaged";
 

@@ -47,7 +47,7 @@ fn held(node: &Node) -> String {
 #[test]
 fn a_crash_at_any_step_leaves_an_intact_folder() {
     let mut seen = Vec::new();
-    for calls in 0..12 {
+    for calls in 0..30 {
         let (mut node, mut folder) = open(&two_files()).expect("a good folder");
         folder.disk_mut().calls_left = Some(calls);
         let is_stored = store(&mut node, &mut folder, "third");
@@ -110,10 +110,10 @@ fn a_folder_without_an_intact_file_is_refused() {
 fn a_newer_format_is_refused_even_beside_an_intact_file() {
     let mut files = two_files();
     let file = files.all.get_mut(FILES[0]).expect("it was written");
-    file[8] = 2;
+    file[8] = 3;
     let check = xxhash_rust::xxh3::xxh3_64(&file[..12]) as u32;
     file[12..16].copy_from_slice(&check.to_le_bytes());
-    assert!(matches!(open(&files), Err(FolderError::NewerFormat { version: 2 })));
+    assert!(matches!(open(&files), Err(FolderError::NewerFormat { version: 3 })));
 }
 
 #[test]

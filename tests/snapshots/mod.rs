@@ -1,5 +1,6 @@
 //! Tests snapshots and the files that keep them, with bare nodes in virtual time.
 
+mod additions;
 mod agent_samples;
 mod content;
 mod files;

@@ -24,6 +24,9 @@ pub struct Files {
     /// The number of changes after which the disk is full. `None` if it never is.
     pub calls_left: Option<u32>,
     pub open: &'static str,
+    /// The number of bytes that were appended, and the number of syncs of files and of the folder.
+    pub written: usize,
+    pub syncs: usize,
     /// A file that cannot be read, and the error code.
     pub unreadable: Option<(&'static str, i32)>,
 }
@@ -51,13 +54,24 @@ impl Disk for Files {
         Ok(())
     }
 
+    fn can_reopen(&self) -> bool {
+        true
+    }
+
+    fn reopen(&mut self, name: &'static str) -> io::Result<()> {
+        self.open = name;
+        self.change()
+    }
+
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.change()?;
+        self.written += bytes.len();
         self.all.get_mut(self.open).expect("a file is open").extend_from_slice(bytes);
         Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {
+        self.syncs += 1;
         self.change()
     }
 
@@ -74,6 +88,7 @@ impl Disk for Files {
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
+        self.syncs += 1;
         self.change()
     }
 }

@@ -6,11 +6,11 @@ use super::support::{Net, START, Setup, WALL_MS, attribute, durable, shared, val
 
 const KEYS: u32 = 600;
 
-fn content(node: &Node, now: Instant) -> Vec<[Option<String>; 2]> {
+pub fn content(node: &Node, now: Instant) -> Vec<[Option<String>; 2]> {
     (0..KEYS).map(|nth| format!("k{nth}")).map(|key| [attribute(node, now, "n0", &key), value(node, &key)]).collect()
 }
 
-fn change(node: &mut Node, now: Instant, rng: &mut Rng) {
+pub fn change(node: &mut Node, now: Instant, rng: &mut Rng) {
     let (key, text) = (format!("k{}", rng.below(KEYS)), rng.next_u32().to_string());
     let write = |op| shared(&key, MergeRule::Latest, op);
     // A removal of a missing key is refused.
@@ -26,13 +26,13 @@ fn change(node: &mut Node, now: Instant, rng: &mut Rng) {
 
 #[test]
 fn a_snapshot_equals_the_store_at_its_end() {
-    let (mut behind, mut restarts) = (0, 0);
+    let mut behind = 0;
     for seed in 0..40 {
         let mut rng = Rng::from_seed(seed);
         // With little room, tombstones are forgotten all the time.
         let setup = Setup::of(0).with_limits(&Limits { state_keys: 1_000 + rng.below(300), ..Limits::for_members(8) });
         let (mut node, mut now) = (setup.founder(), START);
-        // With this many logs of former generations, each further one replaces an old one, and the snapshot begins again.
+        // With this many logs of former generations, each further one replaces an old one, which the snapshot must then drop.
         for generation in 0..if seed % 8 == 0 { 800 } else { 0 } {
             now += Span::secs(1);
             node.write(now, durable("k0", "v")).expect("room");
@@ -44,7 +44,6 @@ fn a_snapshot_equals_the_store_at_its_end() {
         let last = (0..1_000_000).find(|_| {
             let part = node.poll_snapshot(now, WALL_MS + now.since(START).as_millis(), &mut buf).expect("it is due");
             if part.is_first {
-                restarts += u32::from(!bytes.is_empty());
                 bytes.clear();
             }
             bytes.extend_from_slice(&buf[..part.len]);
@@ -66,7 +65,31 @@ fn a_snapshot_equals_the_store_at_its_end() {
             assert_eq!(kept, held, "seed {seed}, key {nth}");
         }
     }
-    assert!(behind > 0 && restarts > 0, "{behind} snapshots were outrun, and {restarts} began again");
+    assert!(behind > 0, "no snapshot was outrun");
+}
+
+#[test]
+fn a_snapshot_begins_again_after_too_many_removals() {
+    let setup = Setup::of(0).with_limits(&Limits { state_keys: 10_000, ..Limits::for_members(8) });
+    let (mut node, mut buf) = (setup.founder(), vec![0; 1 << 20]);
+    let write_all = |node: &mut Node, keys: u32, value| {
+        (0..keys).for_each(|nth| _ = node.write(START, durable(&format!("k{nth}"), value)).expect("room"));
+    };
+    write_all(&mut node, 8_000, "old");
+    let mut copied = 0;
+    while copied < 5_000 {
+        let part = node.poll_snapshot(START, WALL_MS, &mut buf[..4_096]).expect("it is due");
+        assert!(!part.is_last);
+        copied += buf[..part.len].windows(3).filter(|bytes| bytes == b"old").count();
+    }
+    write_all(&mut node, 5_000, "new");
+    let part = node.poll_snapshot(START, WALL_MS, &mut buf).expect("it is due");
+    assert!(part.is_first && part.is_last);
+    let restored = setup.restored(&buf[..part.len], Span::ZERO);
+    assert_eq!(
+        ["k4999", "k5000"].map(|key| attribute(&restored, START, "n0", key)),
+        ["new", "old"].map(|it| Some(it.into()))
+    );
 }
 
 #[test]
@@ -87,8 +110,8 @@ fn a_quiet_node_stores_nothing() {
 }
 
 #[test]
-fn a_busy_store_is_written_by_its_size_unless_somebody_waits() {
-    for (keys, expected) in [(10, 17..=21), (12_000, 3..=5)] {
+fn a_busy_store_is_written_every_second_unless_somebody_waits() {
+    for keys in [10, 12_000] {
         let limits = Limits { state_keys: 20_000, state_bytes: 4 << 20, ..Limits::for_members(8) };
         let mut net = Net::new([Setup::of(0).with_limits(&limits)]).started();
         for nth in 0..keys {
@@ -99,7 +122,7 @@ fn a_busy_store_is_written_by_its_size_unless_somebody_waits() {
             net.write(0, durable("busy", &nth.to_string()));
             net.run_for(Span::millis(10));
         }
-        assert!(expected.contains(&(net.stored(0) - before)), "{} in 20 s with {keys} keys", net.stored(0) - before);
+        assert!((16..=21).contains(&(net.stored(0) - before)), "{} in 20 s with {keys} keys", net.stored(0) - before);
         let (write, now) = (net.write(0, durable("busy", "last")), net.now);
         net.node(0).survey_stored(now, write).expect("it is a member");
         net.run_until("stored", Span::millis(100), |net| {

@@ -26,6 +26,8 @@ pub(super) struct RealDisk {
     /// Whether a file was lost, and [`RealDisk::check`] has not reported that yet.
     has_lost_file: bool,
     file: Option<File>,
+    /// The name of that file, if it gets an addition.
+    reopened: Option<&'static str>,
 }
 
 /// Creates a folder if it is missing, so that it survives a power cut.
@@ -58,7 +60,14 @@ impl RealDisk {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(FolderError::Io(error)),
         }
-        Ok(Self { dir: dir.to_owned(), lock, own: OwnFiles::default(), has_lost_file: false, file: None })
+        Ok(Self {
+            dir: dir.to_owned(),
+            lock,
+            own: OwnFiles::default(),
+            has_lost_file: false,
+            file: None,
+            reopened: None,
+        })
     }
 
     /// Locks the folder for writing, once the node has accepted it. If the disk refuses that, each snapshot tries again.
@@ -114,7 +123,7 @@ impl Disk for RealDisk {
     }
 
     fn create(&mut self, name: &'static str) -> io::Result<()> {
-        self.file = None;
+        (self.file, self.reopened) = (None, None);
         self.claim()?;
         let path = self.dir.join(name);
         let _was_there = fs::remove_file(&path);
@@ -122,12 +131,39 @@ impl Disk for RealDisk {
         Ok(())
     }
 
+    fn can_reopen(&self) -> bool {
+        true
+    }
+
+    fn reopen(&mut self, name: &'static str) -> io::Result<()> {
+        self.file = None;
+        self.claim()?;
+        let file = File::options().read(true).append(true).open(self.dir.join(name));
+        match file.and_then(|file| Ok((Stamp::of_open(&file)?, file))) {
+            Ok((stamp, file)) if self.own.begin_addition(name, stamp) => {
+                (self.file, self.reopened) = (Some(file), Some(name));
+                Ok(())
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            Ok(_) | Err(_) => {
+                // This error reports the loss.
+                self.has_lost_file = false;
+                Err(io::Error::from_raw_os_error(NO_SUCH_FILE))
+            }
+        }
+    }
+
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.as_mut().ok_or(ErrorKind::NotFound)?.write_all(bytes)
+        let written = self.file.as_mut().ok_or(ErrorKind::NotFound)?.write_all(bytes);
+        written.inspect_err(|_| self.file = None)
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.file.take().ok_or(ErrorKind::NotFound)?.sync_all()
+        let file = self.file.take().ok_or(ErrorKind::NotFound)?;
+        let Some(name) = self.reopened.take() else { return file.sync_all() };
+        file.sync_data()?;
+        self.own.note(name, Stamp::of_open(&file)?);
+        Ok(())
     }
 
     fn rename(&mut self, from: &'static str, to: &'static str) -> io::Result<()> {

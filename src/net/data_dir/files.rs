@@ -8,6 +8,8 @@ use crate::folder::{self, FILES};
 
 /// The length of the beginning of a file, which shows whether the rest is worth reading.
 const BEGINNING_LEN: u64 = 4_096;
+/// This much of a file shows its format, and is too short for a snapshot.
+const HEADER_LEN: usize = 24;
 
 /// Opens a file, and returns it with its length. Returns `None` if there is none.
 fn open(path: &Path) -> io::Result<Option<(File, u64)>> {
@@ -25,7 +27,7 @@ fn open(path: &Path) -> io::Result<Option<(File, u64)>> {
     }
 }
 
-/// Returns the content of a file, or only its beginning if that shows that the file cannot be used.
+/// Returns the content of a file, or only its header if its beginning shows that the file cannot be used.
 pub(super) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
     let Some((file, len)) = open(path)? else { return Ok(None) };
     let mut bytes = Vec::new();
@@ -34,27 +36,40 @@ pub(super) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
         let rest = len.saturating_sub(BEGINNING_LEN);
         bytes.try_reserve_exact(usize::try_from(rest).unwrap_or(usize::MAX))?;
         file.take(rest).read_to_end(&mut bytes)?;
+    } else {
+        bytes.truncate(HEADER_LEN);
     }
     Ok(Some(bytes))
 }
 
-/// The length of a file, and the checksum at its end. Unlike an inode, they survive a copy and a new mount.
+/// The length of a file, and its first checksum. Unlike an inode, they survive a copy and a new mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp(u64, [u8; 8]);
+pub(super) struct Stamp {
+    len: u64,
+    sum: [u8; 8],
+}
 
 impl Stamp {
     /// Returns the stamp of a file, or `None` if it is missing, too short or no plain file.
     pub(super) fn of(path: &Path) -> io::Result<Option<Self>> {
-        let mut sum = [0; 8];
         match open(path) {
-            Ok(Some((mut file, len))) if len >= 8 => {
-                file.seek(SeekFrom::Start(len - 8))?;
-                file.read_exact(&mut sum)?;
-                Ok(Some(Self(len, sum)))
-            }
+            Ok(Some((file, _))) => Self::of_open(&file),
             Err(error) if error.kind() != ErrorKind::InvalidData => Err(error),
-            Ok(_) | Err(_) => Ok(None),
+            Ok(None) | Err(_) => Ok(None),
         }
+    }
+
+    /// Returns the stamp of a file that is open for reading, or `None` if it is too short.
+    pub(super) fn of_open(mut file: &File) -> io::Result<Option<Self>> {
+        let (len, mut beginning, mut sum) = (file.metadata()?.len(), [0; 32], [0; 8]);
+        if len < beginning.len() as u64 {
+            return Ok(None);
+        }
+        file.rewind()?;
+        file.read_exact(&mut beginning)?;
+        file.seek(SeekFrom::Start(folder::first_checksum_at(&beginning).unwrap_or(u64::MAX).min(len - 8)))?;
+        file.read_exact(&mut sum)?;
+        Ok(Some(Self { len, sum }))
     }
 }
 
@@ -68,6 +83,10 @@ pub(super) enum Difference {
     Foreign,
 }
 
+fn index_of(name: &str) -> Option<usize> {
+    FILES.iter().position(|file| *file == name)
+}
+
 /// The files that this node has read or written.
 #[derive(Debug, Default)]
 pub(super) struct OwnFiles {
@@ -75,14 +94,22 @@ pub(super) struct OwnFiles {
     stamps: [Option<Stamp>; 2],
     /// The file that was written last. It may be in place although its renaming has returned an error, as on NFS.
     written: Option<Stamp>,
+    /// For each file, whether an addition has begun after its stamp. Its length is unknown if that has failed.
+    has_open_end: [bool; 2],
 }
 
 impl OwnFiles {
     /// Notes the stamp that the file with this name has from now on.
     pub(super) fn note(&mut self, name: &str, stamp: Option<Stamp>) {
-        if let Some(index) = FILES.iter().position(|file| *file == name) {
-            self.stamps[index] = stamp;
+        if let Some(index) = index_of(name) {
+            (self.stamps[index], self.has_open_end[index]) = (stamp, false);
         }
+    }
+
+    /// Notes that an addition to a file begins. Returns `false` if that file is not as this node has left it.
+    pub(super) fn begin_addition(&mut self, name: &str, found: Option<Stamp>) -> bool {
+        let index = index_of(name).filter(|index| found.is_some() && self.stamps[*index] == found);
+        index.inspect(|index| self.has_open_end[*index] = true).is_some()
     }
 
     /// Notes a file that is about to be renamed.
@@ -97,7 +124,7 @@ impl OwnFiles {
 
     /// Whether the folder has one of the files.
     pub(super) fn is_any_in(&self, dir: &Path) -> bool {
-        let is_there = |name, stamp| matches!(Stamp::of(&dir.join(name)), Ok(Some(found)) if stamp == Some(found));
+        let is_there = |name, stamp: Option<Stamp>| matches!(Stamp::of(&dir.join(name)), Ok(Some(found)) if stamp.is_some_and(|own| own.sum == found.sum));
         FILES.into_iter().zip(self.stamps).any(|(name, stamp)| is_there(name, stamp))
     }
 
@@ -105,10 +132,15 @@ impl OwnFiles {
     pub(super) fn compare(&mut self, dir: &Path, index: usize) -> io::Result<Difference> {
         let path = dir.join(FILES[index]);
         let found = Stamp::of(&path)?;
-        if found == self.stamps[index] || found.is_some() && found == self.written {
+        let same_snapshot = found.zip(self.stamps[index]).filter(|(found, own)| found.sum == own.sum);
+        // A file that has lost some additions still has a state, but no new one.
+        let is_cut = same_snapshot.is_some_and(|(found, own)| found.len < own.len);
+        if same_snapshot.is_some() && !is_cut && self.has_open_end[index] {
+            Ok(Difference::None)
+        } else if found == self.stamps[index] || found.is_some() && found == self.written {
             self.stamps[index] = found;
             Ok(Difference::None)
-        } else if found.is_some() && read(&path)?.is_some_and(folder::has_state) {
+        } else if found.is_some() && !is_cut && read(&path)?.is_some_and(folder::has_state) {
             Ok(Difference::Foreign)
         } else if self.stamps[index].take().is_some() {
             Ok(Difference::Lost)

@@ -104,7 +104,7 @@ impl SnapshotSender {
     fn take_step(&mut self, now: Instant, node: &mut Node) -> Option<()> {
         self.part_due(node).filter(|at| *at <= now)?;
         if self.filling.is_none() {
-            let empty = SnapshotPart { len: 0, is_first: false, is_last: false, is_behind: false };
+            let empty = SnapshotPart { len: 0, is_first: false, is_addition: false, is_last: false, is_behind: false };
             self.filling = Some((empty, self.free.pop()?));
             self.pace.note_buffer(self.free.len());
         }
@@ -116,7 +116,7 @@ impl SnapshotSender {
             buffer.copy_within(whole.len..whole.len + part.len, 0);
             *whole = part;
         } else {
-            (whole.len, whole.is_last) = (whole.len + part.len, part.is_last);
+            *whole = SnapshotPart { len: whole.len + part.len, is_first: whole.is_first, ..part };
         }
         if part.is_last || whole.len == buffer.len() {
             let full = self.filling.take();

@@ -38,7 +38,7 @@ pub(super) struct Writer {
     pub shared: Arc<Shared>,
     /// This must stay after `folder`: fields are dropped in order, and the lock must be free before the end is reported.
     pub status: Closing,
-    /// The number of bytes of the present snapshot that were written.
+    /// The number of bytes of the present snapshot and its additions that were written.
     pub len: u64,
 }
 

@@ -1,7 +1,10 @@
 //! Snapshots: the data with which a node survives a restart. This file schedules them, and records their results.
 //!
 //! `src/snapshot` defines the records. `src/state/disk` copies the replicated state, and `src/members/join/recall.rs`
-//! the members.
+//! the members. If the driver can append, a change is stored as an *addition* to the last snapshot.
+//!
+//! To store something more of a component, write its record in `write_own_records`, read it in `restore.rs`, and add a
+//! field to [`Facts`] that changes with it. To learn that it is on disk, take a ticket from `States::request_snapshot`.
 
 mod majority;
 mod restore;
@@ -18,12 +21,15 @@ use crate::members::{LOCAL_SLOT, TagsError};
 use crate::seal::KeyId;
 use crate::types::{ClusterKey, Instant, Span};
 
-/// The shortest pause after a snapshot, unless the next one was requested. Also the pause after a first failure.
+/// The pause before an addition, and the shortest one between snapshots, unless the next one was requested. Also the
+/// pause after a first failure.
 const PAUSE_MIN: Span = Span::secs(1);
 /// The longest pause after a snapshot.
 const PAUSE_MAX: Span = Span::secs(30);
 /// The pause after a snapshot keeps the average rate of writing below this many bytes per millisecond.
 const BYTES_PER_MS: u64 = 500;
+/// A snapshot takes additions until they are as long as itself, or have this many bytes if it is shorter.
+const ADDED_MIN: u64 = 32 << 10;
 /// The pause after a failure doubles at most this many times.
 const DOUBLINGS_MAX: u32 = 3;
 /// Consecutive failures are reported when their count is a power of this number, or a multiple of [`REPORTED_EVERY`].
@@ -34,13 +40,13 @@ const REPORTED_EVERY: u32 = 512;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct SnapshotStatus {
-    /// The number of snapshots that were stored since the start.
+    /// The number of snapshots and additions that were stored since the start.
     pub stored: u64,
     /// The time at which the last of them was stored.
     pub stored_at: Option<Instant>,
     /// The wall clock at the end of the last stored snapshot, which may be the restored one.
     pub stored_wall_ms: Option<u64>,
-    /// The length of that snapshot in bytes.
+    /// The length of that snapshot with its additions, in bytes.
     pub bytes: u64,
     /// The number of attempts to store a snapshot that have failed.
     pub failures: u64,
@@ -68,7 +74,19 @@ struct Facts {
     voters: Option<StoredMark>,
 }
 
-/// The progress of the present snapshot.
+/// A stored snapshot with its additions so far, which a further addition can continue.
+#[derive(Clone, Copy, Debug)]
+struct Base {
+    /// The length of the snapshot, and that of its additions.
+    len: u64,
+    added: u64,
+    /// The time and the wall clock at the end of the snapshot.
+    clocks: (Instant, u64),
+    /// The hash of the node's own records that were written last.
+    own_hash: u64,
+}
+
+/// The progress of the present snapshot or addition.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
     /// No snapshot is in progress.
@@ -83,6 +101,10 @@ enum Stage {
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     stage: Stage,
+    /// Whether the driver takes additions.
+    appends: bool,
+    /// `None` if the next change needs a new snapshot.
+    base: Option<Base>,
     /// The encoded records that the driver reads next.
     records: Vec<u8>,
     /// The running count of changes of the membership and of the configured tags.
@@ -91,6 +113,8 @@ pub(crate) struct Snapshots {
     stored_facts: Option<Facts>,
     /// The earliest time for the next snapshot.
     next_at: Instant,
+    /// The earliest time for the next addition.
+    addition_at: Instant,
     /// The earliest time for the next snapshot if it was requested.
     urgent_at: Instant,
     /// The number of failures since the last snapshot that was stored.
@@ -147,16 +171,38 @@ impl Node {
         self.states.keep_snapshots(limits);
         self.snapshots = Some(Box::new(Snapshots {
             stage: Stage::Idle,
+            appends: false,
+            base: None,
             records: Vec::with_capacity(write::records_len_max(limits)),
             changes: 0,
             stored_facts: None,
             next_at: self.cx.now(),
+            addition_at: self.cx.now(),
             urgent_at: self.cx.now(),
             failures: 0,
             configured_tags: self.members.table.texts(LOCAL_SLOT).2.iter().copied().collect(),
             configured_key: self.members.sender_key_id(),
             status: SnapshotStatus::default(),
         }));
+    }
+
+    /// Lets [`Node::poll_snapshot`] hand out changes as [additions](write::SnapshotPart::is_addition) to the last
+    /// snapshot, whose cost does not depend on the number of keys. A new snapshot begins when the additions have become
+    /// as long as the last one. Call this after [`Node::keep_snapshots`] or [`Node::restore`].
+    ///
+    /// Pass to [`Node::restore`] the snapshot and its complete additions, one after the other. A crash can tear the last
+    /// one, so store a checksum with each. [`folder`](crate::folder) does all of this.
+    pub fn append_changes(&mut self) {
+        if let Some(snapshots) = &mut self.snapshots {
+            snapshots.appends = true;
+        }
+    }
+
+    /// Returns the stored snapshot if an addition can express the changes since.
+    fn base_to_continue(&self, snapshots: &Snapshots, facts: &Facts) -> Option<Base> {
+        // Only the first record has the labels.
+        let has_same_labels = snapshots.stored_facts.as_ref().is_some_and(|stored| stored.clusters == facts.clusters);
+        snapshots.base.filter(|_| has_same_labels && self.states.store.can_continue_copy())
     }
 
     fn facts(&self, snapshots: &Snapshots) -> Facts {
@@ -174,8 +220,8 @@ impl Node {
     /// changed, or while a snapshot is being stored. Any input can change the result, and [`Node::poll_timeout`] does
     /// not include it.
     ///
-    /// Snapshots are 1 to 30 s apart, depending on their length. The pause is shorter if a member waits for the next
-    /// one.
+    /// Snapshots are 1 to 30 s apart, depending on their length, and additions 1 s. The pause is shorter if a member
+    /// waits for the next one.
     #[must_use]
     pub fn snapshot_due(&self) -> Option<Instant> {
         let snapshots = self.snapshots.as_ref()?;
@@ -191,39 +237,49 @@ impl Node {
         }
         let urgent = |facts: Facts| (facts.generation, facts.voters.map(|voters| voters.epoch));
         let is_urgent = snapshots.stored_facts.map(urgent) != Some(urgent(facts));
-        if self.states.is_snapshot_awaited() || is_urgent && snapshots.failures == 0 {
-            Some(snapshots.urgent_at)
-        } else {
-            (snapshots.stored_facts != Some(facts) || self.states.has_unstored()).then_some(snapshots.next_at)
+        let is_requested = self.states.is_snapshot_awaited() || is_urgent && snapshots.failures == 0;
+        if !is_requested && snapshots.stored_facts == Some(facts) && !self.states.has_unstored() {
+            return None;
         }
+        Some(match self.base_to_continue(snapshots, &facts) {
+            Some(_) if is_requested || self.states.store.is_copy_pressing() => Instant::ZERO,
+            Some(_) => snapshots.addition_at,
+            None if is_requested => snapshots.urgent_at,
+            None => snapshots.next_at,
+        })
     }
 
-    /// Makes a snapshot due as soon as possible, even if nothing has changed.
+    /// Makes a snapshot or an addition due as soon as possible, even if nothing has changed.
     pub fn request_snapshot(&mut self) {
         let _ticket = self.states.request_snapshot();
     }
 
-    /// Makes a snapshot due at once, because the node is being stopped. A snapshot in progress is abandoned: do not
+    /// Makes a whole snapshot due at once, because the node is being stopped. A snapshot in progress is abandoned: do not
     /// report its result. Call this after [`Node::hand_over`] and [`Node::leave`] have ended.
     pub fn request_last_snapshot(&mut self) {
         let Some(snapshots) = &mut self.snapshots else { return };
-        (snapshots.stage, snapshots.urgent_at) = (Stage::Idle, Instant::ZERO);
+        (snapshots.stage, snapshots.base, snapshots.urgent_at) = (Stage::Idle, None, Instant::ZERO);
         self.request_snapshot();
     }
 
-    /// Tells the node that its last snapshot is on stable storage. There may be datagrams to send afterwards.
+    /// Tells the node that its last snapshot or addition is on stable storage. There may be datagrams to send afterwards.
     pub fn snapshot_stored(&mut self, now: Instant) {
         self.set_now(now);
         let Some(snapshots) = &mut self.snapshots else { return };
         let Stage::Storing(written) = snapshots.stage else { return };
         (snapshots.stage, snapshots.stored_facts) = (Stage::Idle, Some(written.facts));
-        // A slow disk gets time for the work of other programs, even if members wait.
-        let took = now.since(written.began_at);
-        snapshots.urgent_at = now + (took / 2).min(PAUSE_MIN);
-        snapshots.next_at = now + Span::millis(written.len / BYTES_PER_MS).max(took * 4).clamp(PAUSE_MIN, PAUSE_MAX);
+        let base = written.result();
+        (snapshots.base, snapshots.addition_at) = (snapshots.appends.then_some(base), now + PAUSE_MIN);
+        if written.base.is_none() {
+            // A slow disk gets time for the work of other programs, even if members wait.
+            let took = now.since(written.began_at);
+            snapshots.urgent_at = now + (took / 2).min(PAUSE_MIN);
+            snapshots.next_at =
+                now + Span::millis(written.len / BYTES_PER_MS).max(took * 4).clamp(PAUSE_MIN, PAUSE_MAX);
+        }
         let status = &mut snapshots.status;
         (status.stored, status.stored_at) = (status.stored + 1, Some(now));
-        (status.stored_wall_ms, status.bytes) = (Some(written.wall_ms), written.len);
+        (status.stored_wall_ms, status.bytes) = (Some(written.wall_ms), base.len + base.added);
         let failures = core::mem::take(&mut snapshots.failures);
         if failures > 0 {
             self.cx.notify(Notice::StoreRecovered { failures });
@@ -238,7 +294,7 @@ impl Node {
     pub fn snapshot_failed(&mut self, now: Instant, os_error: Option<i32>) {
         self.set_now(now);
         let Some(snapshots) = &mut self.snapshots else { return };
-        (snapshots.stage, snapshots.stored_facts) = (Stage::Idle, None);
+        (snapshots.stage, snapshots.base, snapshots.stored_facts) = (Stage::Idle, None, None);
         snapshots.urgent_at = now + PAUSE_MIN;
         snapshots.next_at = now + PAUSE_MIN * (1 << snapshots.failures.min(DOUBLINGS_MAX));
         self.states.store.stop_copy();

@@ -16,7 +16,7 @@ use crate::state::store::Budget;
 use crate::types::{Incarnation, Instant, Name, Phase, Span};
 use crate::wire::StatePage;
 
-/// The records that occur once in a snapshot.
+/// The records of which only one counts.
 struct Frame<'a> {
     begin: RawBegin,
     own: RawOwn,
@@ -39,7 +39,7 @@ impl<'a> Frame<'a> {
                 Kind::Pledges if record.body.len() < size_of::<RawFoldNotes>() => return Err(record.malformed()),
                 Kind::Pledges => pledges = record.body,
                 Kind::End => wall_ms = record.fields::<U64>()?.get(),
-                Kind::Member | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
+                Kind::Member | Kind::NewMembers | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
                 Kind::Missing | Kind::Seating | Kind::Voters => {}
             }
             Ok(())
@@ -57,7 +57,7 @@ fn page_of<'a>(record: &Record<'a>) -> Result<StatePage<'a>, RestoreError> {
 }
 
 impl Node {
-    /// Restores this node from a snapshot of an earlier node with the same name, and
+    /// Restores this node from a snapshot of an earlier node with the same name, followed by its additions, and
     /// [keeps snapshots](Node::keep_snapshots) from now on. Call this before [`Node::join`]. `wall_ms` is the wall
     /// clock in milliseconds since 1970: entries also age while a node is down. If that clock is wrong, this node shows
     /// wrong times to live until it has met a member. No other member loses a key.
@@ -84,6 +84,8 @@ impl Node {
         let counters = self.cx.counters.clone();
         self.members.set_phase(&mut self.cx, Phase::Joining);
         self.states.begin_restore(&mut self.cx, frame.pledges);
+        // Even if the clock has gone back, the time between a page and the last addition has passed.
+        let wall_ms = wall_ms.max(frame.wall_ms);
         let restored = self.restore_records(&frame, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
         self.hide_expired();
         self.states.end_restore(&mut self.cx);
@@ -171,6 +173,7 @@ impl Node {
                 Kind::Log => self.states.restore_log(&record.fields()?),
                 Kind::Removal => self.states.restore_removal(&mut self.cx, &record.fields()?),
                 Kind::Begin
+                | Kind::NewMembers
                 | Kind::Clock
                 | Kind::Own
                 | Kind::ConfiguredTags

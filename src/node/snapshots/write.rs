@@ -1,8 +1,9 @@
-//! Produces a snapshot in parts, between which the node keeps running.
+//! Produces a snapshot or an addition in parts, between which the node keeps running.
 
+use xxhash_rust::xxh3::xxh3_64;
 use zerocopy::IntoBytes;
 
-use super::{Facts, Snapshots, Stage};
+use super::{ADDED_MIN, Base, Facts, Snapshots, Stage};
 use crate::config::{Limits, PROFILE_BYTES_MAX};
 use crate::members::LOCAL_SLOT;
 use crate::members::join::recall::KnownCursor;
@@ -22,6 +23,8 @@ const FRAME_LEN_MAX: usize = 2 * PROFILE_BYTES_MAX as usize + 512 + super::major
 const BEHIND_FACTOR: u64 = 2;
 /// A call may look at one entry for this many bytes of its buffer.
 const BYTES_PER_LOOK: usize = 4;
+/// If the wall clock has been set by more than this since a snapshot, its ages refer to a wrong time.
+const CLOCK_STEP_MS: u64 = 1_000;
 
 /// A part of a snapshot: the first `len` bytes of the buffer that was passed to [`Node::poll_snapshot`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -31,17 +34,27 @@ pub struct SnapshotPart {
     pub len: usize,
     /// Whether a snapshot begins with this part. If the previous one has not ended, discard it.
     pub is_first: bool,
-    /// Whether the snapshot ends with this part. Store it, then call [`Node::snapshot_stored`].
+    /// Whether this part continues the last stored snapshot, after its earlier additions. Only a node that
+    /// [appends changes](Node::append_changes) has such parts. If a snapshot begins before the addition has ended,
+    /// discard the addition.
+    pub is_addition: bool,
+    /// Whether the snapshot or the addition ends with this part. Store it, then call [`Node::snapshot_stored`].
     pub is_last: bool,
     /// Whether all remaining parts should be taken before the next input. Either the keys change faster than the parts
     /// are taken, so that the snapshot might never end, or it has ended and only its last bytes are left.
     pub is_behind: bool,
 }
 
-/// The progress of a snapshot.
+/// The progress of a snapshot or an addition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Writing {
     step: Step,
+    /// The snapshot that is continued, if this is an addition.
+    pub base: Option<Base>,
+    /// The time of the last record.
+    at: Instant,
+    /// The hash of the node's own records that count so far. `None` if they must be written.
+    own_hash: Option<u64>,
     /// The node's data outside the replicated state when the snapshot began. If it changes, another snapshot follows.
     pub facts: Facts,
     pub began_at: Instant,
@@ -53,6 +66,25 @@ pub(super) struct Writing {
     discarded: u64,
     /// The number of bytes of [`Snapshots::records`] that were handed out.
     taken: usize,
+}
+
+impl Writing {
+    /// Returns the snapshot as it is once this is stored.
+    pub fn result(&self) -> Base {
+        let own_hash = self.own_hash.unwrap_or_default();
+        match self.base {
+            Some(base) => Base { added: base.added + self.len, own_hash, ..base },
+            None => Base { len: self.len, added: 0, clocks: (self.at, self.wall_ms), own_hash },
+        }
+    }
+}
+
+impl Base {
+    /// Whether a new snapshot is better than a further addition.
+    fn is_spent(&self, now: Instant, wall_ms: u64) -> bool {
+        let expected_ms = self.clocks.1.saturating_add(now.since(self.clocks.0).as_millis());
+        self.added >= self.len.max(ADDED_MIN) || wall_ms.abs_diff(expected_ms) > CLOCK_STEP_MS
+    }
 }
 
 /// The records that come next.
@@ -80,7 +112,7 @@ const fn snapshot_len(entries: usize, bytes: usize, logs: usize, members: usize)
 }
 
 impl Node {
-    /// Writes the next part of a snapshot into `buf`, which may have any length but 0. Returns `None` if no snapshot is
+    /// Writes the next part of a snapshot or an addition into `buf`, which may have any length but 0. Returns `None` if none is
     /// [due](Node::snapshot_due). `wall_ms` is the wall clock in milliseconds since 1970.
     ///
     /// The work of a call is bounded by the length of `buf`, so a part may be short or empty although more follow.
@@ -96,7 +128,10 @@ impl Node {
         let mut snapshots = self.snapshots.take()?;
         let mut writing = match snapshots.stage {
             Stage::Writing(writing) => writing,
-            Stage::Idle | Stage::Storing(_) => self.begin_snapshot(&mut snapshots, now, 0),
+            Stage::Idle | Stage::Storing(_) => match self.base_to_continue(&snapshots, &self.facts(&snapshots)) {
+                Some(base) if !base.is_spent(now, wall_ms) => self.begin_addition(&mut snapshots, base),
+                Some(_) | None => self.begin_snapshot(&mut snapshots, now, 0),
+            },
         };
         // A longer buffer asks for more work.
         let allowed = self.states.jobs.step().left().max(u32::try_from(buf.len() / BYTES_PER_LOOK).unwrap_or(u32::MAX));
@@ -138,7 +173,8 @@ impl Node {
         let is_behind = !is_last && (is_outrun || writing.step == Step::Ended);
         snapshots.stage = if is_last { Stage::Storing(writing) } else { Stage::Writing(writing) };
         self.snapshots = Some(snapshots);
-        Some(SnapshotPart { len, is_first: writing.len == len as u64, is_last, is_behind })
+        let is_addition = writing.base.is_some();
+        Some(SnapshotPart { len, is_first: !is_addition && writing.len == len as u64, is_addition, is_last, is_behind })
     }
 
     /// Returns an upper bound on the length of a snapshot during which nothing changes.
@@ -162,9 +198,24 @@ impl Node {
         };
         snapshots.records.clear();
         put(&mut snapshots.records, Kind::Begin, &[begin.as_bytes()]);
-        self.states.begin_copy();
+        self.states.store.begin_copy();
         let (step, facts) = (Step::Members(KnownCursor::FIRST), self.facts(snapshots));
-        Writing { step, facts, began_at, wall_ms: 0, len: 0, discarded, taken: 0 }
+        let (base, own_hash) = (None, None);
+        Writing { step, base, at: began_at, own_hash, facts, began_at, wall_ms: 0, len: 0, discarded, taken: 0 }
+    }
+
+    /// Begins an addition. It lists the members again if anything outside the replicated state has changed.
+    fn begin_addition(&self, snapshots: &mut Snapshots, base: Base) -> Writing {
+        let (facts, now) = (self.facts(snapshots), self.cx.now());
+        snapshots.records.clear();
+        let (step, own_hash) = if snapshots.stored_facts == Some(facts) {
+            (Step::State, Some(base.own_hash))
+        } else {
+            put(&mut snapshots.records, Kind::NewMembers, &[]);
+            (Step::Members(KnownCursor::FIRST), None)
+        };
+        let base = Some(base);
+        Writing { step, base, at: now, own_hash, facts, began_at: now, wall_ms: 0, len: 0, discarded: 0, taken: 0 }
     }
 
     /// Takes the next step of a snapshot, which may write no record.
@@ -200,8 +251,7 @@ impl Node {
                     put(out, Kind::Clock, &[&wall_ms.to_le_bytes()]);
                 }
                 if !self.states.copy_next(&mut self.cx, &self.members, out, budget) {
-                    self.write_last_records(snapshots, wall_ms);
-                    writing.step = Step::Ended;
+                    self.write_last_records(snapshots, writing);
                 }
             }
             Step::Ended => {}
@@ -209,7 +259,21 @@ impl Node {
     }
 
     /// Writes the final records, once the pages of the snapshot equal the store.
-    fn write_last_records(&mut self, snapshots: &mut Snapshots, wall_ms: u64) {
+    fn write_last_records(&mut self, snapshots: &mut Snapshots, writing: &mut Writing) {
+        let begin = snapshots.records.len();
+        self.write_own_records(snapshots);
+        let out = &mut snapshots.records;
+        let own_hash = Some(xxh3_64(&out[begin..]));
+        if writing.own_hash == own_hash {
+            out.truncate(begin);
+        }
+        put(out, Kind::End, &[&writing.wall_ms.to_le_bytes()]);
+        (writing.step, writing.own_hash, writing.at) = (Step::Ended, own_hash, self.cx.now());
+        self.states.end_copy();
+    }
+
+    /// Writes the small records of all components. An addition has them only if one has changed.
+    fn write_own_records(&self, snapshots: &mut Snapshots) {
         let shorts = self.members.join.names.predecessors.with(self.cx.me.boot.short());
         let own = RawOwn {
             generation: self.members.table.get(LOCAL_SLOT).incarnation.generation().into(),
@@ -226,7 +290,5 @@ impl Node {
         put(out, Kind::Tags, &[self.members.table.texts(LOCAL_SLOT).2]);
         put(out, Kind::Pledges, &[notes.as_bytes()]);
         self.write_majority(out);
-        put(out, Kind::End, &[&wall_ms.to_le_bytes()]);
-        self.states.end_copy();
     }
 }

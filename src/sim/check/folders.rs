@@ -11,9 +11,9 @@ pub(super) struct Folders<T>(BTreeMap<HostId, Folder<T>>);
 
 #[derive(Clone, Debug, Default)]
 struct Folder<T> {
-    /// The snapshot that is being written.
+    /// The snapshot or addition that is being written.
     begun: T,
-    /// The last snapshot that was confirmed, and the one before it.
+    /// The last snapshot that was confirmed, and the one before it, each with its confirmed additions.
     stored: [T; 2],
     backup: [T; 2],
 }
@@ -30,6 +30,7 @@ impl<T: Clone + Default> Folders<T> {
                 folder.stored.swap(0, 1);
                 folder.stored[0] = core::mem::take(&mut folder.begun);
             }
+            FolderEvent::AdditionStored => folder.stored[0] = core::mem::take(&mut folder.begun),
             FolderEvent::Damaged => folder.stored[0] = folder.stored[1].clone(),
             FolderEvent::BackedUp => folder.backup = folder.stored.clone(),
             FolderEvent::Restored => folder.stored = folder.backup.clone(),
@@ -40,6 +41,7 @@ impl<T: Clone + Default> Folders<T> {
             FolderEvent::OpenedLate
             | FolderEvent::SnapshotFailed
             | FolderEvent::FileTorn
+            | FolderEvent::AdditionTorn
             | FolderEvent::ChangeDropped => {}
         }
         None

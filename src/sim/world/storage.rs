@@ -18,7 +18,7 @@ const SYNC_MS: [u64; 6] = [1, 5, 5, 20, 100, 700];
 /// The time that a disk takes for any other part.
 const APPEND: Span = Span::millis(1);
 /// More calls of the disk than [`Folder::write`] makes for one part.
-const CALLS_PER_PART: u32 = 7;
+const CALLS_PER_PART: u32 = 9;
 
 /// The disk of a host.
 #[derive(Debug, Default)]
@@ -44,6 +44,8 @@ struct OpenFolder {
     parts: Vec<(SnapshotPart, Vec<u8>)>,
     /// The virtual time at which they will be.
     written_at: Instant,
+    /// Whether the node has handed out a part that was not the last one.
+    has_begun: bool,
 }
 
 impl core::fmt::Debug for OpenFolder {
@@ -137,7 +139,7 @@ impl World<dyn AnyObserver + '_> {
         };
         let mut folder = opened.unwrap_or_else(|error| panic!("the data folder of host {} is refused: {error}", id.0));
         folder.disk_mut().unreadable = None;
-        storage.open = Some(OpenFolder { folder, parts: Vec::new(), written_at: self.now });
+        storage.open = Some(OpenFolder { folder, parts: Vec::new(), written_at: self.now, has_begun: false });
     }
 
     /// Ends the use of a folder, because its process dies, maybe in the middle of a write. If the whole host is gone,
@@ -145,7 +147,9 @@ impl World<dyn AnyObserver + '_> {
     pub(in crate::sim) fn close_folder(&mut self, id: HostId, death: Death) {
         let storage = &mut self.hosts[id.index()].storage;
         if let Some(OpenFolder { mut folder, parts, .. }) = storage.open.take() {
-            folder.disk_mut().calls_left = Some(self.rng.below(CALLS_PER_PART));
+            // Half of the processes die early enough to leave an addition without its sync.
+            let calls_max = if self.rng.below(2) == 0 { CALLS_PER_PART / 2 } else { CALLS_PER_PART };
+            folder.disk_mut().calls_left = Some(self.rng.below(calls_max + 1));
             let _cut_short = parts.iter().try_for_each(|(part, bytes)| folder.write(*part, bytes));
             storage.idle = SimDisk::clone(folder.disk());
             storage.idle.calls_left = None;
@@ -154,6 +158,7 @@ impl World<dyn AnyObserver + '_> {
             let losses = storage.idle.cut_power(&mut self.rng);
             let events = [
                 (losses.has_torn_file, FolderEvent::FileTorn),
+                (losses.has_torn_addition, FolderEvent::AdditionTorn),
                 (losses.has_dropped_change, FolderEvent::ChangeDropped),
             ];
             for (_, event) in events.into_iter().filter(|(has_happened, _)| *has_happened) {
@@ -185,7 +190,9 @@ impl World<dyn AnyObserver + '_> {
             }
             Ok(()) if parts.last().is_some_and(|(part, _)| part.is_last) => {
                 self.observe_call(id, || node.snapshot_stored(local));
-                self.observer.folder(self.now, id, FolderEvent::SnapshotStored);
+                let is_addition = parts.last().is_some_and(|(part, _)| part.is_addition);
+                let event = if is_addition { FolderEvent::AdditionStored } else { FolderEvent::SnapshotStored };
+                self.observer.folder(self.now, id, event);
             }
             Ok(()) => {}
         }
@@ -212,13 +219,15 @@ impl World<dyn AnyObserver + '_> {
         let (wall_ms, mut buf, mut parts) = (self.wall_clock_ms(id), [0; PART_LEN], Vec::new());
         let host = &mut self.hosts[id.index()];
         host.storage.least_offset_s = host.storage.least_offset_s.min(host.wall_offset_s);
+        let mut has_begun = host.storage.open.as_ref().is_some_and(|open| open.has_begun);
         let (mut takes_all, mut delay) = (is_last_snapshot, APPEND);
         while let Some(part) =
             self.observe_work(id, node, PART_LEN, |node| node.poll_snapshot(local, wall_ms, &mut buf))
         {
-            if part.is_first {
+            if part.is_first || !has_begun {
                 self.observer.folder(self.now, id, FolderEvent::SnapshotBegun);
             }
+            has_begun = !part.is_last;
             parts.push((part, buf[..part.len].to_vec()));
             takes_all |= part.is_behind;
             if part.is_last {
@@ -229,6 +238,7 @@ impl World<dyn AnyObserver + '_> {
             }
         }
         if let Some(open) = &mut self.hosts[id.index()].storage.open {
+            open.has_begun = has_begun;
             (open.parts, open.written_at) = (parts, if is_last_snapshot { self.now } else { self.now + delay });
         }
     }

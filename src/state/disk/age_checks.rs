@@ -117,6 +117,7 @@ impl States {
     /// Changes the age of an entry. A lapsed entry is shown again if it has time left.
     fn set_age(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, age: Span) {
         self.store.set_born(slot, Born::ago(cx.now(), age));
+        self.store.track_age(slot);
         self.store.mark_changed(slot);
         if self.estimates.has_lapsed(slot) && !is_expired(cx, &self.store.draft(slot), age) {
             self.estimates.set_lapsed(&mut self.store, slot, false);

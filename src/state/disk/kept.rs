@@ -1,17 +1,14 @@
 //! Tracks which part of the replicated state is on disk.
 //!
-//! Snapshots are numbered from 1. A snapshot *ends* when its last record is produced, and equals the store at that
-//! moment. It is *stored* when the driver reports that it is on disk.
+//! Snapshots are numbered from 1, and here a snapshot with a further addition counts as the next one. A snapshot *ends*
+//! when its last record is produced, and equals the store at that moment. It is *stored* when the driver reports that it
+//! is on disk.
 
 use arrayvec::ArrayVec;
 
 use super::Ticket;
 use crate::context::Sender;
 use crate::state::messages::survey_of_logs::{Answer, Status};
-use crate::state::store::Stamp;
-
-/// The maximum number of logs in [`Kept::gapped`].
-const GAPPED_MAX: usize = 16;
 
 /// The maximum number of surveys that wait for a snapshot. Further members have to ask again.
 const WAITING_MAX: usize = 64;
@@ -35,9 +32,6 @@ pub(in crate::state) struct Kept {
     awaited: u64,
     /// The number of changes of the store when the last snapshot ended.
     ended_changes: Option<u64>,
-    /// The logs that had a gap in the last snapshot, with their watermarks. Filling a gap needs a new snapshot, even if
-    /// it adds no durable entry.
-    gapped: ArrayVec<Stamp, GAPPED_MAX>,
     /// Whether the last attempt to store a snapshot has failed.
     pub is_failing: bool,
     /// The surveys that wait for a snapshot, at most one of each member.
@@ -45,12 +39,6 @@ pub(in crate::state) struct Kept {
 }
 
 impl Kept {
-    /// Notes that the present snapshot has entries after a gap in a log, which has no gap up to `complete`.
-    pub(super) fn note_gap(&mut self, complete: Stamp) {
-        self.gapped.retain(|other| other.log() != complete.log());
-        let _has_enough = self.gapped.try_push(complete);
-    }
-
     /// Returns whether the writes in the requested snapshot `ticket` are on disk.
     pub const fn status_of(&self, ticket: Ticket) -> Status {
         if self.is_stored(ticket) {
@@ -71,7 +59,7 @@ impl Kept {
     /// Like [`Self::request`], but the last snapshot is enough if it has all durable entries. `changes` is the number
     /// of durable changes of the store.
     pub fn request_entries(&mut self, changes: u64) -> Ticket {
-        if self.ended_changes != Some(changes) || !self.gapped.is_empty() {
+        if self.ended_changes != Some(changes) {
             return self.request();
         }
         self.awaited = self.awaited.max(self.ended);
@@ -88,19 +76,9 @@ impl Kept {
         self.awaited > self.stored
     }
 
-    /// Whether a store with this number of durable changes and these watermarks differs from the last stored snapshot.
-    pub(super) fn has_unstored(&self, changes: u64, watermark: impl Fn(&Stamp) -> u64) -> bool {
-        self.stored < self.ended
-            || self.ended_changes != Some(changes)
-            || self.gapped.iter().any(|complete| watermark(complete) != complete.version)
-    }
-
-    /// Notes that a snapshot begins.
-    pub(super) fn begin(&mut self) {
-        if !self.gapped.is_empty() {
-            self.ended_changes = None;
-        }
-        self.gapped.clear();
+    /// Whether a store with this number of durable changes differs from the last stored snapshot.
+    pub(super) fn has_unstored(&self, changes: u64) -> bool {
+        self.stored < self.ended || self.ended_changes != Some(changes)
     }
 
     /// Notes that a snapshot has ended, and equals the store after this number of durable changes.
@@ -147,12 +125,10 @@ impl Kept {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::NodeId;
 
     /// Returns the record after one snapshot of a store with 5 changes was stored.
-    fn stored(gap: Option<Stamp>) -> Kept {
+    fn stored() -> Kept {
         let mut kept = Kept::default();
-        kept.gapped.extend(gap);
         kept.end(5);
         kept.note_stored(|_, _| ());
         kept
@@ -160,23 +136,18 @@ mod tests {
 
     #[test]
     fn the_last_snapshot_confirms_only_what_it_has() {
-        let gap = Stamp { owner: NodeId::from_u64(1), life: 1, version: 3 };
-        let cases = [
-            (None, 5, Status::Confirmed, "nothing has changed"),
-            (None, 6, Status::Storing, "the store has changed"),
-            (Some(gap), 5, Status::Storing, "the gap may have been filled"),
-        ];
-        for (gap, changes, status, reason) in cases {
-            let mut kept = stored(gap);
+        let cases = [(5, Status::Confirmed, "nothing has changed"), (6, Status::Storing, "the store has changed")];
+        for (changes, status, reason) in cases {
+            let mut kept = stored();
             let ticket = kept.request_entries(changes);
             assert_eq!((kept.status_of(ticket), kept.is_awaited()), (status, status == Status::Storing), "{reason}");
-            assert_eq!(kept.has_unstored(changes, |_| 4), status == Status::Storing, "{reason}");
+            assert_eq!(kept.has_unstored(changes), status == Status::Storing, "{reason}");
         }
     }
 
     #[test]
     fn a_failure_voids_earlier_snapshots() {
-        let mut kept = stored(None);
+        let mut kept = stored();
         let ticket = kept.request_entries(5);
         kept.note_failure();
         assert_eq!((kept.status_of(ticket), kept.is_awaited()), (Status::DiskFails, false));

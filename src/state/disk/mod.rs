@@ -10,7 +10,7 @@ mod stored_surveys;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::store::{Budget, Stamp};
+use crate::state::store::Budget;
 use crate::state::{States, answer};
 use crate::types::Phase;
 use snapshot_pages::Copier;
@@ -55,16 +55,7 @@ impl States {
 
     /// Whether the store differs from the last stored snapshot.
     pub(crate) fn has_unstored(&self) -> bool {
-        let watermark = |log: &Stamp| self.reader().watermark(log.owner, log.life);
-        self.kept.as_ref().is_some_and(|kept| kept.has_unstored(self.store.durable_changes(), watermark))
-    }
-
-    /// Begins to copy the store into a snapshot.
-    pub(crate) fn begin_copy(&mut self) {
-        self.store.begin_copy();
-        if let Some(kept) = &mut self.kept {
-            kept.begin();
-        }
+        self.kept.as_ref().is_some_and(|kept| kept.has_unstored(self.store.durable_changes()))
     }
 
     /// Takes one step of copying the store, which appends at most one record to `out`. Returns `false` if the snapshot
@@ -76,17 +67,15 @@ impl States {
         out: &mut Vec<u8>,
         budget: &mut Budget,
     ) -> bool {
-        let Some(kept) = &mut self.kept else { return false };
-        let step = Copier { store: &mut self.store, kept, estimates: &self.estimates, now: cx.now(), budget }.step(out);
+        let step = Copier { store: &mut self.store, estimates: &self.estimates, now: cx.now(), budget }.step(out);
         step.unwrap_or_else(|corrupt| {
             self.drop_corrupt(cx, members, corrupt);
             true
         })
     }
 
-    /// Notes that a snapshot has ended, and equals the store.
+    /// Notes that a snapshot or an addition has ended, and equals the store.
     pub(crate) fn end_copy(&mut self) {
-        self.store.stop_copy();
         if let Some(kept) = &mut self.kept {
             kept.end(self.store.durable_changes());
         }

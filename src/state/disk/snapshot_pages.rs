@@ -1,14 +1,14 @@
 //! Copies the store into the records of a snapshot, and applies these records after a restart. A snapshot is a list of
 //! pages, so the disk is a replica like any other, and restoring uses the same code as receiving.
 //!
-//! The pages of a log are contiguous, and leave out ephemeral entries. A log that changes during the snapshot gets
-//! further pages, and a copied entry that is dropped gets a removal record. Floors and flags have separate records,
-//! because a floor that rose between two pages would make the receiver fetch the log again.
+//! The pages of a log are contiguous, and leave out ephemeral entries. A log that changes after it was copied gets
+//! further pages, and a copied entry or log that is dropped gets a removal record. So an addition to a snapshot is only
+//! its continuation. Floors and flags have separate records, because a floor that rose between two pages would make the
+//! receiver fetch the log again.
 
 use zerocopy::{FromBytes, IntoBytes};
 
 use super::estimates::Estimates;
-use super::kept::Kept;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -42,7 +42,6 @@ pub(crate) enum PageFault {
 /// Copies the store into a snapshot, one record at a time.
 pub(super) struct Copier<'a> {
     pub store: &'a mut Store,
-    pub kept: &'a mut Kept,
     pub estimates: &'a Estimates,
     pub now: Instant,
     pub budget: &'a mut Budget,
@@ -54,7 +53,7 @@ impl Copier<'_> {
     pub fn step(&mut self, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
         self.budget.spend(1);
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
-        if let Some(removal) = tracker.removals.pop() {
+        if let Some(removal) = tracker.removals.pop_front() {
             let Stamp { owner, life: generation, version } = removal.write;
             let (owner, generation, key_hash) =
                 (owner.as_u64().into(), generation.into(), removal.key_hash.as_u64().into());
@@ -62,8 +61,7 @@ impl Copier<'_> {
             put(out, Kind::Removal, &[raw.as_bytes()]);
             return Ok(true);
         }
-        let Some(log) = self.store.log_to_copy() else { return Ok(false) };
-        let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
+        let Some(log) = tracker.current else { return Ok(self.store.choose_log_to_copy()) };
         let mut copied = *tracker.log(log);
         let step = if self.store.has_log(log) { self.copy_log(log, &mut copied, out) } else { Ok(false) };
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
@@ -93,9 +91,10 @@ impl Copier<'_> {
         if let Some(slot) = after_gap {
             let version = self.store.get(slot).version();
             self.copy_page((log, Some(slot)), (version - 1, version), copied, out)?;
-            self.kept.note_gap(Stamp { owner, life: generation, version: complete });
+            copied.has_gap = true;
             return Ok(true);
         }
+        copied.has_gap &= self.store.last_version(log) > complete;
         let partial = partial || complete < watermark || copied.has_skipped || copied.partial;
         let wanted = CopiedLog { floor: floor.max(copied.floor), partial, lost, ..*copied };
         if core::mem::replace(copied, wanted) != wanted {
@@ -243,11 +242,16 @@ impl States {
         }
     }
 
-    /// Drops an entry that was gone before the snapshot ended.
+    /// Drops an entry or a log that was gone before the snapshot or an addition ended.
     pub(crate) fn restore_removal(&mut self, cx: &mut Context, raw: &RawRemoval) {
         let write =
             Stamp { owner: NodeId::from_u64(raw.owner.get()), life: raw.generation.get(), version: raw.version.get() };
-        if let Some(slot) = self.store.find_write(NodeId::from_u64(raw.key_hash.get()), write) {
+        if write.version == 0 {
+            let is_empty = |log: &LogSlot| self.store.log(*log).is_empty() && self.store.log(*log).ghosts == 0;
+            if let Some(log) = self.store.find_log(write.owner, write.life).filter(is_empty) {
+                self.release_log(log);
+            }
+        } else if let Some(slot) = self.store.find_write(NodeId::from_u64(raw.key_hash.get()), write) {
             self.emit_changed(cx, slot, true);
             self.drop_entry(cx.now(), slot);
         }

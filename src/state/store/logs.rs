@@ -162,7 +162,7 @@ impl Store {
         let log = self.records.logs[at.index()];
         assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
-        self.track_loss(at);
+        self.track_release(at);
         self.unindex_log(at);
         self.unlist_log(at);
         self.dormant.remove(at);

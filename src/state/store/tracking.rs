@@ -1,9 +1,11 @@
-//! Tracks the changes of the store for snapshots. A snapshot in progress (the *copy*) is written a few pages at a time,
-//! and must equal the store at its end. So the store records the logs that change meanwhile, and the copied entries
-//! that are removed.
+//! Tracks the changes of the store for snapshots. A snapshot (the *copy*) is written a few pages at a time, and must
+//! equal the store at its end, and again at the end of each addition. So the store records the logs that change, and the
+//! copied entries and logs that are removed.
+
+use std::collections::VecDeque;
 
 use super::siblings::writer_hash;
-use super::{LogCursor, Stamp, Store};
+use super::{LogCursor, LogKind, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot, SetQueue, clear_words};
 use crate::config::Limits;
 use crate::types::NodeId;
@@ -12,10 +14,10 @@ use crate::wire::{key_hash, shared_hash};
 /// The maximum number of removals that wait to be copied. If there are more, the copy begins again.
 const REMOVALS_MAX: usize = 4_096;
 
-/// An entry that was removed from the store after the snapshot had copied it.
+/// An entry or a log that was removed from the store after the snapshot had copied it.
 #[derive(Clone, Copy, Debug)]
 pub struct Removal {
-    /// The log and the version of the entry.
+    /// The log and the version of the entry. The version 0 stands for the log itself, which was empty.
     pub write: Stamp,
     /// The hash of the key.
     pub key_hash: NodeId,
@@ -36,17 +38,23 @@ pub struct CopiedLog {
     pub has_skipped: bool,
     /// Whether the copy has a page of the log.
     pub has_page: bool,
+    /// Whether the copy has an entry after a gap. Filling the gap changes the copy, even if it adds no durable entry.
+    pub has_gap: bool,
+    /// Whether a durable entry was stored or removed since the copy last began to visit the log.
+    pub has_changed: bool,
 }
 
 /// The changes of the store, and the progress of its copy.
 #[derive(Debug)]
 pub struct Tracker {
-    /// The number of durable entries that were stored or removed.
+    /// The number of durable entries that were stored or removed, and of the changes of logs that were copied with a gap.
     pub changes: u64,
-    /// Whether a copy is in progress. Otherwise the following fields have no meaning.
+    /// Whether there is a copy, which may have ended. Otherwise the following fields have no meaning.
     pub is_copying: bool,
     /// Whether the copy has to begin again, because further pages and removals cannot express a change.
     pub is_spoiled: bool,
+    /// Whether the age of a copied entry was corrected. The copy can end, but takes no addition.
+    has_wrong_age: bool,
     /// The logs that may differ from their copies, besides those from the slot `unvisited` on.
     touched: SetQueue<LogSlot>,
     unvisited: Option<LogSlot>,
@@ -54,8 +62,8 @@ pub struct Tracker {
     pub current: Option<LogSlot>,
     /// The progress among its entries that follow a gap.
     pub after_gap: Option<LogCursor>,
-    /// The copied entries that are gone.
-    pub removals: Vec<Removal>,
+    /// The copied entries and logs that are gone, the earliest first.
+    pub removals: VecDeque<Removal>,
     /// The slot of the last entry that the copy has visited.
     pub cursor: Option<EntrySlot>,
     /// The copied part of each log, by slot.
@@ -85,6 +93,14 @@ impl Tracker {
         *word = if is_copied { *word | bit } else { *word & !bit };
         before
     }
+
+    fn note_removal(&mut self, removal: Removal) {
+        if self.removals.len() == REMOVALS_MAX {
+            self.is_spoiled = true;
+        } else {
+            self.removals.push_back(removal);
+        }
+    }
 }
 
 impl Store {
@@ -94,18 +110,19 @@ impl Store {
             changes: 0,
             is_copying: false,
             is_spoiled: false,
+            has_wrong_age: false,
             touched: SetQueue::new(Self::log_slots(limits)),
             unvisited: None,
             current: None,
             after_gap: None,
-            removals: Vec::with_capacity(REMOVALS_MAX),
+            removals: VecDeque::with_capacity(REMOVALS_MAX),
             cursor: None,
             logs: Vec::with_capacity(Self::log_slots(limits)),
             entries: clear_words(Self::entry_slots(limits).div_ceil(64)),
         }));
     }
 
-    /// Returns the number of durable entries that were stored or removed since [`Store::track`].
+    /// Returns the number of changes since [`Store::track`] that belong on the disk.
     #[must_use]
     pub fn durable_changes(&self) -> u64 {
         self.tracker.as_ref().map_or(0, |tracker| tracker.changes)
@@ -115,25 +132,31 @@ impl Store {
     pub fn begin_copy(&mut self) {
         let Some(tracker) = &mut self.tracker else { return };
         (tracker.is_copying, tracker.is_spoiled, tracker.cursor) = (true, false, None);
+        tracker.has_wrong_age = false;
         tracker.removals.clear();
         tracker.logs.clear();
         tracker.entries[..self.records.entries.len().div_ceil(64)].fill(0);
         (tracker.unvisited, tracker.current, tracker.after_gap) = (Some(LogSlot::FIRST), None, None);
     }
 
-    /// Returns the log that is being copied, or else the next one that may differ from its copy. A log that changes
-    /// meanwhile is returned again later.
-    pub fn log_to_copy(&mut self) -> Option<LogSlot> {
-        let tracker = self.tracker.as_mut()?;
-        if tracker.current.is_none() {
-            let unvisited = tracker.unvisited.and_then(|from| self.used_logs.first_from(from));
-            tracker.unvisited = unvisited.map(LogSlot::next);
-            (tracker.current, tracker.after_gap) = (unvisited.or_else(|| tracker.touched.pop()), None);
-        }
-        tracker.current
+    /// Looks at the next log that may differ from its copy, and makes it the [current](Tracker::current) one if it does.
+    /// Returns `false` if there is none. A log that changes while it is copied gets another turn.
+    pub fn choose_log_to_copy(&mut self) -> bool {
+        let Some(tracker) = &mut self.tracker else { return false };
+        let unvisited = tracker.unvisited.and_then(|from| self.used_logs.first_from(from));
+        tracker.unvisited = unvisited.map(LogSlot::next);
+        let Some(slot) = unvisited.or_else(|| tracker.touched.pop()) else { return false };
+        let (log, copied) = (&self.records.logs[slot.index()], tracker.log(slot));
+        let has_changed = core::mem::take(&mut copied.has_changed) || copied.has_gap || !copied.has_page;
+        let has_same_marks = log.floor <= copied.floor && log.lost == copied.lost && (copied.partial || !log.partial);
+        // Otherwise every member that changes an ephemeral attribute would add a page to each addition.
+        let has_only_ephemeral_news =
+            !has_changed && has_same_marks && log.id().kind() == LogKind::Named && log.complete >= copied.complete;
+        (tracker.current, tracker.after_gap) = ((!has_only_ephemeral_news).then_some(slot), None);
+        true
     }
 
-    /// Stops tracking the snapshot, because it has ended or cannot be stored.
+    /// Stops tracking the snapshot, because it cannot be stored.
     pub fn stop_copy(&mut self) {
         if let Some(tracker) = &mut self.tracker {
             tracker.is_copying = false;
@@ -143,6 +166,16 @@ impl Store {
     /// Whether the snapshot in progress has to start over, because further records cannot express a change.
     pub fn is_copy_spoiled(&self) -> bool {
         self.tracker.as_ref().is_some_and(|tracker| tracker.is_spoiled)
+    }
+
+    /// Whether further records can express all changes since the copy has ended.
+    pub fn can_continue_copy(&self) -> bool {
+        self.tracker.as_ref().is_some_and(|tracker| tracker.is_copying && !tracker.is_spoiled && !tracker.has_wrong_age)
+    }
+
+    /// Whether so many removals wait that the copy should go on at once.
+    pub fn is_copy_pressing(&self) -> bool {
+        self.tracker.as_ref().is_some_and(|tracker| tracker.removals.len() >= REMOVALS_MAX / 2)
     }
 
     /// Whether a slot has a log that is not hidden. Panics if it was never used.
@@ -163,6 +196,14 @@ impl Store {
     pub(super) fn track_log(&mut self, log: LogSlot) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.touched.push(log);
+            tracker.changes += u64::from(tracker.log(log).has_gap);
+        }
+    }
+
+    /// Notes that the age of an entry has turned out to be wrong.
+    pub fn track_age(&mut self, slot: EntrySlot) {
+        if let Some(tracker) = &mut self.tracker {
+            tracker.has_wrong_age |= tracker.is_copied(slot);
         }
     }
 
@@ -176,6 +217,7 @@ impl Store {
         tracker.changes += 1;
         if tracker.is_copying {
             tracker.touched.push(entry.log());
+            tracker.log(entry.log()).has_changed = true;
             // The snapshot already claims to be complete up to this version, so a further page cannot add the entry.
             tracker.is_spoiled |= entry.version() <= tracker.log(entry.log()).complete;
         }
@@ -189,18 +231,25 @@ impl Store {
         if !tracker.is_copying || !tracker.set_copied(slot, false) {
             return;
         }
-        if tracker.removals.len() == REMOVALS_MAX {
-            tracker.is_spoiled = true;
-        } else {
-            let log = &self.records.logs[entry.log().index()];
-            let write = Stamp { owner: log.owner, life: log.generation, version: entry.version() };
-            let key = self.records.content(slot).1;
-            let key_hash = if entry.is_shared() { shared_hash(key) } else { key_hash(log.owner, key) };
-            tracker.removals.push(Removal { write, key_hash });
+        let log = &self.records.logs[entry.log().index()];
+        let write = Stamp { owner: log.owner, life: log.generation, version: entry.version() };
+        let key = self.records.content(slot).1;
+        let key_hash = if entry.is_shared() { shared_hash(key) } else { key_hash(log.owner, key) };
+        tracker.log(entry.log()).has_changed = true;
+        tracker.note_removal(Removal { write, key_hash });
+    }
+
+    /// Notes that an empty log is about to be released.
+    pub(super) fn track_release(&mut self, log: LogSlot) {
+        let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) else { return };
+        tracker.current.take_if(|current| *current == log);
+        if core::mem::take(tracker.log(log)).has_page {
+            let write = self.records.logs[log.index()].id().at(0);
+            tracker.note_removal(Removal { write, key_hash: NodeId::from_u64(0) });
         }
     }
 
-    /// Notes that a log is released or discarded, or that one of its entries is lost to a memory error.
+    /// Notes that a log is discarded, or that one of its entries is lost to a memory error.
     pub(super) fn track_loss(&mut self, log: LogSlot) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.is_spoiled |= core::mem::take(tracker.log(log)).has_page;

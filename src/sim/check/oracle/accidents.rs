@@ -90,7 +90,7 @@ impl Accidents {
                 self.note(Excuse::OLD_FOLDER, true)
             }
             FolderEvent::SnapshotFailed => _ = self.outdated.insert(host),
-            FolderEvent::SnapshotStored => {
+            FolderEvent::SnapshotStored | FolderEvent::AdditionStored => {
                 self.outdated.remove(&host);
                 self.restored.extend(self.up_at.get(&host).filter(|up| **up > 0).map(|_| host));
             }
@@ -98,6 +98,7 @@ impl Accidents {
             | FolderEvent::SnapshotBegun
             | FolderEvent::BackedUp
             | FolderEvent::FileTorn
+            | FolderEvent::AdditionTorn
             | FolderEvent::ChangeDropped => {}
         }
     }
