@@ -422,3 +422,33 @@ fn the_wait_for_a_process_whose_name_has_moved_can_be_ended() {
     world.run_until(Span::secs(20), |world| checkpoints(world, hosts[0]) > 0).expect("they fold");
     assert_eq!(world.sees(hosts[0], world.id(moved)), Some(State::Alive));
 }
+
+#[test]
+fn a_key_with_one_writer_shows_no_conflict_after_a_long_cut() {
+    for (seed, folds) in (0..12).zip([1, 2, 3].into_iter().cycle()) {
+        let (mut world, hosts) = small_stores(seed, 5);
+        let (writer, away) = (hosts[0], hosts[4]);
+        let mut values = (0..).map(|n: u32| n.to_string());
+        let mut write = |world: &mut Cluster, pause| {
+            world.write_shared(writer, set("k", &values.next().expect("endless"))).expect("there is room");
+            world.run_for(pause);
+        };
+        write(&mut world, Span::secs(2));
+        world.network.partition(&[&[away]]);
+        world.run_for(RETENTION * 2);
+        // Each fold makes the writer open a new log.
+        for _ in 0..KEYS * folds {
+            if checkpoints(&world, writer) < folds.into() {
+                add_and_restart(&mut world, hosts[2], hosts[1], 1);
+                write(&mut world, Span::secs(2));
+            }
+        }
+        assert_eq!(checkpoints(&world, writer), u64::from(folds));
+        (0..5).for_each(|_| write(&mut world, Span::secs(10)));
+        world.network.heal();
+        (0..400).for_each(|_| write(&mut world, Span::millis(50)));
+        assert_eq!(world.node(away).map(|node| node.counters().state_conflicts), Some(0), "seed {seed}, {folds} folds");
+        world.run_for(Span::secs(20));
+        all_see(&world, &hosts, "k", &seen(&world, writer, "k"));
+    }
+}

@@ -9,7 +9,7 @@ use arrayvec::ArrayVec;
 use super::values::{Held, has_part_upto};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
-use crate::members::Members;
+use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::value_len_max;
@@ -227,12 +227,19 @@ impl Reader<'_> {
     }
 
     /// Whether another member may still have a superseded write: its writer is not up, it has not arrived here, or its
-    /// log still has an entry for the key here. Always `false` for a [void](crate::state::checkpoints) log.
+    /// log still has an entry for the key here.
+    ///
+    /// A member that was away may also have a value in an earlier log of this process, or in one that a fold has made
+    /// [void](crate::state::checkpoints). The new entry can reach it before the news of that log does.
     fn may_be_held_elsewhere(self, members: &Members, key: &[u8], stamp: &Stamp) -> bool {
+        let is_value = stamp.log().kind() == LogKind::Values;
+        if self.installed.voids(self.store, stamp.log()) {
+            return is_value;
+        }
         let log = self.store.find_log(stamp.owner, stamp.life);
         let has_entry = || self.store.contributions_by(stamp.log(), key).next().is_some();
-        let is_gone = log.is_none_or(|log| self.writer_slot(&members.table, log).is_none());
-        !self.installed.voids(self.store, stamp.log()) && (is_gone || self.is_unseen(stamp) || has_entry())
+        let writer = log.and_then(|log| self.writer_slot(&members.table, log));
+        writer.is_none_or(|writer| is_value && writer == LOCAL_SLOT) || self.is_unseen(stamp) || has_entry()
     }
 }
 
