@@ -122,12 +122,7 @@ fn a_moved_host_does_not_follow_the_host_that_replaces_it() {
         world.resume(b[0]);
         world.run_for(Span::secs(30));
         assert_only_each_other(&world, &a, name);
-        if name == "a2" {
-            // The moved host has lost its name to the new one, and says so. The manual advises a restart.
-            assert!(conflicts(&world) > 0);
-            restart(&mut world, b[2], &b[..1], 30_000);
-            assert_only_each_other(&world, &a, name);
-        }
+        assert_eq!(conflicts(&world) > 0, name == "a2", "the loser of the name joins its own cluster all the same");
         assert_only_each_other(&world, &b, name);
     }
 }

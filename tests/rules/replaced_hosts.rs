@@ -1,6 +1,6 @@
 //! Tests that a process which wakes up yields to the one that has taken its name meanwhile.
 
-use bruit::sim::{HostId, World};
+use bruit::sim::{HostId, Spec, World};
 use bruit::{Class, Event, Handover, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
 
 use super::support::{boot, own_incarnation};
@@ -138,4 +138,90 @@ fn a_replaced_process_hands_nothing_over_until_it_has_its_name_back() {
     world.leave(new).expect("it is a member");
     world.run_for(Span::secs(60));
     assert_eq!(hand_over(&mut world), (Some(Handover::Done), true));
+}
+
+/// Cuts the last two hosts of [`five`] off until both sides hold the other as dead.
+fn five_with_an_island(seed: u64) -> (World, Vec<HostId>) {
+    let (mut world, hosts) = five(seed);
+    world.network.partition(&[&hosts[3..]]);
+    world.run_for(Span::secs(30));
+    (world, hosts)
+}
+
+#[test]
+fn a_successor_that_has_restarted_keeps_the_name() {
+    for seed in 0..4 {
+        let (mut world, hosts) = five_with_an_island(seed);
+        let new = replace(&mut world);
+        (0..=seed).for_each(|_| restart(&mut world, new, hosts[0]));
+        assert_yields(&mut world, hosts[4], new, "the name has changed hands twice");
+    }
+}
+
+#[test]
+fn a_replaced_host_that_restarts_on_the_smaller_side_yields() {
+    let (mut world, hosts) = five_with_an_island(1);
+    (0..3).for_each(|_| restart(&mut world, hosts[4], hosts[3]));
+    let new = replace(&mut world);
+    assert_yields(&mut world, hosts[4], new, "it is older, and has the higher generation");
+}
+
+#[test]
+fn a_successor_that_knows_of_no_predecessor_keeps_the_name() {
+    let (mut world, hosts) = five_with_an_island(1);
+    world.run_for(Span::secs(620));
+    (0..3).for_each(|nth| restart(&mut world, hosts[nth], hosts[(nth + 1) % 3]));
+    let new = replace(&mut world);
+    assert_eq!(own_incarnation(&world, new).generation(), 1);
+    world.join(hosts[3], &[world.addr(hosts[0])]);
+    assert_yields(&mut world, hosts[4], new, "the old process has always had company");
+}
+
+#[test]
+fn a_successor_keeps_the_name_although_the_old_process_cannot_reach_it() {
+    for seed in 0..4 {
+        let (mut world, hosts) = five(seed);
+        world.pause(hosts[4]);
+        world.run_for(Span::secs(20));
+        let new = replace(&mut world);
+        world.network.cut(new, hosts[4]);
+        world.network.cut(hosts[4], new);
+        world.resume(hosts[4]);
+        world.run_for(Span::secs(10));
+        // The old process now defends the name without an opponent.
+        world.pause(new);
+        world.run_for(Span::secs(6));
+        world.resume(new);
+        world.run_for(Span::secs(20));
+        assert_yields(&mut world, hosts[4], new, "their link was cut");
+    }
+}
+
+#[test]
+fn a_member_keeps_its_name_against_a_duplicate_on_the_smaller_side() {
+    let (mut world, hosts) = five(1);
+    world.network.partition(&[&hosts[..1]]);
+    world.run_for(Span::secs(60));
+    let duplicate = join_one(&mut world, &name(4), &params(Profile::Lan, 16));
+    world.network.heal();
+    world.network.partition(&[&[hosts[0], duplicate]]);
+    world.run_for(Span::secs(20));
+    let phases = |world: &World| [hosts[4], duplicate].map(|host| world.node(host).map(bruit::Node::phase));
+    assert_eq!(phases(&world), [Some(Phase::Joined); 2]);
+    world.network.heal();
+    world.run_for(Span::secs(40));
+    assert_eq!(phases(&world), [Some(Phase::Joined), Some(Phase::Joining)]);
+}
+
+#[test]
+fn the_name_of_a_moved_host_becomes_free() {
+    let (mut world, hosts) = five(1);
+    let other = world.start(&Spec::new("other", params(Profile::Lan, 16)), &[]).expect("a good spec");
+    world.run_for(Span::secs(5));
+    world.restart(hosts[4], None, &[world.addr(other)]).expect("it starts");
+    world.run_for(Span::millis(50));
+    let new = join_one(&mut world, &name(4), &params(Profile::Lan, 16));
+    world.run_for(Span::secs(60));
+    assert!(world.events(new).any(|(_, event)| matches!(event, Event::NameConflict { kept: false, .. })));
+    assert_eq!([new, hosts[4]].map(|host| world.node(host).map(bruit::Node::members_up)), [Some(5), Some(2)]);
 }

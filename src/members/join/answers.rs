@@ -47,14 +47,16 @@ impl Joining {
             SeedStatus::Joining => true,
             SeedStatus::Full | SeedStatus::Taken => false,
         };
-        self.recall.note_answer(sender, target.addr, cookie);
-        Some(target.addr)
+        let addr = target.addr;
+        self.recall.note_answer(sender, addr, cookie);
+        self.note_bearer(cx, cookie);
+        Some(addr)
     }
 
     /// Ends the joining, because this node becomes a member with this incarnation.
-    pub(super) fn end_joining(&mut self, cx: &mut Context, incarnation: Incarnation) {
+    pub(super) fn end_joining(&mut self, cx: &mut Context, incarnation: Incarnation, is_founder: bool) {
         self.step = JoinStep::HELLOS;
-        self.names.take_name(cx.now(), incarnation);
+        self.names.take_name(cx.now(), incarnation, is_founder);
         cx.disarm(Timer::Join);
         self.targets.retain(|target| target.kind == TargetKind::Seed);
     }

@@ -138,7 +138,7 @@ impl Members {
 
     /// Ends the joining, and makes this node alive in its own table.
     pub(crate) fn take_incarnation(&mut self, cx: &mut Context, incarnation: Incarnation) {
-        self.join.end_joining(cx, incarnation);
+        self.join.end_joining(cx, incarnation, self.roster.up_len() == 0);
         let member = self.table.get_mut(LOCAL_SLOT);
         member.incarnation = incarnation;
         member.state = State::Alive;

@@ -232,7 +232,7 @@ impl Joining {
 
 impl Hello {
     /// Whether the sender of this hello wins a name conflict against the sender of `other`. A member beats a joining
-    /// node. Then the higher uptime or [rank](crate::members::names::seniority) wins, and then the smaller boot id.
+    /// node. Then the higher uptime or [rank](crate::members::names::rank) wins, and then the smaller boot id.
     pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
         let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
         rank(self, boot) > rank(other, other_boot)

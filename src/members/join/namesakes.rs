@@ -7,7 +7,7 @@ use super::targets::TargetKind;
 use crate::context::{Context, Timer};
 use crate::members::table::{LOCAL_SLOT, Table};
 use crate::types::{Incarnation, Instant, Phase};
-use crate::wire::Hello;
+use crate::wire::{Cookie, Hello, SeedStatus};
 
 impl Joining {
     /// Builds this node's hello to `to`. A hello to a dead, forgotten or snapshot member has no incarnation, and so starts no
@@ -20,7 +20,7 @@ impl Joining {
             nonce,
             incarnation: if is_for_lost { Incarnation::default() } else { table.get(LOCAL_SLOT).incarnation },
             uptime_ms: match self.names.namesake() {
-                Some(namesake) if namesake.addr == to => self.names.rank_against(cx, namesake.boot),
+                Some(namesake) if namesake.addr == to => self.names.own_rank(cx),
                 Some(_) | None => cx.uptime().as_millis(),
             },
             joined: cx.phase() == Phase::Joined || is_for_recalled,
@@ -56,6 +56,17 @@ impl Joining {
             self.send_hello(cx, namesake.addr);
         }
         cx.arm(Timer::Join, until.min(cx.now() + cx.params.hello_interval));
+    }
+
+    /// Notes what a node that has answered a hello holds under this node's name.
+    ///
+    /// The cluster decides whether a name is free. The node that has refused this one may have been moved to another
+    /// cluster, so it gets no more hellos once a member holds no instance of the name as up.
+    pub(super) fn note_bearer(&mut self, cx: &Context, cookie: &Cookie) {
+        let is_free = cookie.status == SeedStatus::Joined && !cookie.held.is_some_and(|held| held.state.is_up());
+        if cx.phase() == Phase::Joining && is_free {
+            self.targets.retain(|target| !target.is_name_holder);
+        }
     }
 
     /// Goes back to the first step, because the node at `by` keeps the name. `since` is set if this node was a member.

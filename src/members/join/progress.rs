@@ -67,7 +67,7 @@ impl Joining {
             targets: JoinTargets::new(params.limits.seeds as usize),
             cookies: CookieIssuer::new(secret),
             step: JoinStep::HELLOS,
-            names: Names::new(params, now),
+            names: Names::new(params),
             started_at: now,
             silence_notice_at: None,
             hello_rounds: 0,

@@ -72,7 +72,6 @@ impl Joining {
 
     /// Prepares for the members of a snapshot, whose instances of this node are noted as predecessors already.
     pub(crate) fn begin_recall(&mut self, cx: &Context) {
-        self.names.predecessors.iter().for_each(|boot| self.names.seniority.replace_gone(boot, 0));
         self.recall = Recall::restored(&cx.params.limits, self.names.predecessors.clone());
     }
 

@@ -19,7 +19,7 @@ impl Members {
         self.table.note_heard(slot, now);
         let member = self.table.get_mut(slot);
         self.heard_anybody_at = now;
-        self.join.names.seniority.note_heard(now);
+        self.join.names.rank.note_heard(now);
         if counter >> 32 > member.counter >> 32 {
             // The other event loops need the upper half too.
             self.changed.insert(slot);

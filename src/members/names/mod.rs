@@ -1,11 +1,11 @@
 //! Keeps track of the other instances with this node's name: the earlier ones, and a *namesake* that is alive.
 //!
-//! Of two namesakes, one gives the name up, and both report it. Between two members, their [ranks](seniority) decide. A
+//! Of two namesakes, one gives the name up, and both report it. Between two members, their [ranks](rank) decide. A
 //! member that hears of a namesake asks it first, and raises its generation only if it wins or gets no answer. So the
 //! loser never displaces the winner in the tables.
 
 pub(crate) mod predecessors;
-pub(crate) mod seniority;
+pub(crate) mod rank;
 
 use core::net::SocketAddr;
 
@@ -16,7 +16,7 @@ use crate::members::table::{LOCAL_SLOT, Table};
 use crate::types::{BootId, Incarnation, Instant, Phase};
 use crate::wire::{Claim, Cookie, Held};
 use predecessors::Predecessors;
-use seniority::{SUCCESSOR_RANK, Seniority};
+use rank::Rank;
 
 /// This node's knowledge of the other instances with its name.
 #[derive(Debug)]
@@ -28,10 +28,8 @@ pub(crate) struct Names {
     /// The last reported name conflict: the other instance's boot id, and whether this node keeps the name.
     reported: Option<(BootId, bool)>,
     contest: Option<Contest>,
-    /// The generation in which this process first became a member.
-    first_generation: Option<u32>,
     pub predecessors: Predecessors,
-    pub seniority: Seniority,
+    pub rank: Rank,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,17 +64,9 @@ pub(crate) enum Next {
 }
 
 impl Names {
-    pub fn new(params: &Params, now: Instant) -> Self {
-        let (predecessors, seniority) = (Predecessors::default(), Seniority::new(params, now));
-        Self {
-            highest_held: None,
-            namesake: None,
-            reported: None,
-            contest: None,
-            first_generation: None,
-            predecessors,
-            seniority,
-        }
+    pub fn new(params: &Params) -> Self {
+        let (predecessors, rank) = (Predecessors::default(), Rank::new(params));
+        Self { highest_held: None, namesake: None, reported: None, contest: None, predecessors, rank }
     }
 
     pub const fn highest_held(&self) -> Option<Incarnation> {
@@ -97,15 +87,9 @@ impl Names {
         !self.predecessors.is_empty() && self.reported.is_none()
     }
 
-    /// Returns the number that this node compares with the uptime in a hello of the namesake `boot`.
-    pub fn rank_against(&self, cx: &Context, boot: BootId) -> u64 {
-        if cx.is_member() { self.seniority.rank(cx.now(), boot.short()) } else { cx.uptime().as_millis() }
-    }
-
-    /// Whether a namesake's rank is that against an earlier process at this address. A hello does not name its receiver,
-    /// but the rank of a successor has the replaced generation, or 0 if that is unknown.
-    pub fn is_rank_against_predecessor(&self, rank: u64) -> bool {
-        rank > SUCCESSOR_RANK && self.first_generation.is_some_and(|first| rank - SUCCESSOR_RANK < first.into())
+    /// Returns the number that this node compares with a namesake: its rank, or its uptime while it is joining.
+    pub fn own_rank(&self, cx: &Context) -> u64 {
+        if cx.is_member() { self.rank.get(cx.now(), cx.uptime()) } else { cx.uptime().as_millis() }
     }
 
     /// Notes an incarnation that this node, or an earlier instance that has written its snapshot, has had.
@@ -129,7 +113,6 @@ impl Names {
         self.note_held(cx, held.incarnation);
         if held.boot != Held::NO_BOOT {
             self.predecessors.note(cx, held.boot.short());
-            self.seniority.replace_gone(held.boot.short(), held.incarnation.generation());
         }
         let is_other_instance = held.state.is_up() && held.boot != cx.me.boot;
         if let Some(addr) = held.addr.filter(|addr| is_other_instance && *addr != table.addr(LOCAL_SLOT)) {
@@ -138,18 +121,19 @@ impl Names {
     }
 
     /// Notes that this node becomes a member with this incarnation, although a namesake may have been silent.
-    pub(super) fn take_name(&mut self, now: Instant, incarnation: Incarnation) {
+    pub(super) fn take_name(&mut self, now: Instant, incarnation: Incarnation, is_founder: bool) {
         debug_assert!(self.highest_held < Some(incarnation), "no other instance of this name may seem newer");
-        self.first_generation.get_or_insert(incarnation.generation());
-        if let Some(silent) = self.namesake.take() {
-            self.seniority.replace_silent(now, silent.boot.short(), incarnation.generation() - 1);
+        let is_free = self.namesake.take().is_none();
+        if is_founder {
+            self.rank.found();
+        } else {
+            self.rank.inherit(now, incarnation.generation() - 1, is_free);
         }
     }
 
     /// Notes that the namesake keeps the name.
-    pub(super) fn give_up_name(&mut self) {
+    pub(super) const fn give_up_name(&mut self) {
         self.namesake = None;
-        self.seniority.resign();
     }
 
     /// Reports that another live node uses this node's name, unless the last report was about the same instance of that
@@ -166,11 +150,12 @@ impl Names {
         is_first
     }
 
-    fn challenge(&mut self, namesake: Namesake) -> Next {
+    /// Sends this node's rank to a namesake.
+    pub fn challenge(&mut self, namesake: Namesake) -> Next {
         Next::Challenge { addr: namesake.addr, is_new: self.namesake.replace(namesake) != Some(namesake) }
     }
 
-    /// Called before this node gives its name up. A member that has not challenged the sender does so instead: the
+    /// Called before an answer makes this node give its name up. A member that has not challenged the sender does so instead: the
     /// hellos so far were meant for any node, and had uptimes in place of ranks.
     pub fn appeal(&mut self, cx: &Context, table: &Table, sender: Sender) -> Option<Next> {
         let is_challenged = self.namesake.is_some_and(|namesake| namesake.boot == sender.boot);
@@ -189,9 +174,9 @@ impl Names {
     ) -> Next {
         let now = cx.now();
         if !claim.state.is_up() || instance.is_some_and(|(_, addr)| addr == table.addr(LOCAL_SLOT)) {
-            self.seniority.replace_gone(claim.boot, claim.incarnation.generation());
             return Next::Refute(*claim);
         }
+        self.rank.note_contest(now);
         let contest = self.contest.get_or_insert(Contest { claim: *claim, until: now + cx.params.conflict_wait });
         if claim.incarnation > contest.claim.incarnation {
             contest.claim = *claim;
@@ -208,9 +193,6 @@ impl Names {
             cx.arm(Timer::Contest, until.min(now + cx.params.hello_interval));
             let rival = self.namesake.filter(|namesake| namesake.boot.short() == claim.boot);
             return rival.map_or(Next::Wait, |rival| Next::Repeat(rival.addr));
-        }
-        if self.seniority.rank(now, claim.boot) < SUCCESSOR_RANK {
-            self.seniority.replace_silent(now, claim.boot, claim.incarnation.generation());
         }
         self.win(cx, table, claim.boot)
     }
@@ -239,7 +221,7 @@ mod tests {
         ];
         for (state, address, is_asked, why) in cases {
             let mut fx = Fixture::new(Phase::Joined, 0);
-            let mut names = Names::new(&fx.cx.params, at(0));
+            let mut names = Names::new(&fx.cx.params);
             let claim = Claim { state, boot: boot(9).short(), ..fx.table.get(LOCAL_SLOT).claim() };
             let mut steps = vec![names.contest(&mut fx.cx, &fx.table, &claim, Some((boot(9), addr(address))))];
             let until = at(0) + fx.cx.params.conflict_wait;

@@ -22,11 +22,6 @@ impl Predecessors {
         self.0.is_empty()
     }
 
-    /// Returns the short boot ids.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = u16> {
-        self.0.iter().copied()
-    }
-
     /// Removes the instances that `others` has.
     pub(crate) fn remove_all(&mut self, others: &Self) {
         self.0.retain(|boot| !others.contains(*boot));

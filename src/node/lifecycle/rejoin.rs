@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use crate::bounded::MemberSlot;
 use crate::context::{Sender, Timer};
 use crate::events::{Event, JoinRefusal, Notice};
-use crate::members::names::seniority::SUCCESSOR_RANK;
+use crate::members::names::{Namesake, rank};
 use crate::members::table::missing::Departure;
 use crate::node::Node;
 use crate::types::Phase;
@@ -21,8 +21,15 @@ impl Node {
         if hello.is_search() {
             return None;
         }
-        let uptime_ms = self.members.join.names.rank_against(&self.cx, sender.boot);
+        let uptime_ms = self.members.join.names.own_rank(&self.cx);
         let own = Hello { uptime_ms, joined: self.cx.phase() == Phase::Joined, ..*hello };
+        let their_uptime = rank::uptime_in(hello.uptime_ms);
+        if own.joined && hello.joined && their_uptime.is_none() {
+            // Only ranks decide between two members, and this hello was meant for any node.
+            let next = self.members.join.names.challenge(Namesake { addr: sender.addr, boot: sender.boot });
+            self.members.defend_name(&mut self.cx, next);
+            return None;
+        }
         let keeps_name = own.outranks(self.cx.me.boot.as_u64(), hello, sender.boot.as_u64());
         let status = match self.cx.phase() {
             Phase::Joined | Phase::Joining if keeps_name => SeedStatus::Taken,
@@ -30,12 +37,7 @@ impl Node {
             Phase::Joined | Phase::Joining => SeedStatus::Joining,
             Phase::Idle | Phase::Leaving | Phase::Left => return None,
         };
-        let is_mistaken = own.joined && self.members.join.names.is_rank_against_predecessor(hello.uptime_ms);
-        if !keeps_name && (self.appeal(sender) || is_mistaken) {
-            return None;
-        }
-        let is_newer = hello.uptime_ms >= SUCCESSOR_RANK || self.is_clearly_older(hello.uptime_ms);
-        self.end_conflict(sender, keeps_name, is_newer);
+        self.end_conflict(sender, keeps_name, self.is_clearly_older(their_uptime.unwrap_or(hello.uptime_ms)));
         // No fingerprint would show which of the two a member holds, if both have had the same generation.
         let generation = self.me().incarnation.generation();
         if self.cx.phase() == Phase::Joined && hello.joined && hello.incarnation.generation() == generation {
@@ -77,7 +79,7 @@ impl Node {
         self.cx.uptime().as_millis() > uptime_ms.saturating_add(self.cx.params.ack_ceiling.as_millis())
     }
 
-    /// Reports the result of a name conflict, and acts on it. `is_newer` says whether the other process has got the name
+    /// Reports the result of a name conflict, and acts on it. `is_newer` says whether the other process has started
     /// after this one.
     fn end_conflict(&mut self, sender: Sender, keeps_name: bool, is_newer: bool) {
         let is_first = self.members.join.names.report_conflict(&mut self.cx, &self.members.table, sender, keeps_name);
@@ -85,8 +87,8 @@ impl Node {
             let next = self.members.join.names.win(&self.cx, &self.members.table, sender.boot.short());
             return self.members.defend_name(&mut self.cx, next);
         }
-        // A node that has replaced the other one loses only if it was replaced in turn.
-        let is_replaced = is_newer || self.members.join.names.rank_against(&self.cx, sender.boot) >= SUCCESSOR_RANK;
+        // An heir loses only if it was replaced in turn.
+        let is_replaced = is_newer || self.members.join.names.rank.is_heir(self.cx.now());
         if is_replaced && self.cx.phase() == Phase::Joined {
             self.cx.notify(Notice::Replaced { by: sender.addr });
         }

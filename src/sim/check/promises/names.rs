@@ -3,13 +3,14 @@
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::conditions::{Conditions, Instance, SMOOTH_LOSS_PERMILLE};
+use super::conditions::{Conditions, SMOOTH_LOSS_PERMILLE};
 use super::{CheckedWorld, Promise, Verdicts};
 use crate::events::MemberRef;
 use crate::node::Node;
 use crate::sim::HostId;
-use crate::sim::check::excuses::{Excuse, first_of};
-use crate::types::{BootId, Instant, Phase};
+use crate::sim::check::excuses::Excuse;
+use crate::sim::inserted::Inserted;
+use crate::types::{BootId, Instant, NodeId, Phase};
 
 /// A process, and its host.
 type Process = (HostId, BootId);
@@ -21,8 +22,12 @@ struct Succession {
     old: Process,
     /// The members that the new process has joined.
     witnesses: Vec<Process>,
-    /// The reason why the new process may know nothing of the old one.
-    excuse: Option<Excuse>,
+    /// Whether all of them have seen the old process die.
+    is_witnessed: bool,
+    /// Whether the old process is paused or alone, and will meet the new one as soon as it is back.
+    is_outranked: bool,
+    /// If a seed may have held the old process as up, the time until which that one can defend its name.
+    early_until: Option<Instant>,
 }
 
 /// The deaths that were declared, and the successions whose new process has been healthy ever since.
@@ -30,10 +35,6 @@ struct Succession {
 pub(super) struct Names {
     /// The processes that have held another one as dead since it last joined, each with that one and the first time.
     deaths: BTreeMap<(BootId, BootId), Instant>,
-    /// The processes that were ever held as dead.
-    dead: BTreeSet<BootId>,
-    /// The members beside which another process has joined under the same name.
-    doubled: BTreeSet<BootId>,
     successions: Vec<Succession>,
 }
 
@@ -59,15 +60,13 @@ impl Names {
         if let Some((_, boot)) = process(world, host) {
             self.deaths.entry((boot, member.boot)).or_insert(world.now());
         }
-        self.dead.insert(member.boot);
     }
 
-    /// Notes which processes a new member has replaced. The manual promises it the name against one that all its
-    /// members have seen die, against any dead one that is paused, and against one that has started behind a partition.
+    /// Notes which processes a new member has replaced. The manual promises it the name against one that a majority
+    /// has seen die, against any dead one that is paused, and against one that has started alone behind a partition.
     pub fn note_join(&mut self, world: &CheckedWorld, conditions: &Conditions, host: HostId) {
         let (Some(new), Some(node)) = (process(world, host), world.node(host)) else { return };
         self.successions.retain(|succession| succession.old != new && succession.new != new);
-        self.doubled.remove(&new.1);
         // A process that has lost its name and joins again is a successor itself.
         self.deaths.retain(|(_, dead), _| *dead != new.1);
         let members = || conditions.members(world).filter(|(other, member)| *other != host && holds_up(node, member));
@@ -77,7 +76,6 @@ impl Names {
             if id != node.me().id || rival.phase() != Phase::Joined {
                 continue;
             }
-            let is_indirect = !self.doubled.insert(boot) && !world.is_paused(other);
             if members().any(|(_, it)| holds_up(it, rival)) {
                 continue;
             }
@@ -96,44 +94,38 @@ impl Names {
                 witnesses.iter().any(|witness| death_at(witness) > Some(asked_at)) || world.hosts().any(is_behind);
             let is_paused_and_dead = world.is_paused(other) && self.deaths.keys().any(|(_, dead)| *dead == boot);
             let is_outranked = is_paused_and_dead || has_started_alone(world, conditions, other, rival);
-            if !witnesses.is_empty() && (witnesses.iter().all(has_seen_death) || is_outranked) {
-                let may_be_forgotten =
-                    !world.is_paused(other) && self.dead.len() > node.params().limits().book as usize;
-                let has_followed =
-                    |it: &Instance| (it.host, it.id) == (other, id) && it.boot != boot && it.joined_at > Some(asked_at);
-                let is_back = world.build(other).has_folder() && conditions.instances.iter().any(has_followed);
-                let excuse = first_of([
-                    (Excuse::SUCCESSOR_BACK_WITH_FOLDER, is_back),
-                    (Excuse::NAME_CHANGED_HANDS_TWICE, is_indirect),
-                    (Excuse::PREDECESSOR_FORGOTTEN, may_be_forgotten),
-                    (Excuse::SUCCESSOR_STARTED_EARLY, is_early && !is_paused_and_dead),
-                ]);
-                self.successions.push(Succession { new, old: (other, boot), witnesses, excuse });
-            }
+            let is_witnessed = witnesses.iter().all(has_seen_death);
+            let params = node.params();
+            let grace = (params.conflict_wait + params.pause_to_forgive.max(params.probe_interval * 2)) * 2;
+            let (old, early_until) = ((other, boot), is_early.then(|| world.now() + grace));
+            self.successions.push(Succession { new, old, witnesses, is_witnessed, is_outranked, early_until });
         }
         self.look(world, conditions);
     }
 
     /// Drops the successions whose new process is hindered, or cut off from the members that it has joined. It may be
-    /// replaced in turn then.
+    /// replaced in turn then. On a smaller side, it is a second process beside a member that may be healthy.
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions) {
         let is_slow = |(host, _): Process| world.hosts[host.index()].cable.is_some();
-        for succession in self.successions.iter_mut().filter(|it| is_slow(it.old) || is_slow(it.new)) {
-            succession.excuse.get_or_insert(Excuse::SLOW_LINK_OF_NAMESAKE);
-        }
         let is_cut = |a: HostId, b: HostId| conditions.cut_from.contains_key(&(a.min(b), a.max(b)));
-        for Succession { new, old, excuse, .. } in &mut self.successions {
+        let runs = |it: &Process| world.running().any(|(host, node)| (host, node.me().boot) == *it);
+        let of_cluster = || conditions.instances.iter().filter(|it| !conditions.foreign.contains(&it.host));
+        self.successions.retain_mut(|Succession { new, old, witnesses, is_witnessed, is_outranked, early_until }| {
             // Such a member tells the old process of the new one, which cannot answer its challenge.
             let knows_new = |host| world.node(host).zip(world.node(new.0)).is_some_and(|(it, new)| holds_up(it, new));
-            if is_cut(new.0, old.0) && world.hosts().any(|host| !is_cut(host, old.0) && knows_new(host)) {
-                excuse.get_or_insert(Excuse::SUCCESSOR_OUT_OF_REACH);
+            let is_out_of_reach = is_cut(new.0, old.0) && world.hosts().any(|it| !is_cut(it, old.0) && knows_new(it));
+            if is_out_of_reach || is_slow(*old) {
+                *is_outranked = false;
+                if early_until.is_some_and(|until| world.now() <= until) {
+                    *early_until = Some(Instant::from_nanos(u64::MAX));
+                }
             }
-        }
-        let runs = |it: Process| world.running().any(|(host, node)| (host, node.me().boot) == it);
-        self.successions.retain(|Succession { new, witnesses, .. }| {
-            let is_cut = |(host, _): &Process| is_cut(new.0, *host);
-            let has_company = witnesses.iter().any(|witness| runs(*witness)) && !witnesses.iter().any(is_cut);
-            runs(*new) && has_company && world.network.worst_loss_permille() <= SMOOTH_LOSS_PERMILLE
+            let company = witnesses.iter().filter(|witness| runs(witness)).count();
+            let names: BTreeSet<NodeId> = of_cluster().map(|it| it.id).inserted();
+            let is_promised = *is_outranked || *is_witnessed && 2 * (company + 1) > names.len();
+            let has_company = company > 0 && !witnesses.iter().any(|(host, _)| is_cut(new.0, *host));
+            let is_smooth = !is_slow(*new) && world.network.worst_loss_permille() <= SMOOTH_LOSS_PERMILLE;
+            is_promised && runs(new) && has_company && is_smooth
         });
     }
 
@@ -141,12 +133,14 @@ impl Names {
     pub fn judge_loss(&mut self, world: &CheckedWorld, host: HostId, winner: SocketAddr, verdicts: &mut Verdicts) {
         let Some(loser) = process(world, host) else { return };
         let has_won = |it: Process| world.addr(it.0) == winner && process(world, it.0) == Some(it);
-        for Succession { new, old, excuse, .. } in &self.successions {
+        for Succession { new, old, is_outranked, early_until, .. } in &self.successions {
             if *old == loser && has_won(*new) {
                 verdicts.judge(Promise::SuccessorStays, host, None);
             } else if *new == loser && has_won(*old) {
                 let what = format!("has lost its name to the process on host {}, which it had replaced", old.0.index());
-                verdicts.judge_unless(Promise::SuccessorStays, host, Some(what), *excuse);
+                let is_early = !is_outranked && early_until.is_some_and(|until| world.now() <= until);
+                let excuse = is_early.then_some(Excuse::SUCCESSOR_STARTED_EARLY);
+                verdicts.judge_unless(Promise::SuccessorStays, host, Some(what), excuse);
             }
         }
         self.successions.retain(|succession| succession.old != loser && succession.new != loser);
