@@ -128,6 +128,8 @@ impl core::error::Error for CommandError {}
 pub enum SetSealingError {
     /// The node was started without keys, so it has no memory for encrypting datagrams.
     NoKeys,
+    /// All of the given keys were [removed](crate::net::ClusterKeys::remove) from the cluster.
+    Removed,
     /// The event loop of the node did not accept or answer the request.
     Command(CommandError),
 }
@@ -136,6 +138,9 @@ impl fmt::Display for SetSealingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoKeys => f.write_str("the node was started without keys; restart it with a key"),
+            Self::Removed => {
+                f.write_str("all of these keys were removed from the cluster; give the key that it uses now")
+            }
             Self::Command(error) => error.fmt(f),
         }
     }

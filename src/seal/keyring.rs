@@ -63,6 +63,11 @@ impl Keyring {
         self.0.iter().map(Key::id)
     }
 
+    /// Returns all keys, in their order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Key> {
+        self.0.iter()
+    }
+
     /// Returns the key with which the node seals its datagrams.
     #[must_use]
     pub fn first(&self) -> &Key {
@@ -112,6 +117,11 @@ impl Sealing {
     #[must_use]
     pub fn send_unsealed(self, send_unsealed: bool) -> Self {
         Self { send_unsealed, ..self }
+    }
+
+    /// Returns the same settings with other keys.
+    pub(crate) const fn with_keys(&self, keys: Keyring) -> Self {
+        Self { keys, accept_unsealed: self.accept_unsealed, send_unsealed: self.send_unsealed }
     }
 
     /// Returns the keys.

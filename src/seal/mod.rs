@@ -39,12 +39,14 @@ mod cipher;
 mod evicted;
 mod key;
 mod keyring;
+pub(crate) mod removal;
 mod window;
 
 pub(crate) use cipher::Nonce;
 pub use cipher::{Cipher, TAG_LEN};
 pub use key::{Key, KeyId};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
+pub use removal::KeyFingerprint;
 pub(crate) use window::{Arrival, Verdict, Windows};
 
 use crate::types::{DropReason, closed_enum};

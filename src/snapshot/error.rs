@@ -3,6 +3,7 @@
 use core::fmt;
 
 use crate::members::TagsError;
+use crate::seal::KeyId;
 use crate::types::Name;
 
 /// The reason why a node could not be restored from a snapshot.
@@ -28,6 +29,11 @@ pub enum RestoreError {
     },
     /// The snapshot is of a cluster with another label.
     OtherCluster,
+    /// The snapshot shows that all encryption keys of the node were removed from the cluster.
+    KeyRemoved {
+        /// The id of the first one.
+        key: KeyId,
+    },
     /// The keys do not fit, because a limit is lower than when they were stored.
     TooLarge {
         /// The name of the setting as in the configuration, such as `limits.state_keys`.
@@ -58,6 +64,11 @@ impl fmt::Display for RestoreError {
             Self::OtherCluster => f.write_str(
                 "the stored state belongs to another cluster; start with the label of that cluster, also accept that \
                  label if it is being changed, or use an empty folder",
+            ),
+            Self::KeyRemoved { key } => write!(
+                f,
+                "the stored state shows that the encryption key {key} was removed from this cluster; start with the key \
+                 that has replaced it"
             ),
             Self::TooLarge { setting, ours, needed } => write!(
                 f,

@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use bruit::net::{ClusterKeys, ClusterKeysError, Handle, KeyReport};
+use bruit::net::{ClusterKeys, ClusterKeysError, Handle, KeyReport, SetSealingError};
 use bruit::seal::{Key, KeyId, Keyring, Sealing};
 use bruit::testing::{self, Network};
 use bruit::{Name, Params};
@@ -69,14 +69,16 @@ fn one_call_replaces_the_key_of_all() {
     let stored: Vec<_> = report.members.iter().map(|member| member.stored.clone()).collect();
     assert_eq!(stored, [ids(&[OLD, NEW]), ids(&[NEW]), ids(&[OLD, NEW])], "only b stores its keys");
     assert_eq!(changes.try_iter().last(), Some(ids(&[NEW])));
-    assert_eq!(
-        (a.install(key(OLD)), report.removed),
-        (Err(ClusterKeysError::RemovedLately(key(OLD).id())), ids(&[OLD]))
-    );
+    assert_eq!((a.install(key(OLD)), report.removed), (Err(ClusterKeysError::Removed(key(OLD).id())), ids(&[OLD])));
     assert!(a.rotate(key(NEW), PATIENCE).is_ok(), "it may be repeated");
 
     node.set_sealing(sealing(&[OLD, NEW])).expect("it runs");
     assert_eq!(a.list().expect("it runs").members[0].keys, ids(&[NEW]), "a removed key does not come back");
+    assert_eq!(node.set_sealing(sealing(&[OLD])), Err(SetSealingError::Removed), "not even as the only one");
+    let twin = (0..=u16::MAX).map(|n| Key::from_bytes(&core::array::from_fn(|i| (n >> (i % 2 * 8)) as u8 ^ i as u8)));
+    let twin = twin.filter(|twin| *twin != key(OLD)).find(|twin| twin.id() == key(OLD).id()).expect("ids have 8 bits");
+    assert_eq!(a.install(twin), Ok(()), "another key may have the same id");
+    assert_eq!(a.list().expect("it runs").members[0].keys, ids(&[NEW, OLD]));
     assert!(node.values(b"bruit.").expect("it runs").iter().all(|value| value.shared), "nobody needs attributes");
     let mut watch = node.follow("bruit.keyring.u");
     assert_eq!(watch.next_within(PATIENCE).expect("the order").key, b"bruit.keyring.use");
@@ -170,5 +172,29 @@ fn an_installation_keeps_the_key_that_a_data_folder_has_resumed() {
         }
         node.shutdown(PATIENCE);
     }
+    std::fs::remove_dir_all(dir).expect("it is writable");
+}
+
+#[test]
+fn a_removed_key_stays_removed_after_a_restart() {
+    let dir = std::env::temp_dir().join(format!("bruit-removed-key-{}", std::process::id()));
+    let [first, second, network] = [(); 3].map(|()| Network::new());
+    let restart = |network: &Network, keys: &[u8]| network.builder("a").params(params(keys)).data_dir(&dir).start();
+    let node = restart(&first, &[OLD, NEW]).expect("it starts");
+    assert!(node.wait_ready(PATIENCE));
+    node.keyring().and_then(|keys| keys.rotate(key(NEW), PATIENCE)).expect("it has the key");
+    node.shutdown(PATIENCE);
+    drop(node);
+
+    let refused = restart(&second, &[OLD]).expect_err("its only key was removed").to_string();
+    assert!(refused.contains(&format!("key {} was removed", key(OLD).id())), "{refused}");
+
+    let node = restart(&network, &[OLD, NEW]).expect("it starts");
+    let intruder = network.builder("b").params(params(&[OLD])).start().expect("it starts");
+    let has_refused = |(name, count): &(&str, u64)| *name == "seal_unknown_key" && *count > 0;
+    until("the old key is refused", || node.stats().counters.iter().any(has_refused));
+    assert_eq!([&node, &intruder].map(|node| node.members().len()), [1, 1]);
+    assert_eq!(node.keyring().and_then(|keys| keys.list()).expect("it runs").members[0].keys, ids(&[NEW]));
+    node.shutdown(PATIENCE);
     std::fs::remove_dir_all(dir).expect("it is writable");
 }

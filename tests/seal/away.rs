@@ -1,7 +1,7 @@
 //! Members that are cut off or paused while the others change their keys.
 
 use bruit::seal::Sealing;
-use bruit::sim::{Death, HostId, World};
+use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Notice, Span};
 
 use super::{key, params, sealing};
@@ -159,6 +159,52 @@ fn forged_key_ids_neither_lock_out_nor_change_the_key() {
         world.run_for(Span::millis(20));
         for node in hosts[..3].iter().filter_map(|host| world.node(*host)) {
             assert_eq!((node.missing_key(), node.adopted_key(), node.members_up()), (None, None, 3));
+        }
+    }
+}
+
+/// Starts two sides that have never met, with these sizes and keys. Only the first has a seed on the other side.
+fn strangers(sides: [(usize, &[u8]); 2]) -> (World, [Vec<HostId>; 2]) {
+    let mut world = World::new(11);
+    let hosts = [0, 1].map(|side| {
+        let (count, keys) = sides[side];
+        let mut hosts: Vec<HostId> = Vec::new();
+        for nth in 0..count {
+            let seeds: Vec<_> = hosts.first().map(|first| world.addr(*first)).into_iter().collect();
+            let spec = Spec::new(&format!("n{side}-{nth}"), params(sealing(keys)));
+            hosts.push(world.start(&spec, &seeds).expect("a good spec"));
+        }
+        hosts
+    });
+    world.run_for(Span::secs(10));
+    (world, hosts)
+}
+
+#[test]
+fn a_side_that_has_never_met_the_other_adopts_its_key() {
+    let (mut world, [new, old]) = strangers([(2, &[1]), (2, &[0, 1])]);
+    world.join(new[0], &[world.addr(old[0])]);
+    let has_adopted =
+        |world: &World| world.running().all(|(host, node)| node.adopted_key().is_some() == old.contains(&host));
+    assert!(world.run_until(Span::secs(30), |world| world.all_see(4) && has_adopted(world)).is_some());
+}
+
+#[test]
+fn both_sides_report_that_keys_keep_them_apart() {
+    let cases: [(&[u8], &[u8], [&str; 2], &str); 1] =
+        [(&[1], &[0], ["unknown_key", "unknown_key"], "neither has the key of the other")];
+    for (first, second, notices, why) in cases {
+        let (mut world, sides) = strangers([(2, first), (if first.len() == 1 { 3 } else { 2 }, second)]);
+        if first.len() > 1 {
+            sides[0].iter().for_each(|host| world.set_sealing(*host, sealing(&[1, 0])));
+        }
+        world.join(sides[0][0], &[world.addr(sides[1][0])]);
+        // The reports go on for as long as the sides are apart.
+        world.run_for(Span::secs(3_000));
+        let since = world.now() - Span::secs(600);
+        for (side, name) in sides.iter().zip(notices) {
+            assert_eq!(world.node(side[0]).map(|node| node.members_up() as usize), Some(side.len()), "{why}");
+            assert!(world.notices(side[0]).any(|(at, notice)| at > since && notice.name() == name), "{name}: {why}");
         }
     }
 }

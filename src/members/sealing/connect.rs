@@ -84,7 +84,8 @@ impl Members {
             is_unrelated: self.join.is_unrelated(&self.table, &self.forgotten, sender),
         };
         let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
-        if self.sealer.as_mut().is_some_and(|sealer| sealer.adopt_key(cx, topology, &answer)) {
+        let Some(sealer) = &mut self.sealer else { return };
+        if sealer.adopt_key(cx, topology, &answer) {
             self.join.repeat_hello(cx, sender.addr);
             if let Some(slot) = sender.slot {
                 self.probe(cx, slot);
@@ -104,13 +105,7 @@ impl Members {
 
     /// Handles a datagram of this cluster that has an unknown key, or lacks a required seal. A member answers the hello
     /// of a joining node, so that this node learns that the cluster exists.
-    pub(crate) fn on_unopened(
-        &mut self,
-        cx: &mut Context,
-        from: SocketAddr,
-        datagram: &Datagram<'_>,
-        reason: SealDrop,
-    ) {
+    pub(crate) fn on_unopened(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let (header, key) = (&datagram.header, datagram.sealed_by());
         let is_hello = header.intro.is_some() && header.receiver.is_none();
         if let (Phase::Joined, Some(key)) = (cx.phase(), key) {
@@ -124,11 +119,17 @@ impl Members {
         let is_reported = match cx.phase() {
             // A hello of another joining node does not prove that the cluster exists, so look at answers only.
             Phase::Joining => !is_hello && self.join.targets.note_unopened(cx, from),
-            Phase::Joined => is_hello || self.table.find(header.sender).is_some_and(is_member),
+            // The receiver of a hello reports it, and its sender reports the refusal. So both sides of a split do.
+            Phase::Joined => {
+                is_hello
+                    || self.join.targets.awaits_cookie_from(from)
+                    || self.table.find(header.sender).is_some_and(is_member)
+            }
             Phase::Idle | Phase::Leaving | Phase::Left => false,
         };
         if is_reported {
-            self.unopened.report(cx, from, key, reason);
+            self.unopened
+                .report(cx, key.map_or(Notice::Unsealed { at: from }, |key| Notice::UnknownKey { at: from, key }));
         }
         if cx.phase() == Phase::Joined && is_hello {
             refuse_hello(cx, from, datagram, self.seal_len());

@@ -16,7 +16,7 @@ use crate::members::table::Table;
 use crate::members::zones::topology::Topology;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{Instant, NodeId, Phase, Span};
-use crate::wire::{Cookie, SeedStatus, State};
+use crate::wire::{Cookie, Hello, SeedStatus, State};
 
 /// The minimum time between two challenges about the present key to members that are up, or to lost peers.
 const ASK_EVERY: Span = Span::secs(1);
@@ -76,6 +76,8 @@ pub(super) struct KeyChoice {
     asked_at: Option<Instant>,
     /// When that was last a peer with which this node has no working exchange: a silent member, or a stranger.
     lost_asked_at: Option<Instant>,
+    /// The last member of another side that has greeted this node as its seed, with another key.
+    seeker: Option<NodeId>,
     /// When a non-member has last accepted this node's key.
     stranger_accepted_at: Option<Instant>,
     /// The key to try in the next probe interval, and the address to challenge with it.
@@ -176,14 +178,14 @@ impl KeyChoice {
     }
 
     /// Handles an authentic datagram with another key. Returns the question whether its sender accepts this node's key,
-    /// as it does during an orderly key rotation. `is_greeting` says whether the datagram is the hello of a member.
+    /// as it does during an orderly key rotation. `hello` is the first section of the datagram, if that is one.
     pub(super) fn on_other_key(
         &mut self,
         cx: &Context,
         topology: Topology<'_>,
         sender: &Sender,
         key: KeyId,
-        is_greeting: bool,
+        hello: Option<Hello>,
     ) -> Option<KeyQuestion> {
         let (now, table) = (cx.now(), topology.table);
         // A joining node sends hellos anyway.
@@ -193,15 +195,20 @@ impl KeyChoice {
         if may_follow_joiner(cx, topology, sender) && !self.is_retired(key) {
             self.untried = Some(Trial { key, to: sender.addr });
         }
+        let greeting = hello.filter(|hello| hello.joined);
         let is_spared = self.stranger_accepted_at.is_some_and(|at| now.since(at) < STRANGERS_SPARED_FOR);
         let question = match table.find_other(sender.id) {
             Some(slot) => KeyQuestion { to: table.addr(slot), is_only_answer: false },
             // A node that has restarted without seeds knows its former cluster only by the hellos of the members.
-            None if is_greeting && !is_spared => KeyQuestion { to: sender.addr, is_only_answer: true },
+            None if greeting.is_some() && !is_spared => KeyQuestion { to: sender.addr, is_only_answer: true },
             None => return None,
         };
         let is_lost = sender.slot.is_none_or(|slot| table.get(slot).state != State::Alive);
-        self.try_ask(now, Peer { id: sender.id, addr: question.to }, is_lost).then_some(question)
+        let is_asked = self.try_ask(now, Peer { id: sender.id, addr: question.to }, is_lost);
+        if is_asked && greeting.is_some_and(|hello| !hello.is_search()) {
+            self.seeker = Some(sender.id);
+        }
+        is_asked.then_some(question)
     }
 
     /// Notes that a peer accepts the datagrams of this node as they are sealed now.
@@ -253,8 +260,10 @@ impl KeyChoice {
             return false;
         }
         // A node that has never been a member has missed no key change: it is misconfigured, which a notice reports.
-        // And an unknown node at a lost member's address may belong to another cluster with the same keys.
-        if cookie.held.is_none() && (cx.phase() == Phase::Joining || is_unrelated) {
+        // And an unknown node at a lost member's address may belong to another cluster with the same keys. A side that
+        // has this node as its seed does not, but it changes the key of no larger side.
+        let is_other_side = self.seeker == Some(sender.id) && cookie.members >= topology.roster.up_count();
+        if cookie.held.is_none() && (cx.phase() == Phase::Joining || is_unrelated && !is_other_side) {
             return false;
         }
         let is_outnumbered =

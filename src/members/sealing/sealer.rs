@@ -153,8 +153,8 @@ impl Sealer {
         if Some(key) == self.sender_key().map(Key::id) {
             return Ok(());
         }
-        let is_greeting = matches!(sections.into_iter().next(), Some(Section::Hello(raw)) if raw.get().joined);
-        let Some(question) = self.choice.on_other_key(cx, topology, sender, key, is_greeting) else { return Ok(()) };
+        let hello = if let Some(Section::Hello(raw)) = sections.into_iter().next() { Some(raw.get()) } else { None };
+        let Some(question) = self.choice.on_other_key(cx, topology, sender, key, hello) else { return Ok(()) };
         self.guard.challenge(cx, question.to, Purpose::PresentKey, None);
         if question.is_only_answer { Err(DropReason::UnknownSender) } else { Ok(()) }
     }

@@ -13,15 +13,15 @@ use crate::context::Context;
 use crate::events::Notice;
 use crate::members::table::ForgottenMembers;
 use crate::members::zones::topology::Topology;
-use crate::seal::{KeyId, SealDrop, Sealing};
+use crate::seal::{KeyId, Sealing};
 use crate::types::{Instant, Phase, Span};
 use crate::wire::{Header, State};
 
 /// The pause after the first notice about datagrams with an unknown key or no seal. Each further pause is twice as
 /// long.
 const PAUSE_MIN: Span = Span::secs(10);
-/// The longest pause between two notices about datagrams with an unknown key or without a required seal.
-const PAUSE_MAX: Span = Span::secs(3_600);
+/// The longest pause between two such notices. A monitor may take twice this silence for the end of the problem.
+const PAUSE_MAX: Span = Span::secs(300);
 
 /// A node assumes that it lacks the cluster's key for this many times `revive_interval` after the last datagram that
 /// has shown it. That covers three attempts to reconnect at their longest interval.
@@ -115,22 +115,18 @@ impl Unopened {
             self.next_notice_at = None;
         }
         self.locked_out = Some(LockedOut { key, up, until: now + cx.params.revive_interval * LOCKED_OUT_FOR });
-        self.report(cx, from, Some(key), SealDrop::UnknownKey);
+        self.report(cx, Notice::UnknownKey { at: from, key });
     }
 
-    /// Reports a datagram with this key to the operator, unless the pause after the last such notice is not over yet.
-    pub(super) fn report(&mut self, cx: &mut Context, at: SocketAddr, key: Option<KeyId>, reason: SealDrop) {
+    /// Reports that keys keep this node apart from another, unless the pause after the last such notice is not over yet.
+    pub(super) fn report(&mut self, cx: &mut Context, notice: Notice) {
         let now = cx.now();
         if self.next_notice_at.is_some_and(|next| now < next) {
             return;
         }
         self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.next_notice_at = Some(now + self.pause);
-        match (reason, key) {
-            (SealDrop::UnknownKey, Some(key)) => cx.notify(Notice::UnknownKey { at, key }),
-            (SealDrop::Unsealed, _) => cx.notify(Notice::Unsealed { at }),
-            (SealDrop::UnknownKey | SealDrop::Forged | SealDrop::Replayed, _) => {}
-        }
+        cx.notify(notice);
     }
 }
 

@@ -96,14 +96,15 @@ impl Handle {
     /// Replaces the encryption keys of the node. `sealing` also decides whether the node encrypts its datagrams, and
     /// whether it refuses unencrypted ones; see [`Node::set_sealing`](crate::Node::set_sealing).
     ///
-    /// After a call of [`Handle::keyring`], the orders of the cluster apply to these keys too: removed ones are left out,
-    /// and the key in use stays first unless `sealing` begins with another key than the program has stored.
+    /// Keys that were [removed](crate::net::ClusterKeys::remove) from the cluster are left out. After a call of
+    /// [`Handle::keyring`], the key in use stays first unless `sealing` begins with another key than the program has stored.
     ///
     /// # Errors
-    /// When the node was started without keys, or the event loop does not accept or answer the request.
+    /// When the node was started without keys, all of these were removed, or the event loop does not accept or answer
+    /// the request.
     pub fn set_sealing(&self, sealing: Sealing) -> Result<(), SetSealingError> {
         let keys = self.0.keys.get().ok_or(SetSealingError::NoKeys)?;
-        keys.replace(self, &sealing).map_err(SetSealingError::Command)
+        keys.replace(self, &sealing)
     }
 
     /// Returns the encryption key that the node has switched to by itself, after it missed a key rotation; see

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::node::Node;
-use crate::seal::{KeyId, SealDrops, Sealing};
+use crate::seal::{Key, KeyId, Keyring, SealDrops, Sealing, removal};
+use crate::snapshot::RestoreError;
+use crate::state::SharedValue;
 use crate::types::Instant;
 
 impl Node {
@@ -23,6 +25,32 @@ impl Node {
         Arc::make_mut(self.cx.params.get_mut(&self.access)).sealing = Some(sealing.clone());
         self.members.set_sealing(&mut self.cx, sealing);
         true
+    }
+
+    /// Returns these settings without the keys that were removed from the cluster, or `None` if that leaves no key.
+    pub(crate) fn without_removed_keys(&self, sealing: &Sealing) -> Option<Sealing> {
+        let kept = sealing.keys().iter().filter(|key| !self.is_removed(key));
+        Keyring::new(kept.cloned()).ok().map(|keys| sealing.with_keys(keys))
+    }
+
+    /// Whether the shared keys of this node say that a key was removed from the cluster.
+    pub(crate) fn is_removed(&self, key: &Key) -> bool {
+        let name = removal::name(key.id());
+        matches!(self.states.reader().shared(name.as_bytes()), Some((_, SharedValue::Bytes(value))) if removal::removes(value, key))
+    }
+
+    /// Makes a node that has just been restored forget the keys that its snapshot shows as removed.
+    pub(in crate::node) fn forget_removed_keys(&mut self) -> Result<(), RestoreError> {
+        let Some(sealing) = self.sealing() else { return Ok(()) };
+        let key = sealing.keys().first().id();
+        let kept = self.without_removed_keys(sealing).ok_or(RestoreError::KeyRemoved { key })?;
+        if kept != *sealing {
+            let resumed = self.adopted_key();
+            let is_set = self.set_sealing(self.cx.now(), kept);
+            debug_assert!(is_set, "the node has keys");
+            self.members.resume_key(resumed);
+        }
+        Ok(())
     }
 
     /// Returns the keys and the settings for encryption, or `None` if this node was created without keys.

@@ -93,7 +93,7 @@ impl Node {
             return Err(DropReason::FromSelf.into());
         }
         if let Some(reason) = self.members.refuses_seal(datagram) {
-            self.members.on_unopened(&mut self.cx, from, datagram, reason);
+            self.members.on_unopened(&mut self.cx, from, datagram);
             return Err(reason.into());
         }
         let is_whois = header.receiver.is_none() && header.intro.is_none();

@@ -64,7 +64,8 @@ impl Node {
     ///
     /// The node then looks for its cluster at the stored addresses as well as at its seeds, and founds a cluster if no
     /// member answers. It fetches only the keys that have changed. Changes of the tags that were made while running are
-    /// applied to the tags of its [`Identity`](crate::Identity), except to those that are configured differently now.
+    /// applied to the tags of its [`Identity`](crate::Identity), except to those that are configured differently now. The
+    /// node forgets the encryption keys that the snapshot shows as removed from the cluster.
     ///
     /// # Errors
     /// [`RestoreError`] says what to do. The node may hold a part of the snapshot then, so drop it.
@@ -97,7 +98,7 @@ impl Node {
             (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
             status.restored_keys = self.states.reader().live_len();
         }
-        restored
+        restored.and_then(|()| self.forget_removed_keys())
     }
 
     /// Checks that the snapshot has this node's name and cluster. While the cluster label is being changed, one common

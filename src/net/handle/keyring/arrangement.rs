@@ -4,8 +4,6 @@
 //! cannot join encrypts with each of its keys in turn. A node that misses orders while it runs needs no help: it adopts
 //! the key of the others, and the orders arrive then.
 
-use std::collections::BTreeSet;
-
 use super::held::MemberKeys;
 use super::orders::Orders;
 use crate::seal::{Key, KeyId, Keyring, Sealing};
@@ -17,8 +15,6 @@ pub(super) struct Arrangement {
     pub stored: Vec<KeyId>,
     /// The key to encrypt with, if one was chosen since the first stored key changed last.
     first: Option<KeyId>,
-    /// The keys to forget, although they are stored.
-    removed: BTreeSet<KeyId>,
     /// The value of the last order to use a key that was followed.
     followed: Vec<u8>,
     /// How many times the node has tried to join with another key.
@@ -31,13 +27,11 @@ impl Arrangement {
         if stored.first() != self.stored.first() {
             self.first = None;
         }
-        self.removed.retain(|id| stored.contains(id));
         self.stored = stored;
     }
 
-    /// Notes a further key that the program has stored. It counts even if a key with its id was removed long ago.
+    /// Notes a further key that the program has stored.
     pub(super) fn on_added(&mut self, id: KeyId) {
-        self.removed.remove(&id);
         if !self.stored.contains(&id) {
             self.stored.push(id);
         }
@@ -53,27 +47,18 @@ impl Arrangement {
         orders.first.as_ref().filter(|(value, _)| *value != self.followed).map(|(_, id)| *id)
     }
 
-    /// Notes the present orders.
+    /// Notes the present order to use a key.
     pub(super) fn heed(&mut self, orders: Orders) {
-        if let Some((value, id)) = orders.first {
-            self.removed.remove(&id);
-            if value != self.followed {
-                (self.followed, self.first) = (value, Some(id));
-            }
+        if let Some((value, id)) = orders.first.filter(|(value, _)| *value != self.followed) {
+            (self.followed, self.first) = (value, Some(id));
         }
-        // Orders expire. Go on without the removed keys for as long as they are stored.
-        self.removed.retain(|id| self.stored.contains(id));
-        self.removed.extend(orders.removed);
     }
 
-    /// Returns the keys in the order in which the node shall use them, and without the removed ones.
+    /// Returns the keys in the order in which the node shall use them.
     pub(super) fn arranged(&self, sealing: &Sealing) -> Sealing {
-        let ring = sealing.keys();
-        let mut keys: Vec<&Key> =
-            ring.ids().filter(|id| !self.removed.contains(id)).filter_map(|id| ring.get(id)).collect();
+        let mut keys: Vec<&Key> = sealing.keys().iter().collect();
         keys.sort_by_key(|key| (Some(key.id()) != self.first, self.stored.iter().position(|id| *id == key.id())));
-        // A node that has only removed keys goes on with them, because it cannot work without any.
-        with_keys(sealing, Keyring::new(keys.into_iter().cloned()).unwrap_or_else(|_| ring.clone()))
+        sealing.with_keys(Keyring::new(keys.into_iter().cloned()).expect("they are the keys of a keyring"))
     }
 
     /// Chooses the next key to encrypt with, because the node could not join a cluster with the present one.
@@ -95,11 +80,6 @@ impl Arrangement {
     }
 }
 
-/// Returns the same settings with other keys.
-pub(super) fn with_keys(sealing: &Sealing, keys: Keyring) -> Sealing {
-    Sealing::new(keys).accept_unsealed(sealing.accepts_unsealed()).send_unsealed(sealing.sends_unsealed())
-}
-
 #[cfg(all(test, feature = "seal"))]
 mod tests {
     use super::*;
@@ -119,30 +99,23 @@ mod tests {
         Arrangement { stored: ids(numbers), ..Arrangement::default() }
     }
 
-    fn orders(value: &str, first: u8, removed: &[u8]) -> Orders {
-        Orders { first: Some((value.into(), ids(&[first])[0])), removed: ids(removed).into_iter().collect() }
+    fn orders(value: &str, first: u8) -> Orders {
+        Orders { first: Some((value.into(), ids(&[first])[0])), ..Orders::default() }
     }
 
     #[test]
     fn the_last_of_order_and_stored_keys_decides() {
         let mut state = storing(&[1, 2, 3]);
-        state.heed(orders("first", 2, &[]));
+        state.heed(orders("first", 2));
         assert_eq!(state.arranged(&sealing(&[1, 2, 3])), sealing(&[2, 1, 3]));
         // The stored keys get another one at their end, and still begin with the same.
         state.on_stored(ids(&[1, 2, 3, 4]));
         assert_eq!(state.arranged(&sealing(&[1, 2, 3, 4])), sealing(&[2, 1, 3, 4]));
         state.on_stored(ids(&[3, 1, 2]));
-        state.heed(orders("first", 2, &[]));
+        state.heed(orders("first", 2));
         assert_eq!(state.arranged(&sealing(&[3, 1, 2])), sealing(&[3, 1, 2]), "this order was followed before");
-        state.heed(orders("second", 2, &[3]));
-        assert_eq!(state.arranged(&sealing(&[3, 1, 2])), sealing(&[2, 1]));
-    }
-
-    #[test]
-    fn a_node_never_removes_all_its_keys() {
-        let mut state = storing(&[1]);
-        state.heed(orders("first", 2, &[1]));
-        assert_eq!(state.arranged(&sealing(&[1])), sealing(&[1]));
+        state.heed(orders("second", 2));
+        assert_eq!(state.arranged(&sealing(&[3, 1, 2])), sealing(&[2, 3, 1]));
     }
 
     #[test]
@@ -157,7 +130,13 @@ mod tests {
         state.choose(&[], true);
         assert_eq!(state.first, Some(ids(&[2])[0]), "nothing is known but that this key has worked");
         let name = Name::new("a").expect("a name");
-        let held = |numbers: &[u8]| MemberKeys { name, keys: ids(numbers), stored: Vec::new(), sends_unsealed: false };
+        let held = |numbers: &[u8]| MemberKeys {
+            name,
+            keys: ids(numbers),
+            stored: Vec::new(),
+            sends_unsealed: false,
+            fingerprints: [].into(),
+        };
         state.choose(&[held(&[2, 3]), held(&[3])], false);
         assert_eq!(state.first, Some(ids(&[3])[0]), "no other key is known to both members");
     }

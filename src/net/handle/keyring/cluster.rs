@@ -21,10 +21,11 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_
 /// Lists and replaces the encryption keys of a running cluster. [`Handle::keyring`] returns it.
 ///
 /// Only the ids of keys travel. Each member must get a new key in another way, and [install](Self::install) it. An order
-/// to use or remove a key stays in force for a day, so a member that was down or cut off follows when it is back.
+/// to use a key stays in force for a day, and a removal for ever. So a member that was down or cut off follows when it is
+/// back.
 ///
-/// **Store the keys**, or a restart brings back the old ones: see [`on_change`](Self::on_change). A node that starts with
-/// the old and the new key tries both, joins, and follows the orders. One that has only removed keys cannot join.
+/// **Store the keys**: see [`on_change`](Self::on_change). A node with a data folder forgets removed keys at its start.
+/// One without a folder tries all its keys, joins, and then follows the orders. One that has only removed keys cannot join.
 ///
 /// This value is cheap to clone, and keeps the node alive as a [`Handle`] does.
 #[derive(Clone, Debug)]
@@ -54,11 +55,8 @@ impl ClusterKeys {
     /// Makes this node accept a further key. It encrypts as before. Store the key first: the node counts it as stored.
     ///
     /// # Errors
-    /// If the node has four keys, or another one with this id, or if that id was removed less than a day ago.
+    /// If the node has four keys, or another one with this id, or if this key was removed.
     pub fn install(&self, key: Key) -> Result<(), ClusterKeysError> {
-        if Orders::of(&self.handle.own_view()).removed.contains(&key.id()) {
-            return Err(ClusterKeysError::RemovedLately(key.id()));
-        }
         self.own.add(&self.handle, key)
     }
 
@@ -132,7 +130,8 @@ impl ClusterKeys {
             return Err(ClusterKeysError::InUse(id));
         }
         none(report.unknown.clone(), ClusterKeysError::Unknown)?;
-        orders::write_remove(&self.handle, id).map_err(ClusterKeysError::Command)
+        let keys = report.members.iter().filter_map(|member| member.fingerprints.get(&id)).copied().collect();
+        orders::write_remove(&self.handle, id, &keys).map_err(ClusterKeysError::Command)
     }
 
     /// Asks the members until `step` succeeds, fails for a lasting reason, or the time is over.

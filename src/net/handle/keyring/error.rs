@@ -25,8 +25,8 @@ pub enum ClusterKeysError {
     InUse(KeyId),
     /// The order was given, but these members have not confirmed it in time. They follow when it reaches them.
     NotConfirmed(Vec<Name>),
-    /// A key with this id was removed less than a day ago, so members would forget the new one too.
-    RemovedLately(KeyId),
+    /// This key was removed from the cluster, which is final.
+    Removed(KeyId),
     /// The key does not fit to those that the node has.
     Keyring(KeyringError),
     /// The members could not be asked.
@@ -52,9 +52,7 @@ impl fmt::Display for ClusterKeysError {
             Self::NotConfirmed(names) => {
                 write!(f, "the change is not confirmed by {}; members follow when it reaches them", listed(names))
             }
-            Self::RemovedLately(id) => {
-                write!(f, "a key with the id {id} was removed less than a day ago; make another key")
-            }
+            Self::Removed(id) => write!(f, "the key {id} was removed from the cluster for good; make another key"),
             Self::Keyring(error) => error.fmt(f),
             Self::Question(error) => error.fmt(f),
             Self::Command(error) => error.fmt(f),

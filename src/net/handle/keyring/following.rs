@@ -29,6 +29,7 @@ pub(super) fn start(handle: &Handle, own: &Arc<OwnKeys>) -> Result<(), ClusterKe
     if own.is_following() {
         return Ok(());
     }
+    own.forget_removed(handle).map_err(ClusterKeysError::Command)?;
     let (questions, watch) =
         (handle.answer(report::TOPIC).map_err(ClusterKeysError::Question)?, handle.follow(orders::PREFIX));
     let follower = Follower { node: Arc::downgrade(&handle.0), own: Arc::clone(own) };

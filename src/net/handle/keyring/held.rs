@@ -1,10 +1,13 @@
 //! The ids of the keys that one member has, and their form in an answer:
 //!
 //! ```text
-//!  flags (bit 0: sends unsealed) | count | ids of the keys | count | ids of the stored keys | ignored
+//!  flags (bit 0: sends unsealed) | count | ids of the keys | count | ids of the stored keys |
+//!  for each of these keys: id, fingerprint (8 bytes)
 //! ```
 
-use crate::seal::KeyId;
+use std::collections::BTreeMap;
+
+use crate::seal::{KeyFingerprint, KeyId};
 use crate::types::Name;
 
 /// The keys of one member, by their ids.
@@ -19,6 +22,8 @@ pub struct MemberKeys {
     pub stored: Vec<KeyId>,
     /// Whether it does not encrypt yet.
     pub sends_unsealed: bool,
+    /// The fingerprints of the keys in both lists.
+    pub(super) fingerprints: BTreeMap<KeyId, KeyFingerprint>,
 }
 
 impl MemberKeys {
@@ -34,6 +39,10 @@ impl MemberKeys {
             bytes.push(ids.len() as u8);
             bytes.extend(ids.iter().map(|id| id.get()));
         }
+        for (id, fingerprint) in &self.fingerprints {
+            bytes.push(id.get());
+            bytes.extend(fingerprint.0.to_le_bytes());
+        }
         bytes
     }
 
@@ -45,7 +54,12 @@ impl MemberKeys {
             (ids, rest) = after.split_at_checked(usize::from(*count))?;
             ids.iter().map(|id| KeyId::new(*id)).collect::<Option<Vec<_>>>()
         };
-        Some(Self { name, keys: ids()?, stored: ids()?, sends_unsealed: flags & 1 != 0 })
+        let (keys, stored) = (ids()?, ids()?);
+        let entry =
+            |&[id, ref print @ ..]: &[u8; 9]| Some((KeyId::new(id)?, KeyFingerprint(u64::from_le_bytes(*print))));
+        let fingerprints: BTreeMap<_, _> = rest.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;
+        let is_whole = keys.iter().chain(&stored).all(|id| fingerprints.contains_key(id));
+        is_whole.then_some(Self { name, keys, stored, sends_unsealed: flags & 1 != 0, fingerprints })
     }
 }
 
@@ -55,11 +69,11 @@ mod tests {
 
     #[test]
     fn only_whole_answers_are_read() {
-        let (name, bytes) = (Name::new("a").expect("a name"), [1, 2, 0x7a, 0x3f, 1, 0x3f]);
+        let name = Name::new("a").expect("a name");
+        let bytes = [&[1, 2, 0x7a, 0x3f, 1, 0x3f][..], &[0x3f; 9], &[0x7a; 9]].concat();
         let held = MemberKeys::decode(name, &bytes).expect("it is whole");
-        assert_eq!((held.keys.len(), held.in_use(), held.encode()), (2, None, bytes.to_vec()));
+        assert_eq!((held.keys.len(), held.in_use(), held.encode()), (2, None, bytes.clone()));
         assert!((0..bytes.len()).all(|len| MemberKeys::decode(name, &bytes[..len]).is_none()));
         assert_eq!(MemberKeys::decode(name, &[0, 1, 0, 0]), None, "0 is no id");
-        assert_eq!(MemberKeys::decode(name, &[&bytes[..], &[9]].concat()), Some(held), "later versions may say more");
     }
 }

@@ -1,12 +1,13 @@
-//! The orders to use and to forget keys. They are shared keys that expire after a day. So a member that starts later
-//! still follows them, and they do not contradict keys that are changed by hand long after.
+//! The orders to use and to forget keys. They are shared keys, so a member that starts later still follows them. The order
+//! to use a key expires after a day, so that it does not contradict keys that are changed by hand long after. A
+//! [removal](crate::seal::removal) stays.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::net::error::CommandError;
 use crate::net::handle::Handle;
 use crate::net::view::snapshot::View;
-use crate::seal::KeyId;
+use crate::seal::{KeyFingerprint, KeyId, removal};
 use crate::state::{SharedOp, SharedWrite};
 use crate::types::{Class, MergeRule, Span};
 
@@ -14,16 +15,15 @@ use crate::types::{Class, MergeRule, Span};
 pub(super) const PREFIX: &str = "bruit.keyring.";
 /// Names the key to use. The value is its id, a space, and a number that differs for each order.
 const USE: &str = "bruit.keyring.use";
-/// The prefix of the orders to forget a key. Its id follows.
-const REMOVE: &str = "bruit.keyring.remove.";
-const TTL: Span = Span::secs(86_400);
+const USE_TTL: Span = Span::secs(86_400);
 
 /// The orders that are in force.
 #[derive(Debug, Default)]
 pub(super) struct Orders {
     /// The value of the order to use a key, and that key.
     pub first: Option<(Vec<u8>, KeyId)>,
-    pub removed: BTreeSet<KeyId>,
+    /// The fingerprints of the removed keys, by their ids.
+    pub removed: BTreeMap<KeyId, Vec<KeyFingerprint>>,
 }
 
 impl Orders {
@@ -31,10 +31,10 @@ impl Orders {
         let value = view.control_keys(USE).find(|(key, _)| *key == USE.as_bytes()).map(|(_, value)| value.as_bytes());
         let first =
             value.and_then(|value| Some((value.to_vec(), parse_id(value.split(|byte| *byte == b' ').next()?)?)));
-        let removed = view.control_keys(REMOVE).filter_map(|(key, _)| parse_id(&key[REMOVE.len()..]));
-        // The key to use cannot be removed. So if both orders are given at the same time, all members follow the same one.
-        let removed = removed.filter(|id| first.as_ref().is_none_or(|(_, first)| first != id)).collect();
-        Self { first, removed }
+        let removed = view.control_keys(removal::PREFIX).filter_map(|(key, value)| {
+            Some((parse_id(&key[removal::PREFIX.len()..])?, removal::fingerprints(value.as_bytes()).collect()))
+        });
+        Self { first, removed: removed.collect() }
     }
 }
 
@@ -42,18 +42,18 @@ impl Orders {
 pub(super) fn write_use(handle: &Handle, id: KeyId) -> Result<(), CommandError> {
     // The time makes each value different, so that members follow the same order a second time.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-    write(handle, USE, &format!("{id} {}", now.as_millis()))
+    handle.write_shared_with_ttl(&order(USE, &format!("{id} {}", now.as_millis())), USE_TTL)
 }
 
-/// Orders all members to forget a key.
-pub(super) fn write_remove(handle: &Handle, id: KeyId) -> Result<(), CommandError> {
-    write(handle, &format!("{REMOVE}{id}"), "1")
+/// Orders all members to forget the keys with these fingerprints, which have this id.
+pub(super) fn write_remove(handle: &Handle, id: KeyId, keys: &BTreeSet<KeyFingerprint>) -> Result<(), CommandError> {
+    let value = keys.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+    handle.write_shared(&order(&removal::name(id), &value))
 }
 
-fn write(handle: &Handle, key: &str, value: &str) -> Result<(), CommandError> {
+fn order<'a>(key: &'a str, value: &'a str) -> SharedWrite<'a> {
     let (key, op) = (key.as_bytes(), SharedOp::Set(value.as_bytes()));
-    let write = SharedWrite { key, op, rule: Some(MergeRule::Latest), class: Class::Urgent, wall_ms: 0 };
-    handle.write_shared_with_ttl(&write, TTL)
+    SharedWrite { key, op, rule: Some(MergeRule::Latest), class: Class::Urgent, wall_ms: 0 }
 }
 
 /// Parses the id of a key, such as `7a`.

@@ -4,16 +4,17 @@ use core::fmt;
 use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::SeqCst;
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::Wake;
 
-use super::arrangement::{Arrangement, with_keys};
+use super::arrangement::Arrangement;
 use super::error::ClusterKeysError;
 use super::held::MemberKeys;
 use super::orders::Orders;
-use crate::net::error::CommandError;
+use crate::net::error::{CommandError, SetSealingError};
 use crate::net::handle::Handle;
-use crate::seal::{Key, KeyId, Keyring, Sealing};
+use crate::seal::{Key, KeyFingerprint, KeyId, Keyring, Sealing};
 
 /// The keys of a node after a change. [`ClusterKeys::on_change`](crate::net::ClusterKeys::on_change) passes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +33,8 @@ struct State {
     /// `None` for an event loop that handles only rumors.
     sealing: Option<Sealing>,
     arrangement: Arrangement,
+    /// The fingerprint of the last key that the program has given with each id.
+    fingerprints: BTreeMap<KeyId, KeyFingerprint>,
 }
 
 /// The program's side of changes.
@@ -71,7 +74,18 @@ fn ids(sealing: &Sealing) -> Vec<KeyId> {
     sealing.keys().ids().collect()
 }
 
+/// Returns these settings without the keys that the node knows as removed, or `None` if that leaves no key.
+fn without_removed(handle: &Handle, sealing: Sealing) -> Result<Option<Sealing>, CommandError> {
+    handle.0.commands.call(move |turn| turn.node.without_removed_keys(&sealing))
+}
+
 impl State {
+    /// Notes the keys that the program has stored.
+    fn on_stored(&mut self, sealing: &Sealing) {
+        self.arrangement.on_stored(ids(sealing));
+        self.fingerprints.extend(sealing.keys().iter().map(|key| (key.id(), key.fingerprint())));
+    }
+
     fn ids(&self) -> Vec<KeyId> {
         self.sealing.as_ref().map(ids).unwrap_or_default()
     }
@@ -93,6 +107,15 @@ impl State {
         let arranged = keys.or(self.sealing.as_ref()).map(|keys| self.arrangement.arranged(keys));
         arranged.filter(|new| self.sealing.as_ref() != Some(new)).map_or(Ok(()), |new| self.pass(handle, new))
     }
+
+    /// Drops the keys that were removed. A node that has no others goes on with them, since it cannot work without any.
+    fn forget_removed(&mut self, handle: &Handle) -> Result<(), CommandError> {
+        let Some(present) = self.sealing.clone() else { return Ok(()) };
+        let kept = without_removed(handle, present)?;
+        let Some(kept) = kept.filter(|kept| self.sealing.as_ref() != Some(kept)) else { return Ok(()) };
+        self.arrangement.keep_using(handle.adopted_key());
+        self.apply(handle, Some(&kept))
+    }
 }
 
 impl Wake for OwnKeys {
@@ -103,13 +126,17 @@ impl Wake for OwnKeys {
 
 impl OwnKeys {
     pub(super) fn new(sealing: &Sealing, join_patience: Duration) -> Self {
-        let mut arrangement = Arrangement::default();
-        arrangement.on_stored(ids(sealing));
+        let mut state = State {
+            sealing: Some(sealing.clone()),
+            arrangement: Arrangement::default(),
+            fingerprints: BTreeMap::new(),
+        };
+        state.on_stored(sealing);
         let told = KeyringChange { keys: ids(sealing), stored: ids(sealing) };
         Self {
             starting: Mutex::default(),
             listener: Mutex::new(Listener { store: None, told }),
-            state: Mutex::new(State { sealing: Some(sealing.clone()), arrangement }),
+            state: Mutex::new(state),
             is_woken: Mutex::default(),
             woken: Condvar::new(),
             is_following: AtomicBool::new(false),
@@ -156,24 +183,36 @@ impl OwnKeys {
         self.notify();
     }
 
-    /// Takes the keys that the program has stored. If the node follows orders, they apply to these keys.
-    pub(in crate::net::handle) fn replace(&self, handle: &Handle, sealing: &Sealing) -> Result<(), CommandError> {
+    /// Takes the keys that the program has stored, except removed ones. If the node follows orders, they apply too.
+    pub(in crate::net::handle) fn replace(&self, handle: &Handle, sealing: &Sealing) -> Result<(), SetSealingError> {
         let mut state = locked(&self.state);
-        state.arrangement.on_stored(ids(sealing));
+        let kept = without_removed(handle, sealing.clone()).map_err(SetSealingError::Command)?;
+        let kept = kept.ok_or(SetSealingError::Removed)?;
+        state.on_stored(sealing);
         self.notify();
-        if self.is_following() { state.apply(handle, Some(sealing)) } else { state.pass(handle, sealing.clone()) }
+        let passed = if self.is_following() { state.apply(handle, Some(&kept)) } else { state.pass(handle, kept) };
+        passed.map_err(SetSealingError::Command)
     }
 
     /// Adds a key that the program has stored.
     pub(super) fn add(&self, handle: &Handle, key: Key) -> Result<(), ClusterKeysError> {
-        let (mut state, id) = (locked(&self.state), key.id());
+        let (mut state, id, fingerprint, new) = (locked(&self.state), key.id(), key.fingerprint(), key.clone());
+        if handle.0.commands.call(move |turn| turn.node.is_removed(&new)).map_err(ClusterKeysError::Command)? {
+            return Err(ClusterKeysError::Removed(id));
+        }
         let sealing = state.sealing.as_ref().ok_or(ClusterKeysError::NoKeys)?;
-        let present = sealing.keys().ids().filter_map(|id| sealing.keys().get(id).cloned());
-        let sealing = with_keys(sealing, Keyring::new(present.chain([key])).map_err(ClusterKeysError::Keyring)?);
+        let keys = Keyring::new(sealing.keys().iter().cloned().chain([key])).map_err(ClusterKeysError::Keyring)?;
+        let sealing = sealing.with_keys(keys);
+        state.fingerprints.insert(id, fingerprint);
         state.arrangement.on_added(id);
         state.arrangement.keep_using(handle.adopted_key());
         self.notify();
         state.apply(handle, Some(&sealing)).map_err(ClusterKeysError::Command)
+    }
+
+    /// Drops the keys that the node has forgotten when it was restored, here and in its other event loops.
+    pub(super) fn forget_removed(&self, handle: &Handle) -> Result<(), CommandError> {
+        locked(&self.state).forget_removed(handle)
     }
 
     /// Describes the keys for other members.
@@ -184,7 +223,9 @@ impl OwnKeys {
         // A key that the node has adopted from other members takes precedence.
         keys.sort_by_key(|id| Some(*id) != adopted);
         let sends_unsealed = adopted.is_none() && state.sealing.as_ref().is_some_and(Sealing::sends_unsealed);
-        MemberKeys { name: handle.name(), keys, stored: state.arrangement.stored.clone(), sends_unsealed }
+        let (stored, mut fingerprints) = (state.arrangement.stored.clone(), state.fingerprints.clone());
+        fingerprints.retain(|id, _| keys.contains(id) || stored.contains(id));
+        MemberKeys { name: handle.name(), keys, stored, sends_unsealed, fingerprints }
     }
 
     /// Encrypts with the next key, because the present one has not let the node join. Returns the number of attempts.
@@ -216,9 +257,13 @@ impl OwnKeys {
         if let Some(same) = state.sealing.clone().filter(|present| Some(present.keys().first().id()) == ordered) {
             state.pass(handle, same)?;
         }
+        let has_removal = state.ids().iter().any(|id| orders.removed.contains_key(id));
         state.arrangement.attempts = 0;
         state.arrangement.heed(orders);
         state.apply(handle, None)?;
+        if has_removal {
+            state.forget_removed(handle)?;
+        }
         let change = KeyringChange { keys: state.ids(), stored: state.arrangement.stored.clone() };
         drop(state);
         let Some(store) = listener.store.as_mut().filter(|_| listener.told != change) else { return Ok(()) };

@@ -7,7 +7,7 @@ use super::held::MemberKeys;
 use super::orders::Orders;
 use crate::net::handle::{Answers, Handle};
 use crate::questions::{Question, QuestionError, Unanswered};
-use crate::seal::KeyId;
+use crate::seal::{KeyFingerprint, KeyId};
 use crate::types::Name;
 use crate::wire::State;
 
@@ -26,8 +26,10 @@ pub struct KeyReport {
     pub unknown: Vec<Name>,
     /// The members that are dead or cannot be reached. Orders do not wait for them.
     pub unreachable: Vec<Name>,
-    /// The keys that were removed in the last day. A new key must have another id.
+    /// The ids of the keys that were removed. A later key may have one of them again.
     pub removed: Vec<KeyId>,
+    /// The fingerprints of those keys. No member takes such a key again.
+    pub removed_fingerprints: Vec<KeyFingerprint>,
 }
 
 /// The outcome of the question at each member.
@@ -54,7 +56,12 @@ impl Heard {
     pub(super) fn report(&self, handle: &Handle, mut own: Option<MemberKeys>) -> KeyReport {
         let (view, mut members) = (handle.own_view(), handle.members());
         members.sort_by_key(|member| member.name);
-        let mut report = KeyReport { removed: Orders::of(&view).removed.into_iter().collect(), ..KeyReport::default() };
+        let mut report = KeyReport::default();
+        for (id, fingerprints) in Orders::of(&view).removed {
+            report.removed.push(id);
+            report.removed_fingerprints.extend(fingerprints);
+        }
+        report.removed_fingerprints.sort();
         for member in members {
             if member.is_self {
                 report.members.extend(own.take());

@@ -37,8 +37,10 @@ pub struct Keyring {
     pub keys: Vec<Use>,
     /// The members that do not say which keys they have, because they have no key file, or have not answered.
     pub unknown: Vec<String>,
-    /// The ids of keys that an operator has removed lately. A new key must have another id.
+    /// The ids of the keys that an operator has removed. A later key may have one of them again.
     pub removed: Vec<String>,
+    /// The fingerprints of those keys.
+    pub removed_fingerprints: Vec<String>,
     /// The members that are dead or cannot be reached. No other field counts them.
     pub unreachable: Vec<String>,
 }
@@ -59,8 +61,7 @@ pub struct Use {
     /// The names of the members that do not encrypt with the key now, but will after a restart without a data folder,
     /// because their files begin with it.
     pub first_in_file: Vec<String>,
-    /// The names of the members that have forgotten the key, but will accept it again after a restart, because their
-    /// files still have it.
+    /// The names of the members that have forgotten the key, but whose files still have it.
     pub only_in_file: Vec<String>,
 }
 
@@ -106,7 +107,17 @@ impl Keyring {
         };
         let unknown = members.iter().filter(|(_, held)| held.is_none()).map(|(name, _)| name.clone()).collect();
         let keys = ids.into_iter().map(row).collect();
-        Self { schema: 1, own, file, members: members.len(), keys, unknown, removed, unreachable: Vec::new() }
+        Self {
+            schema: 1,
+            own,
+            file,
+            members: members.len(),
+            keys,
+            unknown,
+            removed,
+            removed_fingerprints: Vec::new(),
+            unreachable: Vec::new(),
+        }
     }
 
     /// Returns the use of the key with this id, or `None` if no member has it.

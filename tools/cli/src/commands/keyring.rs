@@ -136,8 +136,10 @@ const STILL_FIRST: Outdated = Outdated {
     effect: "will encrypt with it after a restart without a data folder",
     remedy_for_secret: "move it to the end of the Secret",
 };
-const STILL_THERE: Outdated =
-    Outdated { effect: "will accept it again after a restart", remedy_for_secret: "remove it from the Secret" };
+const STILL_THERE: Outdated = Outdated {
+    effect: "will accept it after a restart without a data folder, until it has joined",
+    remedy_for_secret: "remove it from the Secret",
+};
 
 /// Returns a line about members whose files differ from the keys that they use. Returns nothing if there are none.
 fn in_files(doc: &Keyring, key: &str, members: &[String], outdated: Outdated) -> String {
@@ -159,11 +161,13 @@ fn install(args: &Install) -> Result<(), Failure> {
         Some(file) if file == Path::new("-") => text_of(std::io::stdin().lock(), bruit_terminal::input::STANDARD)?,
         Some(file) => read_text(file)?,
     };
-    let new: Vec<String> = match &args.file {
-        None => Vec::new(),
+    let (new, fingerprints): (Vec<String>, Vec<String>) = match &args.file {
+        None => Default::default(),
         Some(file) => {
             let invalid = |wrong| Failure::new(Code::Invalid, format_args!("{}: {wrong}", file.display()));
-            parse(&added).map_err(invalid)?.ids().map(|id| id.to_string()).collect()
+            let ring = parse(&added).map_err(invalid)?;
+            let keys = ring.ids().filter_map(|id| ring.get(id));
+            keys.map(|key| (key.id().to_string(), key.fingerprint().to_string())).collect()
         }
     };
     let mut client = Client::connect(&args.control)?;
@@ -174,9 +178,9 @@ fn install(args: &Install) -> Result<(), Failure> {
             Failure::new(Code::Failed, cause).advise("give it the key in its own way, for `ClusterKeys::install`")
         );
     }
-    if let Some(key) = new.iter().find(|key| doc.removed.contains(key)) {
-        let cause = format!("a key with the id {key} was removed from the cluster less than a day ago");
-        return Err(Failure::new(Code::Failed, cause).advise("make another key, which has another id"));
+    if let Some((key, _)) = new.iter().zip(&fingerprints).find(|(_, print)| doc.removed_fingerprints.contains(print)) {
+        let cause = format!("the key {key} was removed from the cluster for good");
+        return Err(Failure::new(Code::Failed, cause).advise("make another key with `bruit keygen`"));
     }
     let forgotten = doc.keys.iter().filter(|key| key.only_in_file.contains(&doc.own));
     let forgotten = forgotten.filter_map(|key| keyring::id(&key.key)).collect();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use bruit::QuestionError;
-use bruit::net::{ClusterKeys, ClusterKeysError, KeyringChange, SetSealingError};
+use bruit::net::{ClusterKeys, ClusterKeysError, CommandError, KeyringChange, SetSealingError};
 use bruit::seal::{KeyId, Sealing};
 use bruit_terminal::failure::{Code, Failure};
 
@@ -80,8 +80,8 @@ impl Following {
             "run `bruit keyring install` as root on this host".to_owned()
         };
         let warning = format!(
-            "after a restart, this agent will use the keys {} again, because it cannot change its key file: {}; to \
-             change the file, {remedy}",
+            "the key file still has the keys {}, because this agent cannot change it: {}; without its data folder, the \
+             agent would start with them; to change the file, {remedy}",
             listed(&change.stored),
             failure.cause
         );
@@ -100,7 +100,9 @@ pub fn start(following: &Arc<Following>) -> Result<(), Failure> {
                 break;
             }
             // On an overloaded host, the event loop may not answer in time.
-            Err(ClusterKeysError::Question(QuestionError::Stalled)) => {}
+            Err(
+                ClusterKeysError::Question(QuestionError::Stalled) | ClusterKeysError::Command(CommandError::NoAnswer),
+            ) => {}
             Err(error) => return Err(Failure::new(Code::Failed, format_args!("cannot start: {error}"))),
         }
     }

@@ -103,6 +103,7 @@ fn document(following: &Following, report: &KeyReport) -> Keyring {
     let members: Vec<_> = report.members.iter().map(held).chain(unknown).collect();
     let path = following.path().unwrap_or_default().display().to_string();
     let mut doc = Keyring::new(following.cx.handle.name().to_string(), path, &members, texts(&report.removed));
+    doc.removed_fingerprints = texts(&report.removed_fingerprints);
     doc.unreachable = texts(&report.unreachable);
     let sealing = following.sealing();
     for key in &mut doc.keys {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Instant;
 
 use bruit::net::Handle;
-use bruit::{Event, Notice};
+use bruit::{Event, Notice, Phase};
 use bruit_config::Settings;
 
 use super::keys_in_conflict::KeysInConflict;
@@ -24,6 +25,8 @@ pub struct Monitor {
     pub(super) conflicts: KeysInConflict,
     pub(super) last_known: LastKnown,
     pub(super) reachability: Reachability,
+    /// The node from which different keys have last kept this member apart.
+    pub(super) apart_from: Mutex<Option<SocketAddr>>,
     /// The last time at which files of the data folder were found to be deleted.
     pub(super) files_lost_at: Mutex<Option<Instant>>,
 }
@@ -42,6 +45,9 @@ impl Monitor {
     /// Notes a notice of the node.
     pub fn note_notice(&self, notice: &Notice, handle: &Handle) {
         self.reachability.note(notice, handle);
+        if let Notice::UnknownKey { at, .. } | Notice::Unsealed { at } = *notice {
+            *locked(&self.apart_from) = (handle.phase() == Phase::Joined).then_some(at);
+        }
         if let Notice::StoreFailed { os_error: Some(code), .. } = notice
             && io::Error::from_raw_os_error(*code).kind() == io::ErrorKind::NotFound
         {

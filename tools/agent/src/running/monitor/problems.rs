@@ -36,11 +36,12 @@ const OBSTACLES: [(&str, &str); 6] = [
 ];
 /// The notices and events that report a lasting problem. Other problems are found by looking at the values of the
 /// status document.
-const NOTICES: [&str; 16] = [
+const NOTICES: [&str; 17] = [
     "no_seed_answers",
     "other_cluster",
     "other_protocol",
     "unknown_key",
+    "key_refused",
     "unsealed",
     "unreachable",
     "setting_too_small",
@@ -99,10 +100,13 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     of_folder(snapshot, monitor, &mut found);
     of_shared_keys(snapshot, &mut found);
     let is_joining = status.agent.phase == "joining";
+    let is_member = |addr| snapshot.members.iter().any(|member| member.addr == addr && member.state.is_up());
+    let is_apart = snapshot.missing_key.is_none() && locked(&monitor.apart_from).is_some_and(|addr| !is_member(addr));
     let applies = |line: &Line| match line.event.as_str() {
         // Each of the `OBSTACLES` proves that a seed has answered.
         "no_seed_answers" => is_joining && obstacle.is_none(),
-        "join_refused" | "unknown_key" | "unsealed" => is_joining,
+        "join_refused" => is_joining,
+        "unknown_key" | "key_refused" | "unsealed" => is_joining || is_apart,
         "unreachable" => unreachable.is_none(),
         _ => true,
     };

@@ -36,6 +36,7 @@ pub fn checks(status: &Status) -> Vec<Check> {
                 "other_protocol",
                 "join_refused",
                 "unknown_key",
+                "key_refused",
                 "unsealed",
             ],
             Some(format!("the agent is a member of the cluster {}{also}", agent.cluster)),
