@@ -84,6 +84,8 @@ pub(crate) enum Timer {
     StateResend,
     /// Ask the next members whether they have received a write, or ask again. Only runs during a survey.
     Survey,
+    /// Ask a member whether it holds this node's writes. Only runs while a program waits until they are kept.
+    Keeping,
     /// Exchange values with another member, to compute cluster-wide averages by gossip.
     Averages,
     /// Send rumors that a rate limit has delayed.
@@ -166,7 +168,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover AgeCheck HeldRumors Emptying Sweeps CutOff
+    RumorHandover AgeCheck HeldRumors Emptying Sweeps CutOff Keeping
 }
 
 impl Context {

@@ -123,10 +123,15 @@ extensions! {
     /// Asks whether the receiver holds the writes of several owners, or has them on disk.
     SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) = (survey_of_logs::QUESTION_CODE, "survey_of_logs")
         => node.states.on_survey_of_logs(&mut node.cx, sender, &body),
-        survey_of_logs::Question => node.states.survey.write_question_of_logs(&node.states.store, content, writer);
+        survey_of_logs::Question => {
+            node.states.survey.write_question_of_logs(&node.states.store, content, writer);
+            node.states.keeping.survey.write_question(&node.states.store, content, writer);
+        };
     /// Says whether the sender holds the writes of several owners, in answer to a survey of logs.
     LogsSurveyed(&'a survey_of_logs::RawLogsSurveyed) = (survey_of_logs::ANSWER_CODE, "logs_surveyed")
-        => node.states.on_logs_surveyed(&mut node.cx, &node.members, sender, body),
+        => if !node.states.keeping.on_answer(&mut node.cx, &node.states.store, sender, body) {
+            node.states.on_logs_surveyed(&mut node.cx, &node.members, sender, body);
+        },
         survey_of_logs::Answer => {
             let roots = [node.members.fingerprint.root(), node.rumors.root(), node.states.root()];
             write_record(writer, code, content.record(roots));

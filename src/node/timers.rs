@@ -120,6 +120,7 @@ impl Node {
                 self.serve_state_requests();
             }
             Timer::Survey => self.states.on_survey_timer(&mut self.cx, &self.members),
+            Timer::Keeping => self.on_keeping_timer(),
             Timer::Averages => self.averaging.on_averages_timer(&mut self.cx, &self.members),
             Timer::StateResend => {
                 self.states.resets.on_timer();

@@ -26,6 +26,7 @@ pub(crate) mod encoding;
 mod installed;
 pub(crate) mod jobs;
 pub(crate) mod join;
+pub(crate) mod keeping;
 mod keys;
 mod manifest;
 pub(crate) mod messages;
@@ -80,6 +81,7 @@ use installed::Installed;
 use jobs::Jobs;
 use join::bootstrap::{Copied, FirstCopy};
 use join::peer_check::PeerCheck;
+use keeping::Keeping;
 use keys::generations::Generations;
 use keys::listeners::Listeners;
 use keys::watch::Watches;
@@ -95,7 +97,7 @@ use shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use spread::long_entries::Assembly;
 use spread::pending::Gossip;
 use store::{LogId, SENDS_DONE, Store};
-use surveys::survey::Survey;
+use surveys::survey::{Survey, SurveyOfOne};
 
 /// The replicated state of a node, and the work on it that is in progress.
 #[derive(Debug)]
@@ -146,6 +148,7 @@ pub(crate) struct States {
     log_marks: Marks<LogSlot>,
     unsets: Unsets,
     pub survey: Survey,
+    pub keeping: Keeping,
     /// A buffer for the key and the value of an entry that this node is about to write.
     scratch: Box<[u8]>,
     /// The reassembly buffer for an entry that is too long for one datagram.
@@ -194,6 +197,7 @@ impl States {
             peer_check: PeerCheck::default(),
             assembly: Assembly::new(limits, now),
             survey: Survey::new(limits.members as usize),
+            keeping: Keeping::new(),
             jobs: Jobs::new(),
             chores: Chores::new(Store::log_slots(limits)),
             garbage: Garbage::new(Store::log_slots(limits)),
@@ -219,6 +223,7 @@ impl States {
             + Assembly::memory_bytes(limits)
             + Watches::memory_bytes(limits.watches as usize)
             + Survey::memory_bytes(limits.members as usize)
+            + SurveyOfOne::memory_bytes()
             + CompactTimers::memory_bytes(Store::entry_slots(limits))
             + Gossip::memory_bytes(Store::log_slots(limits))
             + Marks::memory_bytes(Store::log_slots(limits))

@@ -94,6 +94,46 @@ fn a_confirmed_write_is_in_the_files() {
 }
 
 #[test]
+fn a_kept_write_is_in_the_file_or_at_a_member() {
+    let scratch = Scratch::new("kept");
+    let stored = ready(scratch.builder("kept"));
+    let files = || FILES.map(|file| fs::read(scratch.0.join("kept").join(file)).unwrap_or_default()).concat();
+    std::thread::scope(|scope| {
+        for thread in 0..4 {
+            let (stored, files) = (&stored, &files);
+            scope.spawn(move || {
+                for key in (0..10).map(|nth| format!("key-{thread}-{nth}")) {
+                    write(stored, &key, "v");
+                    assert_eq!(stored.wait_kept(PATIENCE), Ok(true));
+                    assert!(files().windows(key.len()).any(|bytes| bytes == key.as_bytes()), "{key}");
+                }
+            });
+        }
+    });
+    let writer = ready(plain("in-memory"));
+    assert_eq!(writer.wait_kept(PATIENCE), Ok(false), "it is alone");
+    let holder = ready(plain("holder").seed(writer.addr()));
+    until("both are members", || writer.members().len() == 2);
+    write(&writer, "k", "v");
+    assert_eq!(writer.wait_kept(PATIENCE), Ok(true));
+    assert_eq!(read(&holder, "in-memory", "k"), Some(b"v".into()));
+}
+
+#[cfg(unix)]
+#[test]
+fn a_file_that_has_lost_additions_is_written_again() {
+    let scratch = Scratch::new("cut");
+    let (node, path) = (quiet(&scratch.builder("cut"), "cut"), scratch.0.join("cut").join(FILES[0]));
+    let before = fs::read(&path).expect("it was written");
+    write(&node, "added", "later");
+    assert_eq!(node.wait_kept(PATIENCE), Ok(true));
+    assert!(fs::read(&path).is_ok_and(|file| file.len() > before.len() && file.starts_with(&before)), "it is appended");
+    fs::write(&path, before).expect("it is writable");
+    until("a finding", || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { os_error: Some(2), .. })));
+    until("a new file", || has_notice(&node, |notice| matches!(notice, Notice::StoreRecovered { .. })));
+}
+
+#[test]
 fn a_folder_is_refused_with_the_cause() {
     let scratch = Scratch::new("refused");
     let dir = scratch.0.join("owner");

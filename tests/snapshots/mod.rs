@@ -4,6 +4,7 @@ mod additions;
 mod agent_samples;
 mod content;
 mod files;
+mod keeping;
 mod large_sets;
 mod restarts;
 mod sample;

@@ -87,6 +87,31 @@ fn members_that_cannot_store_never_count() {
 }
 
 #[test]
+fn a_member_with_a_folder_keeps_a_write_only_on_its_disk() {
+    for writer_has_folder in [false, true] {
+        let mut net = Net::new((0..4).map(Setup::of));
+        net.hosts[0].files.take_if(|_| !writer_has_folder);
+        net.hosts[1].files = None;
+        let mut net = net.started();
+        net.disk(3).calls_left = Some(0);
+        let (write, now) = (net.write(0, durable("k", "v")), net.now);
+        net.node(0).survey_kept(now, write).expect("it is a member");
+        assert_eq!(held_of(&mut net), (u32::from(!writer_has_folder), 4));
+        net.run_for(Span::secs(2));
+        assert_eq!(held_of(&mut net), (3, 4), "the member with the full disk holds it only in memory");
+        assert_eq!(
+            net.node(0).unable_to_store().collect::<Vec<_>>(),
+            [(NodeId::from_name("n3"), Inability::DiskFails)]
+        );
+        net.disk(3).calls_left = None;
+        net.run_until("the disk works again", Span::secs(2), |net| held_of(net) == (4, 4));
+        net.crash(3);
+        net.start(3);
+        assert!(attribute(net.node(3), now, "n0", "k").is_some());
+    }
+}
+
+#[test]
 fn a_restored_node_that_is_alone_misses_its_members_until_they_are_removed() {
     let mut net = Net::all_ready(3);
     (0..3).for_each(|host| net.crash(host));

@@ -18,6 +18,7 @@ pub(crate) mod counter_lead;
 pub(crate) mod deliveries;
 pub(crate) mod departure;
 pub(crate) mod ending;
+pub(crate) mod kept_writes;
 pub(crate) mod lent;
 pub(crate) mod loop_group;
 pub(crate) mod lossy;

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use super::advertised::Advertised;
 use super::departure::Departure;
+use super::kept_writes::KeptWrites;
 use super::member_snapshot::Snapshot;
 use super::reports::Reports;
 use super::storage::StorageStatus;
@@ -75,6 +76,7 @@ pub(crate) struct Shared {
     /// The signal to a reader that sleeps on a file descriptor.
     pub signal: Arc<Signal>,
     pub departure: Departure,
+    pub kept_writes: KeptWrites,
     /// The state of the data folder, if the node has one.
     pub folder: OnceLock<Arc<StorageStatus>>,
     /// The queues to a second reader, once there has been one.
@@ -105,6 +107,7 @@ impl Shared {
             vitals: Vitals::default(),
             signal: Arc::default(),
             departure: Departure::default(),
+            kept_writes: KeptWrites::default(),
             folder: OnceLock::new(),
             tap: OnceLock::new(),
             surveyed_at: Mutex::new(None),

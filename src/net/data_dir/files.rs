@@ -135,12 +135,15 @@ impl OwnFiles {
         let same_snapshot = found.zip(self.stamps[index]).filter(|(found, own)| found.sum == own.sum);
         // A file that has lost some additions still has a state, but no new one.
         let is_cut = same_snapshot.is_some_and(|(found, own)| found.len < own.len);
-        if same_snapshot.is_some() && !is_cut && self.has_open_end[index] {
+        if is_cut {
+            self.stamps[index] = found;
+            Ok(Difference::Lost)
+        } else if same_snapshot.is_some() && self.has_open_end[index] {
             Ok(Difference::None)
         } else if found == self.stamps[index] || found.is_some() && found == self.written {
             self.stamps[index] = found;
             Ok(Difference::None)
-        } else if found.is_some() && !is_cut && read(&path)?.is_some_and(folder::has_state) {
+        } else if found.is_some() && read(&path)?.is_some_and(folder::has_state) {
             Ok(Difference::Foreign)
         } else if self.stamps[index].take().is_some() {
             Ok(Difference::Lost)

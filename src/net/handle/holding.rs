@@ -17,16 +17,46 @@ use crate::types::{NodeId, Refusal};
 
 /// The longest pause between two looks at the answers.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// The longest time for which a node tries to keep its writes for one call.
+const KEEP_WITHIN_MAX: Duration = Duration::from_secs(3_600);
+/// The time between two checks whether the node has ended, while a call waits until writes are kept.
+const END_CHECKED_EVERY: Duration = Duration::from_millis(50);
 
 /// # Confirmations of writes
 ///
-/// A write returns before other members have it. To find out who has, the node runs a *survey*: it asks each member up
+/// A write returns before a disk or other members have it. [`wait_kept`](Self::wait_kept) waits for the first of these.
+/// To find out who has the write, the node runs a *survey*: it asks each member up
 /// to which version it holds the writes of one member, and asks again until it holds the newest. A node runs one survey
 /// at a time. [`wait_held`](Self::wait_held) and [`wait_stored`](Self::wait_stored) begin and end it for you.
 impl Handle {
+    /// Waits until this node's writes so far would survive its crash, or until `timeout`. Returns whether they would: they
+    /// are in its [data folder](crate::net::Builder::data_dir), or at another member. Returns `false` at once if the node
+    /// has no folder, and no other member is up.
+    ///
+    /// Takes one sync or, without a folder, one round trip to one member. Threads that wait at the same time share it.
+    ///
+    /// # Errors
+    /// When the node ends, or the event loop does not accept or answer the request. The writes count all the same.
+    pub fn wait_kept(&self, timeout: Duration) -> Result<bool, CommandError> {
+        let (shared, began, within) = (&*self.0.shared, Instant::now(), timeout.min(KEEP_WITHIN_MAX));
+        let request = self.0.state.call(move |turn| turn.node.keep_writes(turn.now, within.into()))?;
+        let Some(request) = request else { return Ok(false) };
+        loop {
+            let left = within.saturating_sub(began.elapsed());
+            let is_kept = shared.kept_writes.wait(request, left.min(END_CHECKED_EVERY));
+            if is_kept || left.is_zero() {
+                return Ok(is_kept);
+            }
+            if shared.has_stopped() {
+                return Err(CommandError::Stopped);
+            }
+        }
+    }
+
     /// Waits until the given share of the members that are up holds this node's writes so far, or until `timeout`. A
     /// `share` of 0.5 means half of the members, and 1 means all. Returns the progress of the writes, after a time-out
     /// too. If [voters](crate::Params::with_voters) are declared, only they count, and at least the declared number.
+    /// A member with a [data folder](crate::net::Builder::data_dir) counts only when it has stored the writes.
     ///
     /// Costs one datagram to each member and one back, and the same again every gossip interval for each member that
     /// does not hold the write yet. Afterwards no member is asked any more. A large set adds one question for about
@@ -45,8 +75,8 @@ impl Handle {
         self.wait_for_share(Kind::Held, share, timeout)
     }
 
-    /// Like [`Handle::wait_held`], but a member counts only when it has the write in its
-    /// [data folder](crate::net::Builder::data_dir), where it survives a power cut. The share is still one of all
+    /// Like [`Handle::wait_held`], but members without a [data folder](crate::net::Builder::data_dir) do not count. So the
+    /// write survives a power cut of all. The share is still one of all
     /// members that are up, or of the voters. [`Handle::unable_to_store`] returns those that cannot count.
     ///
     /// # Errors
@@ -56,7 +86,8 @@ impl Handle {
     }
 
     /// Begins a survey: asks all members up to which version they hold the writes of an owner. `of` consists of the
-    /// owner, its generation, and the version that the members should hold. `None` means this node's own last write.
+    /// owner, its generation, and the version that the members should hold. `None` means this node's own last write,
+    /// which a member with a data folder confirms only when it has stored it.
     /// A node has one survey, so this replaces the previous one, and [`Handle::wait_held`] replaces this one. In each gossip
     /// interval, up to 256 members that do not hold this version yet are asked again.
     /// This ends with [`Handle::end_survey`], or after 600 intervals.
@@ -76,7 +107,7 @@ impl Handle {
         self.replace_survey(begin_survey(Kind::Stored, of))
     }
 
-    /// Returns the members that cannot store on disk the write that the last [`Handle::survey_stored`] asked about.
+    /// Returns the members that cannot store on disk the write that the last survey has asked them to store.
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
@@ -211,6 +242,7 @@ fn begin_survey(kind: Kind, of: Option<(NodeId, u32, u64)>) -> impl Work<Result<
     move |turn: &mut Turn<'_>| {
         let (owner, life, version) = of.unwrap_or_else(|| turn.node.last_write());
         match kind {
+            Kind::Held if of.is_none() => turn.node.survey_kept(turn.now, Stamp { owner, life, version }),
             Kind::Held => turn.input(Input::Survey { owner, life, version }),
             Kind::Stored => turn.node.survey_stored(turn.now, Stamp { owner, life, version }),
         }

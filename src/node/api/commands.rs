@@ -107,7 +107,8 @@ impl Node {
     /// Asks all members whether they hold a write and all earlier writes of the same owner. Replaces the previous
     /// survey. [`Node::coverage`] and [`Node::surveyed`] return the answers.
     ///
-    /// A survey of this node's last write covers all its writes, to attributes and to shared keys.
+    /// A survey of this node's last write covers all its writes, to attributes and to shared keys. A member confirms
+    /// what it has in memory. To confirm a write to a user, take [`Node::survey_kept`].
     ///
     /// # Errors
     /// If this node is no member.
@@ -122,8 +123,23 @@ impl Node {
     /// # Errors
     /// If this node is no member.
     pub fn survey_stored(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
+        self.survey_disks(now, write, false)
+    }
+
+    /// Like [`Node::survey`], but a member that [keeps snapshots](Node::keep_snapshots) counts only when it has the write
+    /// on disk. So the write outlasts a restart of all members wherever anything does.
+    ///
+    /// # Errors
+    /// If this node is no member.
+    pub fn survey_kept(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
+        self.survey_disks(now, write, true)
+    }
+
+    fn survey_disks(&mut self, now: Instant, write: Stamp, counts_memory: bool) -> Result<(), Refusal> {
         self.set_now(now);
-        self.states.on_survey_command(&mut self.cx, &self.members, write, true)
+        self.states.on_survey_command(&mut self.cx, &self.members, write, true)?;
+        self.states.survey.counts_memory = counts_memory;
+        Ok(())
     }
 
     /// Ends the survey that [`Node::survey`] began: this node stops asking members whether they hold the write.

@@ -4,6 +4,7 @@ mod averaging;
 mod commands;
 mod driver;
 mod fences;
+mod keeping;
 mod labels;
 mod loops;
 mod members;

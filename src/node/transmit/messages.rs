@@ -144,6 +144,9 @@ impl Node {
 
     /// Writes the next page that must precede the question of a survey, if there is one, and queues the question again.
     fn write_overwrites(&mut self, outgoing: &Outgoing, mut question: Question, writer: &mut Writer<'_>) -> Option<()> {
+        if !self.states.survey.has_nonce(question.nonce.get()) {
+            return None;
+        }
         let range = self.states.survey.overwrites.next_before(&mut question)?;
         let log = self.states.store.find_log(range.owner, range.life)?;
         let versions = (range.after, range.upto.min(self.states.store.log(log).complete));

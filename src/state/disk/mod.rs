@@ -76,6 +76,7 @@ impl States {
 
     /// Notes that a snapshot or an addition has ended, and equals the store.
     pub(crate) fn end_copy(&mut self) {
+        self.keeping.note_snapshot_end();
         if let Some(kept) = &mut self.kept {
             kept.end(self.store.durable_changes());
         }
@@ -84,6 +85,7 @@ impl States {
     /// Notes that the last snapshot that has ended is on disk, and confirms the surveys that have waited for it.
     pub(crate) fn note_stored(&mut self, cx: &mut Context, members: &Members) {
         let Some(kept) = &mut self.kept else { return };
+        self.keeping.note_stored(cx);
         kept.note_stored(|asker, confirmation| {
             let is_member = asker.slot.and_then(|slot| members.table.at(slot)).is_some_and(|at| at.boot == asker.boot);
             if is_member && cx.phase() == Phase::Joined {

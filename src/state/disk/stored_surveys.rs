@@ -25,12 +25,11 @@ impl States {
             lacking: 0,
             lacking_complete: RawSequence::new(0),
         };
-        if survey.asks_for_disk() && self.kept.is_none() {
-            reply.status = Status::NoFolder;
-        } else if let Some((index, (complete, _))) = lacking {
+        if let Some((index, (complete, _))) = lacking {
             (reply.status, reply.lacking, reply.lacking_complete) = (Status::Lacks, index, RawSequence::new(complete));
-        } else if let (true, Some(kept)) = (survey.asks_for_disk(), &mut self.kept) {
-            reply.status = kept.store_for(sender, reply, self.store.durable_changes());
+        } else if survey.asks_for_disk() {
+            let changes = self.store.durable_changes();
+            reply.status = self.kept.as_mut().map_or(Status::NoFolder, |kept| kept.store_for(sender, reply, changes));
         }
         answer(cx, sender, reply.into());
     }

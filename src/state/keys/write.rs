@@ -150,6 +150,7 @@ impl States {
         }
         if let Some(old) = old {
             self.survey.overwrites.note(old, id.at(version));
+            self.keeping.survey.note_overwrite(old, id.at(version));
         }
         if self.store.is_hidden(log) {
             self.settle_or_schedule(cx, members, slot);

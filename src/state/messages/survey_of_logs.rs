@@ -75,7 +75,7 @@ pub enum Status {
     Confirmed = 1,
     /// The sender holds all writes, and is storing them.
     Storing = 2,
-    /// The question asks for the disk, and the sender has no data folder.
+    /// The sender holds all writes. The question asks for the disk, and the sender has no data folder.
     NoFolder = 3,
     /// The sender holds all writes, but its last attempt to store a snapshot has failed.
     DiskFails = 4,

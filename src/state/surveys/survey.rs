@@ -56,6 +56,8 @@ pub(crate) struct Survey {
     answers: Answers,
     /// Unlike the answers, this outlasts a survey.
     confirmed: Confirmed,
+    /// Whether a member without a data folder confirms a survey about disks by holding the writes.
+    pub counts_memory: bool,
 }
 
 /// A question to all members: up to which version do they hold the writes of one generation of an owner?
@@ -163,6 +165,7 @@ impl Survey {
             overwrites: Overwrites::default(),
             answers: Answers::new(members),
             confirmed: Confirmed::new(members),
+            counts_memory: false,
         }
     }
 
@@ -309,6 +312,11 @@ impl Survey {
         }
     }
 
+    /// Whether the present survey has this nonce.
+    pub fn has_nonce(&self, nonce: u32) -> bool {
+        self.request_with(nonce).is_some()
+    }
+
     /// Returns the present request, if it has this nonce.
     fn request_with(&self, nonce: u32) -> Option<SurveyRequest> {
         self.request.filter(|request| request.nonce == nonce)
@@ -356,6 +364,7 @@ impl Survey {
         if self.has_confirmed(slot) {
             return Reply::Noted;
         }
+        let status = if status == Status::NoFolder && self.counts_memory { Status::Confirmed } else { status };
         let of_all = if page.is_some() { Status::Lacks } else { status };
         if !self.answers.set(slot, &as_confirmed(theirs, request.write.version, of_all)) {
             return Reply::Late;
@@ -407,12 +416,80 @@ impl Survey {
 
     /// Returns the status with which this node would answer its own survey. `kept` is `None` without a data folder.
     pub(super) fn own_status(&self, holds_logs: bool, kept: Option<&Kept>) -> Status {
-        if !self.asks_for_disk() {
+        if !self.asks_for_disk() || self.counts_memory && kept.is_none() {
             let is_postponed = self.request.is_some_and(|request| request.is_postponed);
             return if holds_logs && !is_postponed { Status::Confirmed } else { Status::Lacks };
         }
         let ticket = self.request.and_then(|request| request.own_ticket);
         kept.map_or(Status::NoFolder, |kept| ticket.map_or(Status::Lacks, |ticket| kept.status_of(ticket)))
+    }
+}
+
+/// A survey of this node's own writes that asks only one member, and only when it is told to.
+#[derive(Debug)]
+pub(crate) struct SurveyOfOne(Survey);
+
+/// The result of an answer to a [`SurveyOfOne`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Receipt {
+    /// The answer belongs to another survey.
+    Other,
+    /// The member has the logs of this question, and can be asked the next one.
+    Part,
+    /// The member lacks the versions of a log after this one.
+    Lacks(Stamp),
+    /// The member holds all writes.
+    All,
+}
+
+impl SurveyOfOne {
+    const SLOT: MemberSlot = MemberSlot::FIRST;
+
+    pub fn new() -> Self {
+        Self(Survey::new(1))
+    }
+
+    pub const fn memory_bytes() -> usize {
+        Survey::memory_bytes(1)
+    }
+
+    /// Begins to ask about at least one log, and about the archived logs of `writer` up to the number `last`.
+    pub fn begin(&mut self, nonce: u32, logs: Logs, writer: NodeId, last: u64) {
+        self.0.begin(nonce, logs, Some(Archived { writer, last }), false);
+        self.0.answers.extend_to(1);
+    }
+
+    /// Forgets which archived logs were confirmed, because another member is asked from now on.
+    pub fn forget_member(&mut self) {
+        self.0.confirmed.forget(Self::SLOT);
+    }
+
+    /// Notes that this node's write `new` has superseded `old`.
+    pub fn note_overwrite(&mut self, old: Stamp, new: Stamp) {
+        self.0.overwrites.note(old, new);
+    }
+
+    /// Returns the next question.
+    pub fn question(&self) -> Option<Question> {
+        let (nonce, after) = (self.0.request?.nonce.into(), self.0.confirmed.get(Self::SLOT).into());
+        Some(Question { nonce, after, pages: 0, log: 0, sent_upto: 0.into() })
+    }
+
+    /// Writes a question, if it is one of the present survey.
+    pub fn write_question(&self, store: &Store, question: Question, writer: &mut Writer<'_>) {
+        self.0.write_question_of_logs(store, question, writer);
+    }
+
+    /// Records an answer of the member.
+    pub fn on_answer(&mut self, store: &Store, raw: &RawLogsSurveyed) -> Receipt {
+        match self.0.on_answer_of_logs(store, Some(Self::SLOT), raw) {
+            Reply::Late => Receipt::Other,
+            Reply::PageHeld => Receipt::Part,
+            Reply::Noted if self.0.has_confirmed(Self::SLOT) => Receipt::All,
+            // Only an overwrite, which is in the last versions, is missing.
+            Reply::Noted => Receipt::Lacks(self.0.logs[usize::from(raw.lacking().0).min(self.0.logs.len() - 1)]),
+            Reply::Lacks { write, complete, .. } => Receipt::Lacks(Stamp { version: complete, ..write }),
+        }
     }
 }
 

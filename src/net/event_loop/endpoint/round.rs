@@ -152,6 +152,7 @@ impl Endpoint {
         let now = self.laps.ended;
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);
+        self.shared.kept_writes.publish(self.node.kept_writes());
         match self.waiting_handover {
             Some((end, _)) => self.pending.work |= self.publications.has_taken(end),
             None => self.shared.departure.note_handover(&self.node),
