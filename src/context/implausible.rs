@@ -8,7 +8,6 @@ use core::net::SocketAddr;
 use super::Context;
 use super::setting_reports::{LastNotice, Named};
 use crate::events::Notice;
-use crate::wire::Profile;
 
 /// The kind of implausible data in the current section, if any, and the rate limit for notices about it.
 #[derive(Debug, Default)]
@@ -42,9 +41,9 @@ impl Context {
     }
 
     /// Reports a node that is refused for its version of the protocol.
-    pub(crate) fn report_other_protocol(&mut self, profile: &Profile<'_>) {
+    pub(crate) fn report_other_protocol(&mut self, at: SocketAddr, version: u8) {
         if self.implausible.other_protocol.begin(self.now) {
-            self.notify(Notice::OtherProtocol { at: profile.addr, version: profile.protocol });
+            self.notify(Notice::OtherProtocol { at, version });
         }
     }
 

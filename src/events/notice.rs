@@ -35,7 +35,7 @@ pub enum Notice {
     OtherProtocol {
         /// The address of that node.
         at: SocketAddr,
-        /// Its version of the protocol.
+        /// Its version of the protocol, or 0 for a joining node of a version below 5.
         version: u8,
     },
     /// A node of this cluster seals its datagrams with a key that this node does not have. Both nodes report this. The

@@ -226,12 +226,18 @@ impl fmt::Display for Notice {
                 }
             }
             Self::AddressChanged { from, to } => write!(f, "this node now advertises {to} instead of {from}"),
-            Self::OtherProtocol { at, version } => write!(
-                f,
-                "the node at {at} speaks version {version} of the protocol, and this one version {}, so it is refused; stop \
-                 all nodes of the older version, and start the new one in their place",
-                crate::wire::PROTOCOL
-            ),
+            Self::OtherProtocol { at, version } => {
+                match version {
+                    0 => write!(f, "the node at {at} speaks an older version of the protocol")?,
+                    _ => write!(f, "the node at {at} speaks version {version} of the protocol")?,
+                }
+                write!(
+                    f,
+                    ", and this one version {}, so it is refused; stop all nodes of the older version, and start the new \
+                     one in their place",
+                    crate::wire::PROTOCOL
+                )
+            }
             Self::TagsChanged => f.write_str("this node now has other tags"),
             Self::SettingTooSmall { setting, ours, needed, member, name } => write!(
                 f,

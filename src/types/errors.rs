@@ -12,8 +12,8 @@ closed_enum! {
     /// by reason and never returned as an error. A dropped datagram changes neither the member table nor the data of
     /// the node. The node may answer it, for example to ask an unknown sender for an introduction.
     ///
-    /// `NotRunning`, `NoRoom`, `OverBudget` and `BadCookie` can also be reasons to drop a single section of an
-    /// authentic datagram. So can `UnknownSender`, if the section is a request that only members may send. The other
+    /// `UnknownVersion`, `NotRunning`, `NoRoom`, `OverBudget` and `BadCookie` can also be reasons to drop a single section
+    /// of an authentic datagram. So can `UnknownSender`, if the section is a request that only members may send. The other
     /// sections of that datagram are processed.
     DropReason {
         /// The datagram is shorter than a header and its checksum.

@@ -45,12 +45,12 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
         Kind::Claims => Record::Claim(claim(u)?),
         Kind::Profiles => Record::Profile(member(u)?),
         Kind::Leave => Record::Leave { incarnation: incarnation(u)?, nonce: u.arbitrary()? },
-        Kind::Hello => Record::Hello(Hello {
-            nonce: u.arbitrary()?,
-            incarnation: incarnation(u)?,
-            uptime_ms: u.arbitrary()?,
-            joined: u.arbitrary()?,
-        }),
+        Kind::Hello => {
+            let (nonce, incarnation, uptime_ms, joined) =
+                (u.arbitrary()?, incarnation(u)?, u.arbitrary()?, u.arbitrary()?);
+            let incarnation = if joined { incarnation } else { Incarnation::default() };
+            Record::Hello(Hello { nonce, incarnation, uptime_ms, joined })
+        }
         Kind::Cookie => Record::Cookie(cookie(u)?),
         Kind::PageRequest => Record::PageRequest {
             nonce: u.arbitrary()?,

@@ -4,8 +4,9 @@
 use std::net::SocketAddr;
 
 use bruit::sim::{HostId, World};
-use bruit::wire::{Draft, Nature, Profile as WireProfile, State, StateEntry, StateHead};
+use bruit::wire::{Draft, Hello, Kind, Nature, Profile as WireProfile, RawHello, State, StateEntry, StateHead};
 use bruit::{Class, Incarnation, Instant, Name, Notice, PLAUSIBLE_LIVES, Profile, Span, Write};
+use zerocopy::IntoBytes;
 
 use crate::common::clusters::{join_one, joined};
 use crate::common::params::params;
@@ -130,6 +131,22 @@ fn invented_profiles_are_replaced() {
         assert!(world.run_until(Span::secs(5), is_true).is_some(), "{generation}");
         world.run_for(Span::secs(10));
         assert!(is_true(&world) && world.all_see(4) && failures(&world) == 0, "{generation}");
+    }
+}
+
+#[test]
+fn a_joiner_with_another_protocol_version_is_refused_with_a_notice() {
+    for version in [0, bruit::wire::PROTOCOL + 1] {
+        let (mut world, hosts) = joined(5, 2, &params(Profile::Lan, 8));
+        let hello = Hello { nonce: 1, incarnation: Incarnation::default(), uptime_ms: 0, joined: false };
+        let mut raw = RawHello::new(&hello);
+        raw.as_mut_bytes()[8] = version;
+        let answered = sum(&world, |counters| counters.hellos_answered);
+        forge(&mut world, hosts[0], hosts[1], |writer| writer.push(Kind::Hello, &raw));
+        world.run_for(Span::secs(1));
+        assert_eq!(sum(&world, |counters| counters.hellos_answered), answered, "version {version}");
+        let expected = Notice::OtherProtocol { at: world.addr(hosts[0]), version };
+        assert!(world.notices(hosts[1]).any(|(_, notice)| notice == expected), "version {version}");
     }
 }
 

@@ -84,7 +84,7 @@ pub(in crate::members) fn accept_profile(cx: &mut Context, profile: &Profile<'_>
     }
     if profile.protocol != PROTOCOL {
         cx.counters.members_refused += 1;
-        cx.report_other_protocol(profile);
+        cx.report_other_protocol(profile.addr, profile.protocol);
     }
     profile.protocol == PROTOCOL
 }

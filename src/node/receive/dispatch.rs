@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::state::PageResult;
 use crate::state::messages::state_piece::StatePiece;
 use crate::types::{DropReason, Phase};
-use crate::wire::{Datagram, Listing, RawClaim, Section, Sections, State};
+use crate::wire::{Datagram, Listing, PROTOCOL, RawClaim, Section, Sections, State};
 
 /// The findings from the earlier sections of a datagram.
 struct Seen {
@@ -99,6 +99,10 @@ impl Node {
             }
             Section::PingRequest(raw) => return self.members.on_ping_request(&mut self.cx, *sender, raw),
             Section::Leave(raw) => return self.members.on_leave(&mut self.cx, *sender, raw),
+            Section::Hello(raw) if let Some(version) = raw.protocol().filter(|version| *version != PROTOCOL) => {
+                self.cx.report_other_protocol(sender.addr, version);
+                return Err(DropReason::UnknownVersion);
+            }
             Section::Hello(raw) => return self.on_hello(*sender, raw.get()),
             Section::PageRequest(raw) => return self.on_page_request(*sender, raw),
             Section::StateWalk(raw) => {

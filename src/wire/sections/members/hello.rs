@@ -1,9 +1,11 @@
 //! Section kind 8, hello: a joining node asks to be let in, or a member asks which node runs at an address.
 //!
 //! ```text
-//!  0  nonce u64                             8  incarnation u64 (0 while joining)    16  uptime in milliseconds u64
+//!  0  nonce u64                             8  incarnation, or protocol version u64  16  uptime in milliseconds u64
 //! 24  phase u8 (0 joining, 1 joined)       25  zero [u8; 63]
 //! ```
+//! A joining node has no incarnation, and sends its protocol version in that place.
+//!
 //! A hello is as long as its answer, so that an attacker cannot use a node to amplify traffic.
 
 use core::mem::offset_of;
@@ -12,6 +14,7 @@ use zerocopy::little_endian::U64;
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::types::Incarnation;
+use crate::wire::PROTOCOL;
 use crate::wire::sections::body::Record;
 
 /// The content of a hello.
@@ -59,7 +62,7 @@ impl RawHello {
     pub fn new(hello: &Hello) -> Self {
         Self {
             nonce: hello.nonce.into(),
-            incarnation: hello.incarnation.as_u64().into(),
+            incarnation: if hello.joined { hello.incarnation.as_u64() } else { PROTOCOL.into() }.into(),
             uptime_ms: hello.uptime_ms.into(),
             phase: u8::from(hello.joined),
             zero: [0; 63],
@@ -71,10 +74,16 @@ impl RawHello {
     pub fn get(&self) -> Hello {
         Hello {
             nonce: self.nonce.get(),
-            incarnation: Incarnation::from_u64(self.incarnation.get()),
+            incarnation: Incarnation::from_u64(if self.phase == 1 { self.incarnation.get() } else { 0 }),
             uptime_ms: self.uptime_ms.get(),
             joined: self.phase == 1,
         }
+    }
+
+    /// Returns the protocol version of a joining sender. It is 0 for the versions below 5, which do not send it.
+    #[must_use]
+    pub fn protocol(&self) -> Option<u8> {
+        (self.phase == 0).then(|| u8::try_from(self.incarnation.get()).unwrap_or(0))
     }
 }
 
