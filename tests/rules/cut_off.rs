@@ -1,7 +1,7 @@
 //! Tests that the members on a small side of a partition know it about as soon as the others do.
 
 use bruit::sim::{Death, HostId, World};
-use bruit::{Notice, Profile, Refusal, Span};
+use bruit::{Notice, Profile, Refusal, Span, Voters};
 
 use crate::common::clusters::joined;
 use crate::common::params::params;
@@ -27,6 +27,23 @@ fn a_small_side_is_stranded_within_seconds() {
         world.network.heal();
         let none_is = |world: &World| !hosts.iter().any(|host| is_stranded(world, host));
         assert!(world.run_until(Span::secs(60), none_is).is_some(), "{side} of {count}");
+    }
+}
+
+#[test]
+fn a_node_that_cannot_send_is_stranded_within_seconds() {
+    for (count, voters) in [(3, None), (16, None), (60, None), (3, Some(3)), (5, Some(5))] {
+        let plain = params(Profile::Lan, 64);
+        let params = voters.map_or(plain.clone(), |count| plain.with_voters(Voters::new(count).expect("valid")));
+        let (mut world, hosts) = joined(count as u64, count, &params);
+        world.run_for(Span::secs(10));
+        hosts[1..].iter().for_each(|to| world.network.cut(hosts[0], *to));
+        let knows = |world: &World| is_stranded(world, &hosts[0]);
+        assert!(world.run_until(Span::secs(5), knows).is_some(), "{count}, {voters:?}");
+        assert!(world.run_until(Span::secs(60), |world| !knows(world)).is_none(), "{count}, {voters:?}");
+        assert!(!hosts[1..].iter().any(|host| is_stranded(&world, host)), "{count}, {voters:?}");
+        world.network.heal();
+        assert!(world.run_until(Span::secs(60), |world| !knows(world)).is_some(), "{count}, {voters:?}");
     }
 }
 

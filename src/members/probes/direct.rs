@@ -9,6 +9,7 @@ use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
+use crate::members::suspicion::cut_off::CutOff;
 use crate::members::table::{Introduction, Table};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
@@ -212,10 +213,9 @@ impl Members {
             return;
         }
         cx.counters.probes_failed += 1;
-        // If most helpers were silent too, this node may be cut off. With voters, these decide about the majority.
-        let is_doubtful = 2 * probe.silent_helpers().count() > probe.helpers().len();
-        if is_doubtful && cx.params.voters.is_none() && !cx.is_armed(Timer::CutOff) {
-            cx.arm(Timer::CutOff, cx.now());
+        // If most helpers were silent too, this node may be cut off.
+        if 2 * probe.silent_helpers().count() > probe.helpers().len() {
+            CutOff::begin(cx);
         }
         self.health.worsen(health_penalty(cx, &probe));
         self.end_probe(cx, index);

@@ -1,5 +1,6 @@
 //! Begins and confirms suspicions, declares suspects dead (the *verdict*), and refutes claims about this node itself.
 
+use super::cut_off::CutOff;
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
 
@@ -410,6 +411,10 @@ impl Members {
             } else if claim.state == State::Suspect && cx.params.accusers > 0 {
                 self.on_refuted_accusation(cx);
             }
+            if claim.state != State::Alive && claim.incarnation.generation() == own.generation() {
+                // The refutation may never have left this host.
+                CutOff::begin(cx);
+            }
             cx.counters.claims_known += 1;
             return;
         }
@@ -423,6 +428,7 @@ impl Members {
                 self.health.worsen(1);
                 if claim.state == State::Dead {
                     self.withdraw_death_claims(cx);
+                    CutOff::begin(cx);
                 }
                 self.raise_incarnation(cx, above, claim.state);
                 cx.emit(Event::SelfRefuted { incarnation: above });

@@ -13,7 +13,14 @@ impl Node {
     /// there are fewer seats than declared voters, [`SeenVoters::declared`] is the number of seats.
     #[must_use]
     pub fn seen_voters(&self) -> Option<SeenVoters> {
-        self.fences.as_ref().map(|fences| fences.seen_voters())
+        let seen = self.fences.as_ref()?.seen_voters();
+        if self.cut_off.reached().is_none() {
+            return Some(seen);
+        }
+        // No member answers, although the table holds them as up.
+        let tags = self.members.table.entry(crate::members::LOCAL_SLOT).tags();
+        let is_voter = self.cx.params.voters.as_ref().is_some_and(|voters| voters.include(tags));
+        Some(SeenVoters { up: seen.up.min(is_voter.into()), ..seen })
     }
 
     /// Returns the voters that have a *seat*: those in the list on which the voters have agreed, as far as this node

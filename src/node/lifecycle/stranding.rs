@@ -30,15 +30,19 @@ impl Node {
 
     /// Returns the numbers if most members do not answer, although they have not been declared dead yet.
     fn cut_off(&self) -> Option<Stranded> {
+        if self.fences.is_some() {
+            // The count of the voters includes it.
+            return None;
+        }
         let of = self.members.reachable_count().saturating_add(self.members.missing.count());
         self.cut_off.reached().map(|up| Stranded { up, of, counts_voters: false })
     }
 
     /// Continues the check whether this node is cut off. Such a node has slowed its probes, so this also reports the result.
     pub(in crate::node) fn on_cut_off_timer(&mut self) {
-        let was_cut_off = self.cut_off().is_some();
+        let was_cut_off = self.cut_off.reached().is_some();
         self.cut_off.on_timer(&mut self.cx, &self.members);
-        if was_cut_off || self.cut_off().is_some() {
+        if was_cut_off || self.cut_off.reached().is_some() {
             self.review_stranding();
         }
     }

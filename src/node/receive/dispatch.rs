@@ -109,6 +109,7 @@ impl Node {
                 return self.states.on_state_walk(&mut self.cx, &self.members, *sender, raw);
             }
             Section::Ack(acks) => {
+                self.cut_off.note_ack(sender.slot);
                 acks.iter().for_each(|ack| *is_fast |= self.members.take_ack(&mut self.cx, *sender, ack.nonce.get()))
             }
             Section::Nack(raw) => self.members.on_nack(&mut self.cx, *sender, raw),
