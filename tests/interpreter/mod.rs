@@ -9,6 +9,7 @@
 //!                                             HOST names a host; its node is called the same unless `name` is given
 //! crash A [silent]   restart A [at ADDR] [join B]   pause A   block A (its socket)   resume A   leave A
 //! starve A LEAST..MOST (delays everything that the process does by a random time between these two)
+//! throttle A TIME (lets the process run only for this time in every 100 ms)
 //! install A [loops N] [folder] [fast INTERVAL] [step ENTRIES] [sent DATAGRAMS] (for its next start)
 //! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes|many-writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
@@ -102,7 +103,7 @@ impl Interpreter {
             "watch" => self.watch(rest),
             "write" => self.write(rest),
             "share" => self.share(rest),
-            "pause" | "block" | "resume" | "starve" | "step" | "junk" => self.befall(verb, rest),
+            "pause" | "block" | "resume" | "starve" | "throttle" | "step" | "junk" => self.befall(verb, rest),
             "run" => self.span(rest, 0).map(|span| {
                 self.stage().run_for(span);
                 vec![]
@@ -225,6 +226,10 @@ impl Interpreter {
             "starve" => {
                 let late = latency(what.ok_or("how late?")?)?;
                 self.world().starve(host, late);
+            }
+            "throttle" => {
+                let runs = span(what.ok_or("for how long does it run?")?)?;
+                self.world().throttle(host, runs);
             }
             "step" => {
                 let seconds = what.and_then(|text| text.parse().ok()).ok_or("by how many seconds?")?;

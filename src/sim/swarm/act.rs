@@ -78,6 +78,8 @@ pub enum Act {
     /// From now on, the process runs late whenever a timer is due or a datagram arrives. The delay is random, and at
     /// most this span.
     Starve(u32, Span),
+    /// From now on, the process runs only for this span in every 100 ms.
+    Throttle(u32, Span),
     /// Cuts the link from the first node to the second.
     Cut(u32, u32),
     /// Separates the nodes whose bit is set in this number from all others. The lowest bit stands for the nodes 0, 64
@@ -129,12 +131,13 @@ pub fn value_within(number: u16, limits: &Limits) -> String {
 
 impl Act {
     /// The names of all kinds of actions.
-    pub const NAMES: [&'static str; 20] = [
+    pub const NAMES: [&'static str; 21] = [
         "crash",
         "restart",
         "pause",
         "resume",
         "starve",
+        "throttle",
         "cut",
         "partition",
         "heal",
@@ -166,6 +169,7 @@ impl Act {
             Self::Pause(_) => "pause",
             Self::Resume(_) => "resume",
             Self::Starve(..) => "starve",
+            Self::Throttle(..) => "throttle",
             Self::Cut(..) => "cut",
             Self::Partition(_) => "partition",
             Self::Heal => "heal",

@@ -382,7 +382,8 @@ impl PlanDraft {
                 Act::Restart(host, self.draw_new_address(host))
             }
             8 | 9 => Act::Pause(self.draw_hindered(nodes)),
-            10 | 11 => Act::Starve(self.draw_hindered(nodes), Span::millis(self.one_of(&[50, 300, 2_000]))),
+            11 => Act::Throttle(self.draw_hindered(nodes), Span::millis(self.one_of(&[10, 20, 50]))),
+            10 => Act::Starve(self.draw_hindered(nodes), Span::millis(self.one_of(&[50, 300, 2_000]))),
             12 | 13 => Act::Resume(self.take_from(|draft| &mut draft.hindered, nodes)),
             14 | 15 => Act::Cut(self.draw_host(nodes), self.draw_host(nodes)),
             16 => Act::Partition(self.rng.next_u64()),

@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::seal::Sealing;
 use crate::sim::flights::Flight;
 use crate::sim::{Build, Latency, Spec};
-use crate::types::{Instant, Span};
+use crate::types::{Instant, Rng, Span};
 
 /// The monotonic clock of a host.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,14 +54,38 @@ pub struct Cable {
     pub queue_bytes: u32,
 }
 
+/// The way in which a process lacks processor time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::sim) enum Starvation {
+    /// Each run is late by a random delay with this distribution.
+    Late(Latency),
+    /// The process runs for `runs` in each [`Starvation::PERIOD`], counted from `since`.
+    Quota { runs: Span, since: Instant },
+}
+
+impl Starvation {
+    /// The period of a quota, as in Linux by default.
+    const PERIOD: Span = Span::millis(100);
+
+    /// Returns for how long the process has to wait, if it has work now.
+    pub fn delay(self, now: Instant, rng: &mut Rng) -> Span {
+        match self {
+            Self::Late(delay) => delay.draw(rng),
+            Self::Quota { runs, since } => {
+                let passed = Span::nanos(now.since(since).as_nanos() % Self::PERIOD.as_nanos());
+                if passed < runs { Span::ZERO } else { Self::PERIOD.saturating_sub(passed) }
+            }
+        }
+    }
+}
+
 /// The state of a host's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::sim) enum Process {
     /// The process runs normally.
     Up,
-    /// The process gets processor time late: when a timer is due or a datagram arrives, it runs only after a random
-    /// delay with this distribution.
-    Starved(Latency),
+    /// The process gets processor time late: when a timer is due or a datagram arrives, it may run only after a delay.
+    Starved(Starvation),
     /// The process neither reads nor sends datagrams, but its timers run.
     Blocked,
     /// The process does nothing until it is resumed.

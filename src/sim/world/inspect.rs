@@ -5,7 +5,7 @@ use core::fmt;
 use core::net::SocketAddr;
 
 use super::World;
-use super::host::Process;
+use super::host::{Process, Starvation};
 use crate::events::Event;
 use crate::node::Node;
 use crate::sim::HostId;
@@ -59,7 +59,13 @@ impl<O: ?Sized> World<O> {
 
     /// Returns whether a process is paused, blocked or starved, or the speed of an uplink or the MTU is limited.
     pub(in crate::sim) fn is_hindered(&self) -> bool {
-        let is_slow = |process| !matches!(process, Process::Up | Process::Down);
+        self.is_hindered_beyond_quotas() || self.hosts.iter().any(|host| matches!(host.process, Process::Starved(_)))
+    }
+
+    /// Like [`World::is_hindered`], but leaves out the processes that are only [throttled](World::throttle).
+    pub(in crate::sim) fn is_hindered_beyond_quotas(&self) -> bool {
+        let is_slow =
+            |process| !matches!(process, Process::Up | Process::Down | Process::Starved(Starvation::Quota { .. }));
         self.network.has_mtu() || self.hosts.iter().any(|host| host.cable.is_some() || is_slow(host.process))
     }
 

@@ -36,7 +36,7 @@ use super::tally::Tally;
 use crate::node::{Input, Node};
 use crate::types::{ConfigError, Instant, Rng, Span};
 use crate::wire::MAX_MAX_DATAGRAM;
-use host::{Cable, Clock, Host, Process};
+use host::{Cable, Clock, Host, Process, Starvation};
 use shortage::Shortage;
 use storage::Storage;
 
@@ -329,9 +329,19 @@ impl<O: Observer> World<O> {
     /// blocked or down. When a timer is due or a datagram arrives, the process runs only after a delay drawn from
     /// `delay`. Until then its socket holds arriving datagrams, up to [`Bounds::inbox`].
     pub fn starve(&mut self, host: HostId, delay: Latency) {
+        self.limit(host, Starvation::Late(delay));
+    }
+
+    /// Gives a process a quota that it uses up, as in a busy container: it runs only for `runs` in every 100 ms. Otherwise
+    /// like [`World::starve`].
+    pub fn throttle(&mut self, host: HostId, runs: Span) {
+        self.limit(host, Starvation::Quota { runs, since: self.now });
+    }
+
+    fn limit(&mut self, host: HostId, starvation: Starvation) {
         let h = &mut self.hosts[host.index()];
         match h.process {
-            Process::Up | Process::Starved(_) => h.process = Process::Starved(delay),
+            Process::Up | Process::Starved(_) => h.process = Process::Starved(starvation),
             Process::Blocked | Process::Paused | Process::Down => {}
         }
     }

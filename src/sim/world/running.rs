@@ -3,14 +3,14 @@
 use core::net::SocketAddr;
 
 use super::World;
-use super::host::{Clock, Host, Process};
+use super::host::{Clock, Host, Process, Starvation};
 use super::rumor_loops::RumorLoops;
 use super::storage::Storage;
 use crate::members::table::MemberEntry;
 use crate::node::{Input, Node};
 use crate::sim::addresses::{AddressOwner, address};
 use crate::sim::observe::AnyObserver;
-use crate::sim::{Build, FolderEvent, HostId, Latency, Observer, Spec, Written};
+use crate::sim::{Build, FolderEvent, HostId, Observer, Spec, Written};
 use crate::types::{BootId, ConfigError, Instant, Refusal, Span};
 
 /// The world panics if it calls one node this many times for a timer at the same virtual instant. Such a node asks for
@@ -242,9 +242,9 @@ impl World<dyn AnyObserver + '_> {
         }
     }
 
-    /// Schedules a starved process to run after a random delay, because a timer is due or a datagram has arrived.
-    pub(in crate::sim) fn schedule_run(&mut self, id: HostId, delay: Latency) {
-        let at = self.now + delay.draw(&mut self.rng);
+    /// Schedules a starved process to run after its delay, because a timer is due or a datagram has arrived.
+    pub(in crate::sim) fn schedule_run(&mut self, id: HostId, starvation: Starvation) {
+        let at = self.now + starvation.delay(self.now, &mut self.rng);
         self.hosts[id.index()].runs_at = Some(at);
         self.schedule.set(id.0, at);
     }

@@ -75,6 +75,8 @@ pub(super) struct Conditions {
     /// A link has lost many datagrams, a process was `hindered`, a name was used twice, or more processes ran than a member
     /// table holds.
     pub rough: Last,
+    /// The same as `rough`, but a process that was only throttled does not count.
+    pub rough_beyond_quotas: Last,
     /// A process was paused or slow, or a link has limited the size or the number of datagrams.
     pub hindered: Last,
     /// A link was cut.
@@ -99,6 +101,11 @@ impl Conditions {
     /// Returns the hosts of this cluster whose nodes are members, and run normally.
     pub fn members<'w>(&self, world: &'w CheckedWorld) -> impl Iterator<Item = (HostId, &'w Node)> {
         world.running().filter(|(host, node)| node.phase() == Phase::Joined && !self.foreign.contains(host))
+    }
+
+    /// Returns whether processes were throttled at some time from `at` on, and the network had no fault.
+    pub fn had_only_quotas(&self, at: Instant) -> bool {
+        self.hindered.since(at) && ![self.rough_beyond_quotas, self.lossy, self.cut].iter().any(|last| last.since(at))
     }
 
     /// Returns the process on a host, unless it has died or left.
@@ -128,7 +135,9 @@ impl Conditions {
         self.lossy.set(now, loss > 0);
         let is_overfull =
             world.hosts.first().is_some_and(|host| self.present.len() > host.spec.params.limits.members as usize);
-        self.rough.set(now, hindered || loss > SMOOTH_LOSS_PERMILLE || self.has_namesakes || is_overfull);
+        let is_rough = loss > SMOOTH_LOSS_PERMILLE || self.has_namesakes || is_overfull;
+        self.rough.set(now, is_rough || hindered);
+        self.rough_beyond_quotas.set(now, is_rough || world.is_hindered_beyond_quotas());
         if world.network.is_cut() || self.cut == Last::Now {
             self.note_cuts(world);
         }

@@ -8,7 +8,10 @@ use crate::node::Node;
 use crate::sim::HostId;
 use crate::sim::check::excuses::{Excuse, first_of};
 use crate::sim::check::quiet::spreading_time;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, Phase, Span};
+
+/// The probe intervals within which throttled members notice a crash, as the manual states it.
+const QUOTA_INTERVALS: u32 = 20;
 
 /// Checks that a new member belongs to the same cluster as the node that has added it.
 pub(super) fn judge_newcomer(conditions: &Conditions, host: HostId, member: &MemberRef, verdicts: &mut Verdicts) {
@@ -31,6 +34,11 @@ pub(super) fn judge_death(
 ) {
     let Some(calm_at) = conditions.calm_at else { return };
     let Some(subject) = conditions.instances.iter().find(|instance| instance.boot == member.boot) else { return };
+    if conditions.had_only_quotas(calm_at) {
+        let wrong =
+            subject.ended_at.is_none().then(|| format!("holds {} as dead, which is only throttled", member.name));
+        return verdicts.judge(Promise::UnderQuotas, host, wrong);
+    }
     if conditions.rough.since(calm_at) || conditions.split.since(calm_at) || world.node(host).is_none() {
         return;
     }
@@ -63,16 +71,25 @@ fn is_rare_survivor(world: &CheckedWorld, conditions: &Conditions, subject: &Ins
 pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
     let Some(calm_at) = conditions.calm_at else { return };
     let has_newcomer = conditions.instances.last().is_some_and(|last| last.started_at >= calm_at);
-    if calm_at == world.now() || has_newcomer || conditions.lossy.since(calm_at) || conditions.rough.since(calm_at) {
+    let has_quotas = conditions.had_only_quotas(calm_at);
+    let is_rough = conditions.lossy.since(calm_at) || conditions.rough.since(calm_at) && !has_quotas;
+    if calm_at == world.now() || has_newcomer || is_rough {
         return;
     }
     let Some((promise, at, lost)) = only_loss(world, conditions, calm_at) else { return };
+    let promise = match promise {
+        Promise::CrashNoticed if has_quotas => Promise::UnderQuotas,
+        _ if has_quotas => return,
+        other => other,
+    };
     // A process that has left a full cluster and joined again is not among `lost`, but may be in their zone.
     let is_outside = |host: HostId| match promise {
         Promise::LostZone => world.zone(host) != world.zone(lost[0].host),
         _ => host != lost[0].host,
     };
-    let others = || conditions.members(world).filter(|(host, _)| is_outside(*host));
+    let nodes = || world.hosts().filter_map(|host| Some((host, world.node(host)?)));
+    let is_member = |host: &HostId, node: &Node| node.phase() == Phase::Joined && !conditions.foreign.contains(host);
+    let others = || nodes().filter(|(host, node)| is_member(host, node) && is_outside(*host));
     if others().count() < 2 {
         // A node that hears nobody first doubts its own health, so the deadline is for two or more.
         return;
@@ -81,6 +98,7 @@ pub(super) fn look(world: &CheckedWorld, conditions: &Conditions, verdicts: &mut
         let (params, hosts) = (node.params(), conditions.instances.len() as u32);
         let within = match promise {
             Promise::LostZone => zone_noticed_within(params, hosts, lost.len() as u32),
+            Promise::UnderQuotas => crash_noticed_within(params, hosts).max(params.probe_interval * QUOTA_INTERVALS),
             _ => crash_noticed_within(params, hosts),
         };
         let late = lost.iter().find(|lost| holds_up(node, lost)).filter(|_| world.now().since(at) > within);

@@ -65,6 +65,8 @@ promises! {
     BadRoute = "bad_route" as FalseDeath,
     /// All members notice a crash in time, in every mixture of zones.
     CrashNoticed = "crash_noticed" as MissedDeath,
+    /// Members with a quota of a tenth or more notice a crash in time, and declare no other member dead.
+    UnderQuotas = "under_quotas" as MissedDeath,
     /// The members of a zone that is lost or cut off are soon not up any more.
     LostZone = "lost_zone" as MissedDeath,
     /// Two members have valid fences only if they have recently reached the same voter.

@@ -21,6 +21,7 @@ impl Player<'_> {
             Act::Pause(number) => self.pause(number),
             Act::Resume(number) => self.resume(number),
             Act::Starve(number, most) => self.starve(number, most),
+            Act::Throttle(number, runs) => self.throttle(number, runs),
             Act::Cut(from, to) => self.cut(from, to),
             Act::Partition(set) => self.partition(set),
             Act::Heal => {
@@ -110,6 +111,14 @@ impl Player<'_> {
         self.stage.world.starve(host, Latency::Uniform(Span::ZERO, most));
         self.set_state(number, ProcessState::Hindered);
         self.script.push_command(&format!("starve n{number} 0s..{}", time(most)));
+        Some(())
+    }
+
+    fn throttle(&mut self, number: u32, runs: Span) -> Option<()> {
+        let host = self.host_if(number, &[ProcessState::Up])?;
+        self.stage.world.throttle(host, runs);
+        self.set_state(number, ProcessState::Hindered);
+        self.script.push_command(&format!("throttle n{number} {}", time(runs)));
         Some(())
     }
 

@@ -113,11 +113,12 @@ impl<'a> Scenes<'a> {
     fn draw_scene(&mut self) {
         let has_zones = self.features.zone_count(self.plan) > 1;
         let (has_keys, has_voters) = (self.features.encrypted, self.features.fence.is_some());
-        let scenes: [Weighted<Self>; 11] = [
+        let scenes: [Weighted<Self>; 12] = [
             (3, Self::rolling_restart),
             (3, Self::crash),
             (3, Self::short_cut),
             (1, Self::alone),
+            (1, Self::crash_under_quotas),
             (1, Self::resize),
             (1, Self::late_newcomer),
             (3 * u32::from(has_zones), Self::bad_route),
@@ -168,6 +169,21 @@ impl<'a> Scenes<'a> {
         }
         self.wait(16);
         self.add(Act::Restart(host, None));
+    }
+
+    /// Gives all members a quota, each with a period of its own, and crashes one of them.
+    fn crash_under_quotas(&mut self) {
+        let (victim, runs) = (self.member(), Span::millis(self.one_of(&[10, 20, 50])));
+        for host in self.members.clone() {
+            self.add(Act::Throttle(host, runs));
+            self.at = self.at + Span::millis(self.one_of(&[0, 0, 25, 60]));
+        }
+        self.wait(8);
+        let death = self.one_of(&[Death::Silent, Death::Refusing]);
+        self.add(Act::Crash(victim, death));
+        self.wait(28);
+        self.members.clone().into_iter().for_each(|host| self.add(Act::Resume(host)));
+        self.add(Act::Restart(victim, None));
     }
 
     /// Lets a member miss rumors in a short cut, while another one goes on publishing. The origin may then restart.
