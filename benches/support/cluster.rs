@@ -210,6 +210,7 @@ impl Cluster {
 
     /// Founds a cluster. Then the first peer introduces itself and sends the profiles of all others.
     fn teach(&mut self) {
+        self.node.note_new_address();
         self.input(Input::Join(&[]));
         self.step(Span::millis(1));
         let mut next = 0;

@@ -395,7 +395,7 @@ bruit_node *bruit_start(const bruit_config *config);
 // member is enough. Before the node is a member, it refuses to publish and to write.
 bruit_status bruit_wait_joined(const bruit_node *node, int timeout_ms);
 
-// Waits until the node is a member that holds the keys of its cluster. A node that founds a cluster is ready after 3 s
+// Waits until the node is a member that holds the keys of its cluster. A founder on a fixed port is ready after 1.25 s
 // with the default settings.
 bruit_status bruit_wait_ready(const bruit_node *node, int timeout_ms);
 

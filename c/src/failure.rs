@@ -103,6 +103,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         | Refusal::NotDeadYet
         | Refusal::TooManySeeds { .. }
         | Refusal::NotJoined
+        | Refusal::NotReady
         | Refusal::BehindFold
         | Refusal::RumorsWait { .. }
         | Refusal::TooManyOrigins { .. }

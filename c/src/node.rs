@@ -131,7 +131,7 @@ pub unsafe extern "C" fn bruit_wait_joined(node: *const bruit_node, timeout_ms: 
     })
 }
 
-/// Waits until the node is a member that holds the keys of its cluster. A node that founds a cluster is ready after 3 s
+/// Waits until the node is a member that holds the keys of its cluster. A founder on a fixed port is ready after 1.25 s
 /// with the default settings.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_wait_ready(node: *const bruit_node, timeout_ms: c_int) -> bruit_status {

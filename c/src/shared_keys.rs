@@ -230,6 +230,7 @@ pub unsafe extern "C" fn bruit_core_get(
 fn put_value(node: &Node, key: &str, room: &mut Room) -> Result<(), bruit_status> {
     use std::fmt::Write;
 
+    node.check_ready().map_err(refused)?;
     match node.shared(key.as_bytes()).map_or(SharedValue::Absent, |(_, value)| value) {
         SharedValue::Absent => return Err(absent(key)),
         SharedValue::Bytes(bytes) => room.put(bytes),

@@ -38,6 +38,7 @@ def view(line: Line) -> View:
         keys={key: _bytes("value", entry) for key, entry in entries.items()},
         sets={key: frozenset(elements) for key, elements in lists("elements").items()},
         conflicts=lists("conflict"),
+        ready=line["ready"],
     )
 
 

@@ -94,7 +94,7 @@ class Process:
         _running.add(self)
 
     def wait_started(self, seeds: Sequence[str], timeout: float | None) -> None:
-        """Waits until the agent is a member and holds the keys of its cluster. A lone founder does not wait."""
+        """Waits until the agent is a member and holds the keys of its cluster."""
         began, pause = time.monotonic(), 0.002
         while self._agent.poll() is None:
             goal = f"joined its cluster through {', '.join(seeds) or 'its seeds'}"
@@ -104,7 +104,7 @@ class Process:
                 info = link.request("info")
                 if info["phase"] == "joined":
                     goal = "received the keys of its cluster"
-                    if info["ready"] or (not seeds and info["members"]["alive"] <= 1):
+                    if info["ready"]:
                         return self.log.follow()
             self.log.catch_up()
             if timeout is not None and time.monotonic() - began >= timeout:

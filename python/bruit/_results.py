@@ -39,6 +39,8 @@ class View:
     """The elements of each set that has any."""
     conflicts: Mapping[str, list[bytes]]
     """The concurrent values of each key in conflict. `keys` has the one that all members choose."""
+    ready: bool
+    """Whether the node held the keys of its cluster. If not, keys may be absent or old."""
 
 
 @dataclass(frozen=True)

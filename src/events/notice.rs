@@ -167,8 +167,8 @@ pub enum Notice {
         /// Whether a member remembers an earlier node with this id. Otherwise the id is evidently not random.
         reused: bool,
     },
-    /// This node has become [ready](crate::Node::is_ready) without confirmation that it holds all replicated state. The
-    /// state may exceed its limits, or the members that held it may have gone. Anti-entropy continues.
+    /// This node makes no progress towards being [ready](crate::Node::is_ready). The state may exceed its limits, or the
+    /// members that hold it may be out of reach. The node goes on trying.
     StateIncomplete {
         /// The time for which this node has waited.
         waited: Span,

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  Idle --> Joining ------------> Member --------------------------------> Leaving --> Left
-//!           |  ^  hellos          |  Founded --> CatchingUp --> Ready        |
-//!           |  |  member list     |     `------------------------^           |
+//!           |  ^  hellos          |  founding --> catching up --> ready      |
+//!           |  |  member list     |     `---------------------------^        |
 //!           |  |  copy of keys    |  in each of these: stranded or not,      |
 //!           |  |                  |  and handing over or not                 |
 //!           |  `--- name is lost -'                                          |
@@ -19,7 +19,8 @@ pub(crate) mod handover;
 pub(crate) mod readiness;
 pub(crate) mod stranding;
 
-use crate::types::{Instant, Phase, Span};
+use crate::types::Phase;
+use crate::wire::ReadyStatus;
 use handover::Handing;
 use readiness::{Readiness, Source};
 use stranding::Stranding;
@@ -35,11 +36,10 @@ pub(crate) struct Life {
 }
 
 // The tag is read for every datagram, so it must not be hidden in the data of a variant.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 enum Stage {
-    #[default]
-    Idle,
+    Idle(Source),
     /// The node looks for a member, and copies the list of members and the keys from it.
     Joining(Source),
     Member(Readiness),
@@ -48,11 +48,17 @@ enum Stage {
     Left,
 }
 
+impl Default for Stage {
+    fn default() -> Self {
+        Self::Idle(Source::NONE)
+    }
+}
+
 impl Life {
     /// Returns the stage as programs see it.
     pub const fn phase(&self) -> Phase {
         match self.stage {
-            Stage::Idle => Phase::Idle,
+            Stage::Idle(_) => Phase::Idle,
             Stage::Joining(_) => Phase::Joining,
             Stage::Member(_) => Phase::Joined,
             Stage::Leaving(_) => Phase::Leaving,
@@ -63,14 +69,14 @@ impl Life {
     /// Moves to another stage. A new member is not ready before [`Readiness::begin`] says so.
     pub const fn enter(&mut self, phase: Phase) {
         let source = match self.stage {
-            Stage::Idle | Stage::Left => Source::NONE,
-            Stage::Joining(source) => source,
+            Stage::Left => Source::NONE,
+            Stage::Idle(source) | Stage::Joining(source) => source,
             Stage::Member(member) | Stage::Leaving(member) => member.source.for_next_join(),
         };
         let new = Readiness::new(source);
         debug_assert!(!matches!(self.stage, Stage::Left) || matches!(phase, Phase::Left), "no node returns");
         self.stage = match (phase, self.stage) {
-            (Phase::Idle, _) => Stage::Idle,
+            (Phase::Idle, _) => Stage::Idle(source),
             (Phase::Joining, _) => Stage::Joining(source),
             (Phase::Joined, _) => Stage::Member(new),
             (Phase::Leaving, Stage::Member(member)) => Stage::Leaving(member),
@@ -80,14 +86,18 @@ impl Life {
         };
     }
 
-    /// Whether the node is a member, or a leaving one, that has stopped waiting for the keys of its cluster.
+    /// Whether the node is a member, or a leaving one, that is ready or has stalled. Folds wait for no more than that, since
+    /// they make room in an overfull store.
     pub const fn has_caught_up(&self) -> bool {
-        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.has_caught_up())
+        matches!(&self.stage, Stage::Member(member) | Stage::Leaving(member) if member.is_ready() || member.has_stalled())
     }
 
-    /// Returns the uptime to show to a joiner of another name; see [`Readiness::uptime_for_joiner`].
-    pub fn uptime_for_joiner(&self, now: Instant, interval: Span, uptime: Span) -> Span {
-        if let Stage::Member(member) = &self.stage { member.uptime_for_joiner(now, interval, uptime) } else { uptime }
+    /// Returns what this node tells others about its readiness.
+    pub const fn ready_status(&self) -> ReadyStatus {
+        match &self.stage {
+            Stage::Member(member) | Stage::Leaving(member) => member.status(),
+            Stage::Idle(_) | Stage::Joining(_) | Stage::Left => ReadyStatus::Starting,
+        }
     }
 
     /// Returns the progress of a member that is not leaving.
@@ -98,18 +108,18 @@ impl Life {
     /// Returns where the keys of this node come from.
     pub const fn source(&self) -> &Source {
         match &self.stage {
-            Stage::Joining(source) => source,
+            Stage::Idle(source) | Stage::Joining(source) => source,
             Stage::Member(member) | Stage::Leaving(member) => &member.source,
-            Stage::Idle | Stage::Left => &Source::NONE,
+            Stage::Left => &Source::NONE,
         }
     }
 
-    /// Changes where the keys of this node come from, if it is joining or a member.
+    /// Changes where the keys of this node come from, unless it leaves.
     pub fn change_source(&mut self, change: impl FnOnce(&mut Source)) {
         match &mut self.stage {
-            Stage::Joining(source) => change(source),
+            Stage::Idle(source) | Stage::Joining(source) => change(source),
             Stage::Member(member) => change(&mut member.source),
-            Stage::Idle | Stage::Leaving(_) | Stage::Left => {}
+            Stage::Leaving(_) | Stage::Left => {}
         }
     }
 }

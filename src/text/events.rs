@@ -325,8 +325,8 @@ impl fmt::Display for Notice {
             Self::StrandingEnded => f.write_str("this node is no longer stranded: it sees a majority of its cluster"),
             Self::StateIncomplete { waited } => write!(
                 f,
-                "ready after {} s, although no member has confirmed that this node holds all keys; check its limits and \
-                 the network before another member is stopped",
+                "not ready after {} s: this node cannot get all shared keys; raise its limits or unset keys, mend the \
+                 network, or remove the missing members if they are gone for good",
                 waited.as_millis() / 1_000
             ),
             Self::StoreFailed { os_error, .. } => {

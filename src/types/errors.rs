@@ -88,6 +88,8 @@ pub enum Refusal {
     },
     /// The node has not joined yet.
     NotJoined,
+    /// The node is a member, but not [ready](crate::Node::is_ready): it may lack shared keys of its cluster.
+    NotReady,
     /// The node may still lack the result or the input of a [fold](crate::Node::folding), so it cannot unset a counter, a
     /// set, a maximum or a minimum yet.
     BehindFold,
@@ -189,6 +191,9 @@ impl fmt::Display for Refusal {
             Self::BehindFold => {
                 f.write_str("the node has not caught up with a fold of the shared keys yet; try again shortly")
             }
+            Self::NotReady => f.write_str(
+                "the node is not ready: it may lack shared keys of its cluster; wait until it is, or use another member",
+            ),
             Self::NotJoined => f.write_str("the node has not joined the cluster yet; try again when it has"),
             Self::PayloadTooLong { got, max } => {
                 write!(

@@ -68,7 +68,7 @@ pub use sections::state::page::{RawStatePage, STATE_ENTRY_MAX, StateEntries, Sta
 pub use sections::state::sums::{
     RawStateSums, STATE_BUCKETS, StateBuckets, salted, state_bucket_of, state_bucket_range,
 };
-pub use sections::state::survey::{Progress, RawSurvey, RawSurveyed};
+pub use sections::state::survey::{Progress, RawSurvey, RawSurveyed, ReadyStatus};
 pub use sections::state::walk::{RawStateSpan, RawStateWalk, StatePoint};
 pub use sections::state::wants::{RawStateWant, StateWant};
 pub use sections::writer::Writer;

@@ -118,6 +118,12 @@ pub fn run_until_all_see(world: &mut World, n: usize, within: Span) -> Span {
     })
 }
 
+/// Runs until every running node is ready.
+pub fn run_until_ready<O: Observer>(world: &mut World<O>) {
+    let is_ready = |world: &World<O>| world.running().all(|(_, node)| node.is_ready());
+    assert!(world.run_until(Span::secs(60), is_ready).is_some(), "seed {}: not all are ready", world.seed());
+}
+
 /// Returns whether `of` is the same for all running nodes.
 pub fn all_agree<O: Observer, T: PartialEq>(world: &World<O>, of: impl Fn(&Node) -> T) -> bool {
     let mut all = world.running().map(|(_, node)| of(node));

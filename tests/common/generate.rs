@@ -110,7 +110,7 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
                 rumors: u.arbitrary()?,
                 state: u.arbitrary()?,
             };
-            Record::Surveyed { nonce: small(u)?, progress }
+            Record::Surveyed { nonce: small(u)?, progress, readiness: *u.choose(bruit::wire::ReadyStatus::ALL)? }
         }
     })
 }
@@ -374,6 +374,7 @@ fn cookie(u: &mut Unstructured<'_>) -> Result<Cookie> {
         nonce: u.arbitrary()?,
         cookie: u.arbitrary()?,
         uptime_ms: u.arbitrary()?,
+        is_ready: u.arbitrary()?,
         status: *u.choose(SeedStatus::ALL)?,
         held: held(u)?,
         members: small(u)?,

@@ -28,6 +28,7 @@ impl Pair {
         };
         let mut pair = Self { nodes: [node(0), node(1)], now };
         prepare(&mut pair.nodes[0]);
+        pair.nodes[0].note_new_address();
         pair.nodes[0].handle_input(now, Input::Join(&[])).expect("a first join");
         pair.nodes[1].handle_input(now, Input::Join(&[addr(0)])).expect("a first join");
         pair.deliver(|_, _| ());

@@ -42,7 +42,7 @@ pub enum Record {
     StateWalk { nonce: u64, cookie: u64, from: StatePoint, datagrams: u8 },
     StateSpan { nonce: u64, from: StatePoint, to: StatePoint, part: u8, parts: u8 },
     Survey { nonce: u32, owner: NodeId, life: u32 },
-    Surveyed { nonce: u32, progress: Progress },
+    Surveyed { nonce: u32, progress: Progress, readiness: bruit::wire::ReadyStatus },
     Averages { tone: Tone, numbers: Vec<Averaged> },
     Unknown(u8),
 }
@@ -200,7 +200,9 @@ impl Record {
             Self::Survey { nonce, owner, life: generation } => {
                 writer.push(kind, &RawSurvey::new(*nonce, *owner, *generation))
             }
-            Self::Surveyed { nonce, progress } => writer.push(kind, &RawSurveyed::new(*nonce, progress)),
+            Self::Surveyed { nonce, progress, readiness } => {
+                writer.push(kind, &RawSurveyed::new(*nonce, progress).with_readiness(*readiness))
+            }
             Self::Averages { tone, numbers } => write_averages(*tone, numbers, writer),
             Self::Unknown(_) => false,
         }
@@ -293,7 +295,9 @@ impl Record {
                     owner: NodeId::from_u64(raw.owner.get()),
                     life: raw.life.get(),
                 }),
-                Section::Surveyed(raw) => records.push(Self::Surveyed { nonce: raw.nonce(), progress: raw.get() }),
+                Section::Surveyed(raw) => {
+                    records.push(Self::Surveyed { nonce: raw.nonce(), progress: raw.get(), readiness: raw.readiness() })
+                }
                 Section::Averages(flows) => records.push(Self::averages(&flows)),
                 Section::Unknown(code) => records.push(Self::Unknown(code)),
             }

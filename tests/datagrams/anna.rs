@@ -22,6 +22,7 @@ pub fn node_with(params: Params, zone: &str) -> Node {
 /// Creates the node `anna` with these parameters and in this zone, as the founder of a cluster.
 pub fn founder_with(params: Params, zone: &str) -> Node {
     let mut node = node_with(params, zone);
+    node.note_new_address();
     node.handle_input(NOW, Input::Join(&[])).expect("a fresh node may join");
     node
 }
@@ -35,6 +36,7 @@ pub fn idle() -> Node {
 /// Creates the node `anna` as the founder of a cluster, with `CAST[1]` as the only other member.
 pub fn with_one_member() -> Node {
     let mut node = idle();
+    node.note_new_address();
     node.handle_input(NOW, Input::Join(&[])).expect("a fresh node may join");
     introduce(&mut node, CAST[1]);
     assert_eq!(node.members().count(), 2);

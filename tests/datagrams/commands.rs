@@ -14,6 +14,7 @@ fn each_call_returns_what_belongs_to_it() {
     assert_eq!(node.publish(NOW, publication), Err(Refusal::NotJoined));
     assert_eq!(node.write(NOW, own), Err(Refusal::NotJoined));
 
+    node.note_new_address();
     assert_eq!(node.join(NOW, &[]), Ok(()));
     let id = node.publish(NOW, publication).expect("a member may publish");
     assert_eq!((id.origin, id.sequence, Some(id)), (me, 1, node.published()));

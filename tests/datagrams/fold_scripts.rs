@@ -120,6 +120,7 @@ fn store(node: &mut Node, now: bruit::Instant) -> Vec<u8> {
 #[test]
 fn a_leader_stores_its_pledge_before_it_folds() {
     let mut node = small();
+    node.note_new_address();
     node.join(NOW, &[]).expect("a fresh node may join");
     for (key, op) in (1..=8).flat_map(|key| [([key], SharedOp::Add(1)), ([key], SharedOp::Unset)]) {
         let write = SharedWrite { key: &key, op, rule: None, class: Class::Normal, wall_ms: 0 };
@@ -141,6 +142,7 @@ fn a_leader_stores_its_pledge_before_it_folds() {
 fn every_entry_that_is_accepted_is_restored() {
     let accepted = (150..180).filter(|len| {
         let mut node = small();
+        node.note_new_address();
         node.join(NOW, &[]).expect("a fresh node may join");
         super::anna::introduce(&mut node, CAST[1]);
         let (owner, generation) = (CAST[2].id(), 1);

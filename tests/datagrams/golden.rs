@@ -45,6 +45,7 @@ pub fn records(kind: Kind) -> Vec<Record> {
             nonce: hello_nonce,
             cookie,
             uptime_ms: 86_400_000,
+            is_ready: true,
             status: SeedStatus::Joined,
             held: Some(Held {
                 incarnation: Incarnation::new(2, 0),
@@ -125,7 +126,7 @@ pub fn records(kind: Kind) -> Vec<Record> {
                 rumors: 0x2020_2121_2222_2323,
                 state: 0x3030_3131_3232_3333,
             };
-            vec![Record::Surveyed { nonce: nonce + 5, progress }]
+            vec![Record::Surveyed { nonce: nonce + 5, progress, readiness: bruit::wire::ReadyStatus::Ready }]
         }
     }
 }

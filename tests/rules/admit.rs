@@ -34,6 +34,7 @@ fn a_refused_node_learns_it_and_stays_out() {
     for (seed, members) in [1, 2, 3, 5, 20].into_iter().cycle().take(10).enumerate() {
         let (mut world, is_sealed) = (World::new(seed as u64), seed >= 5);
         let hosts = cluster(&mut world, members, &sealed_if(is_sealed, strict()));
+        crate::common::clusters::run_until_ready(&mut world);
         let unwanted = start_unwanted(&mut world, sealed_if(is_sealed, lenient()), hosts[0]);
         world
             .run_until(Span::secs(10), |world| phase(world, unwanted) == Phase::Joined)

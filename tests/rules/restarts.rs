@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Death, Fate, HostId, Link, Spec, World};
+use bruit::sim::{Build, Death, Fate, HostId, Link, Spec, World};
 use bruit::wire::Kind;
-use bruit::{Class, Config, Handover, Limits, Node, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
+use bruit::{Class, Config, Handover, Limits, Node, Notice, Phase, Profile, Refusal, SharedOp, SharedWrite, Span};
 
-use crate::common::clusters::{join_all, name};
+use crate::common::clusters::{join_all, name, run_until_ready, start_all};
 use crate::common::params::{params_with, sealed_if, smallest_budget};
 
 fn limits() -> Limits {
@@ -21,6 +21,7 @@ fn with_one_seed(seed: u64, n: usize, (is_sealed, has_zones): (bool, bool)) -> (
     };
     let mut world = World::new(seed);
     let hosts = join_all(&mut world, (0..n).map(spec), Span::secs(10));
+    run_until_ready(&mut world);
     let first = world.addr(hosts[0]);
     (world, hosts, first)
 }
@@ -140,12 +141,68 @@ fn a_node_that_joins_an_empty_founder_waits_for_the_keys_too() {
     assert_eq!(held(&world, joiner, 1), 1);
 }
 
+fn try_write(world: &mut World, host: HostId, op: SharedOp<'_>) -> Result<(), Refusal> {
+    world.write_shared(host, SharedWrite { key: b"k0", op, rule: None, class: Class::Normal, wall_ms: 0 }).map(drop)
+}
+
 #[test]
-fn a_lone_founder_writes_at_once_and_is_ready_after_3_s() {
-    let (mut world, hosts, _) = with_one_seed(1, 1, (false, false));
-    write(&mut world, hosts[0], [0], 10);
-    let took = until_ready(&mut world, hosts[0], Span::millis(3_001));
-    assert!(took >= Span::millis(2_900), "{took:?}");
+fn a_new_cluster_takes_writes_once_it_is_ready() {
+    for (has_folders, least, most) in [(false, 1_200, 1_400), (true, 400, 530)] {
+        let specs = (0..5).map(|nth| Spec::new(&name(nth), params_with(&Config::default(), &limits())));
+        let mut world = World::new(1);
+        let hosts = start_all(&mut world, Build::default().with_folder(has_folders), specs);
+        world.run_for(Span::millis(least));
+        for host in &hosts {
+            assert_eq!(try_write(&mut world, *host, SharedOp::Set(b"v")), Err(Refusal::NotReady));
+        }
+        world.run_for(Span::millis(most - least));
+        hosts.iter().for_each(|host| assert_eq!(try_write(&mut world, *host, SharedOp::Set(b"v")), Ok(())));
+    }
+}
+
+#[test]
+fn a_seed_with_a_new_disk_is_found_however_long_it_was_away() {
+    for (seed, (n, pause)) in (0..).zip([(2, 3), (3, 10), (3, 45), (5, 900), (12, 45), (12, 900)]) {
+        let (mut world, hosts, first) = with_one_seed(seed, n, (false, false));
+        write(&mut world, hosts[1], [0], 10);
+        spread(&mut world, 1);
+        stop(&mut world, hosts[0], false);
+        world.run_for(Span::secs(pause) + Span::millis(37 * seed));
+        world.install(hosts[0], Build::default().with_folder(true));
+        world.restart(hosts[0], Some(first), &[]).expect("it starts");
+        until_ready(&mut world, hosts[0], Span::secs(3));
+        assert_eq!(held(&world, hosts[0], 1), 1, "{n} nodes, after {pause} s");
+    }
+}
+
+#[test]
+fn members_that_restart_together_are_ready_only_with_the_keys_of_every_folder() {
+    for seed in 0..8 {
+        let specs = (0..5).map(|nth| Spec::new(&name(nth), params_with(&Config::default(), &limits())));
+        let mut world = World::new(seed);
+        let hosts = start_all(&mut world, Build::default().with_folder(true), specs);
+        run_until_ready(&mut world);
+        world.run_for(Span::secs(5));
+        // Only one folder has the keys, and its node is slow to supply them.
+        let holder = hosts[1 + seed as usize % 4];
+        world.network.partition(&[&[holder]]);
+        write(&mut world, holder, 0..20, 3_000);
+        world.run_for(Span::secs(1));
+        hosts.iter().for_each(|host| world.crash(*host, Death::Refusing));
+        world.network.heal();
+        let (first, supplies_from) = (world.addr(hosts[0]), world.now() + Span::secs(4));
+        hosts.iter().for_each(|host| world.restart(*host, None, &[first]).expect("it starts"));
+        world.meddle(Some(Box::new(move |passing| {
+            let is_answer = passing.from == holder && (passing.has(Kind::Surveyed) || passing.has(Kind::StateListing));
+            if is_answer && passing.at < supplies_from { Fate::Drop } else { Fate::Pass }
+        })));
+        let all_are_ready = |world: &World| {
+            let ready: Vec<_> = hosts.iter().filter(|host| node(world, **host).is_ready()).collect();
+            assert!(ready.iter().all(|host| held(world, **host, 20) == 20), "seed {seed}");
+            ready.len() == hosts.len()
+        };
+        assert!(world.run_until(Span::secs(20), all_are_ready).is_some(), "seed {seed}");
+    }
 }
 
 #[test]
@@ -155,10 +212,7 @@ fn joiners_copy_keys_that_no_fingerprint_shows_yet() {
     assert_eq!(node(&world, hosts[0]).state_root(), 0);
     let joiner = start_joiner(&mut world, &limits(), first);
     world.run_until(Span::millis(100), |w| node(w, joiner).phase() == Phase::Joined).expect("it joins");
-    assert_eq!((held(&world, joiner, 50), node(&world, joiner).is_ready()), (50, false));
-    // The founder may be a restarted seed that has written at once. So the joiner waits with it for former members.
-    assert!(!node(&world, hosts[0]).is_ready());
-    until_ready(&mut world, joiner, Span::millis(3_001));
+    assert_eq!((held(&world, joiner, 50), node(&world, joiner).is_ready()), (50, true));
 }
 
 #[test]
@@ -179,19 +233,42 @@ fn joiners_are_ready_only_with_all_keys() {
 }
 
 #[test]
-fn joiners_that_cannot_get_all_keys_say_so_and_become_ready() {
-    for has_room in [false, true] {
+fn a_joiner_without_room_says_so_and_can_only_unset_keys() {
+    let (mut world, hosts, first) = with_one_seed(1, 2, (false, false));
+    write(&mut world, hosts[0], 0..600, 400);
+    spread(&mut world, 600);
+    let joiner = start_joiner(&mut world, &Limits { state_keys: 64, ..limits() }, first);
+    assert!(world.run_until(Span::secs(200), |w| node(w, joiner).is_ready()).is_none());
+    assert!(has_given_up(&world, joiner));
+    assert_eq!(try_write(&mut world, joiner, SharedOp::Set(b"v")), Err(Refusal::NotReady));
+    assert_ne!(try_write(&mut world, joiner, SharedOp::Unset), Err(Refusal::NotReady));
+}
+
+#[test]
+fn joiners_whose_suppliers_are_missing_get_ready_only_with_them_or_by_their_removal() {
+    for is_removed in [false, true] {
         let (mut world, hosts, first) = with_one_seed(1, 2, (false, false));
-        write(&mut world, hosts[0], 0..600, 400);
-        spread(&mut world, 600);
-        let limits = Limits { state_keys: if has_room { 1_024 } else { 64 }, ..limits() };
-        let joiner = start_joiner(&mut world, &limits, first);
-        if has_room {
-            world.run_until(Span::secs(1), |w| held(w, joiner, 1) == 1).expect("the copy begins");
-            hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
+        write(&mut world, hosts[0], 0..5, 3_000);
+        spread(&mut world, 5);
+        let joiner = start_joiner(&mut world, &limits(), first);
+        world.run_until(Span::secs(1), |w| node(w, joiner).phase() == Phase::Joined).expect("it joins");
+        world.network.partition(&[&hosts]);
+        world.run_for(Span::secs(60));
+        // This one has never met a ready member.
+        let late = world.start(&Spec::new("late", params_with(&Config::default(), &limits())), &[world.addr(joiner)]);
+        let late = late.expect("a good spec");
+        world.network.partition(&[&hosts]);
+        assert!(world.run_until(Span::secs(200), |w| node(w, joiner).is_ready() || node(w, late).is_ready()).is_none());
+        assert!(held(&world, joiner, 5) < 5 && has_given_up(&world, joiner));
+        if is_removed {
+            world.remove_missing(joiner).expect("they are dead");
+        } else {
+            world.network.heal();
         }
-        until_ready(&mut world, joiner, Span::secs(15));
-        assert!(held(&world, joiner, 600) < 600 && has_given_up(&world, joiner));
+        for host in [joiner, late] {
+            until_ready(&mut world, host, Span::secs(30));
+            assert!(is_removed || held(&world, host, 5) == 5);
+        }
     }
 }
 

@@ -18,6 +18,7 @@ fn open(setup: &Setup, files: &Files, wall_ms: u64) -> (Node, Folder<Files>) {
 
 fn founder(setup: &Setup) -> (Node, Folder<Files>) {
     let (mut node, folder) = open(setup, &Files::default(), WALL_MS);
+    node.note_new_address();
     node.join(START, &[]).expect("it is new");
     (node, folder)
 }
@@ -89,6 +90,7 @@ fn a_file_with_a_damaged_addition_stays_until_a_new_snapshot_is_in_place() {
     let files = Files { all: [(FILES[0], file.clone())].into(), ..Files::default() };
     let (mut node, mut folder) = open(&small(), &files, WALL_MS);
     assert_eq!(folder.disk().all, files.all);
+    node.note_new_address();
     node.join(START, &[]).expect("it is new");
     assert!(!store(&mut node, &mut folder, START, WALL_MS));
     assert_eq!(folder.disk().all.keys().copied().collect::<Vec<_>>(), ["state-a.damaged", FILES[1]]);

@@ -29,6 +29,7 @@ fn open(files: &Files) -> Result<(Node, Folder<Files>), FolderError> {
 fn open_as(setup: &Setup, files: &Files) -> Result<(Node, Folder<Files>), FolderError> {
     let mut node = setup.node(1, START);
     let folder = Folder::open(files.clone(), &mut node, START, WALL_MS)?;
+    node.note_new_address();
     node.join(START, &[]).expect("it is new");
     Ok((node, folder))
 }

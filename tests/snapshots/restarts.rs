@@ -161,6 +161,7 @@ fn a_node_with_100_000_keys_fetches_only_what_has_changed() {
         net.write_shared(0, shared(&format!("service/{nth}"), MergeRule::Latest, SharedOp::Set(value)));
     };
     net.start(0);
+    net.run_until("the founder", Span::secs(1), |net| net.node(0).is_ready());
     (0..100_000).for_each(|nth| set(&mut net, nth, b"10.0.0.1:8080"));
     net.run_for(Span::secs(4));
     net.start(1);

@@ -134,6 +134,7 @@ impl Setup {
     pub fn founder(&self) -> Node {
         let mut node = self.node(1, START);
         node.keep_snapshots();
+        node.note_new_address();
         node.join(START, &[]).expect("it is new");
         node
     }

@@ -58,7 +58,7 @@ fn join_and_write(world: &mut Cluster, hosts: &[HostId], name: &str, write: &Sha
     let spec = Spec::new(name, small());
     let seed = world.addr(hosts[0]);
     let writer = world.start(&spec, &[seed]).expect("a good name");
-    world.run_until(Span::secs(10), |world| joined(world, writer)).expect("it joins");
+    world.run_until(Span::secs(10), |world| world.node(writer).is_some_and(bruit::Node::is_ready)).expect("it joins");
     world.write_shared(writer, *write).unwrap_or_else(|refusal| panic!("{name}: {refusal}"));
     let (owner, generation, version) = world.node(writer).expect("it runs").last_write();
     let held = |world: &Cluster, host: &HostId| {

@@ -338,7 +338,10 @@ fn section(dice: &mut Rng, kind: Kind, from: &Party, parties: &[Party], writer: 
         Kind::Surveyed => {
             let progress =
                 Progress { complete: u64::from(dice.below(40)), state: dice.next_u64(), ..Progress::default() };
-            writer.push(kind, &RawSurveyed::new(nonce, &progress))
+            writer.push(
+                kind,
+                &RawSurveyed::new(nonce, &progress).with_readiness(pick(dice, bruit::wire::ReadyStatus::ALL)),
+            )
         }
         Kind::StateSpan => {
             let (a, b) = (point(dice, parties), point(dice, parties));
@@ -470,6 +473,7 @@ fn cookie(dice: &mut Rng, from: &Party) -> Cookie {
         nonce: dice.next_u64(),
         cookie: dice.next_u64(),
         uptime_ms: u64::from(dice.next_u32()),
+        is_ready: dice.below(2) == 0,
         status: pick(dice, SeedStatus::ALL),
         held: (dice.below(2) == 0).then_some(held),
         members: dice.below(100),

@@ -112,6 +112,7 @@ fn deserialized_events_refer_to_no_node() {
     let (name, addr, now) = ("a".parse().expect("a name"), ([10, 0, 0, 7], 4_100).into(), Instant::ZERO);
     let identity = Identity { name, cluster: "test", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
     let mut node = Node::new(Params::try_from(Config::default()).expect("valid"), &identity, 7, now).expect("a node");
+    node.note_new_address();
     node.join(now, &[]).expect("it founds a cluster");
 
     let id = node.publish(now, Publication { topic: Topic::new("t"), class: Class::Urgent, payload: b"x" });

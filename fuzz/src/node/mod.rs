@@ -197,6 +197,7 @@ impl Stage {
             buf: vec![0; MAX_MAX_DATAGRAM],
         };
         let seeds = [seed.addr];
+        stage.node.note_new_address();
         let joined = stage.node.handle_input(stage.now, Input::Join(if alone { &[] } else { &seeds }));
         assert_eq!(joined, Ok(()), "a fresh node may join");
         stage.drain();
@@ -477,6 +478,7 @@ impl Stage {
                 nonce: hello.nonce,
                 cookie: 7,
                 uptime_ms: u.arbitrary()?,
+                is_ready: true,
                 status: *u.choose(SeedStatus::ALL)?,
                 held: generate::held(u)?,
                 members: 1,
@@ -509,7 +511,7 @@ impl Stage {
             }
             Record::Survey { nonce, .. } => {
                 let progress = Progress { complete: u.int_in_range(0..=9)?, ..Progress::default() };
-                answers.push(Record::Surveyed { nonce: *nonce, progress });
+                answers.push(Record::Surveyed { nonce: *nonce, progress, readiness: bruit::wire::ReadyStatus::Ready });
             }
             Record::StateWalk { nonce, from, .. } => {
                 let to = if u.arbitrary()? { StatePoint::END } else { StatePoint { after: from.after + 1, ..*from } };

@@ -98,16 +98,11 @@ impl Members {
             Some(Held { incarnation, boot: Held::NO_BOOT, state: State::Dead, addr: None })
         };
         let is_refusal = status == SeedStatus::Full && self.refusals.is_refused(cx, &self.table, asker, boot);
-        // Two nodes of one name compare their real uptimes.
-        let uptime = if asker == cx.me.id {
-            cx.uptime()
-        } else {
-            cx.life.uptime_for_joiner(now, cx.params.revive_interval, cx.uptime())
-        };
         let cookie = Cookie {
             nonce,
             cookie: self.join.cookies.make(now, outgoing.to, boot),
-            uptime_ms: uptime.as_millis(),
+            uptime_ms: cx.uptime().as_millis(),
+            is_ready: cx.life.ready_status() == crate::wire::ReadyStatus::Ready,
             status,
             held: self.join.last_known(&self.table, &self.forgotten, asker).or_else(of_log),
             members: if is_refusal { NOT_ADMITTED } else { self.roster.up_count() },

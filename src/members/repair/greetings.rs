@@ -18,6 +18,8 @@ use crate::types::{Instant, NodeId, Phase, Span};
 const GREETINGS_MAX: usize = 4;
 /// The interval between two hellos to a member that has gone is the time since it went, divided by this number.
 const AGE_PART: u32 = 16;
+/// The longest interval between two rounds of hellos to a seed, in hello intervals.
+const SEED_INTERVAL_MAX: u32 = 2;
 /// About this many members send a hello to an address in each round, so that a large cluster does not flood it.
 const GREETERS: u32 = 3;
 
@@ -136,7 +138,10 @@ impl Greetings {
         }
         let mut sends = false;
         if greeting.due <= now {
-            greeting.due = now + interval;
+            // A node that restarts and founds a cluster waits only so long to be found.
+            let pause_max =
+                if is_seed { cx.params.hello_interval * SEED_INTERVAL_MAX } else { cx.params.probe_interval };
+            greeting.due = now + if greeting.since.is_some() { interval.min(pause_max) } else { interval };
             let is_overdue = greeting.sent_at.or(greeting.since).is_none_or(|at| greeting.due > at + longest);
             sends = !greeting.is_shared || is_seed && is_overdue || cx.rng.below(up) < GREETERS;
         }

@@ -2,7 +2,7 @@
 //! (rule R17 in `docs/rules.md`). Their rate is low and does not depend on the size of the cluster.
 //!
 //! The members that went down last also get [greetings](super::greetings). A seed that restarts and founds a cluster
-//! relies on this: it gets a hello in every `revive_interval`, however long it has been away.
+//! relies on this: it gets several hellos a second, however long it has been away.
 
 use crate::types::{Rng, Span};
 

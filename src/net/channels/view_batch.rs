@@ -66,10 +66,12 @@ pub(crate) struct Moment {
     /// The last time at which a member had the same fingerprint of the state as the node.
     pub agreed_at: Instant,
     pub settle_time: Span,
+    pub is_ready: bool,
 }
 
 impl Moment {
-    pub(crate) const START: Self = Self { now: Instant::ZERO, agreed_at: Instant::ZERO, settle_time: Span::ZERO };
+    pub(crate) const START: Self =
+        Self { now: Instant::ZERO, agreed_at: Instant::ZERO, settle_time: Span::ZERO, is_ready: false };
 }
 
 /// Changes of members and keys.
@@ -118,7 +120,12 @@ impl Batch {
     /// Notes the state of the node, before further records are added.
     pub(super) fn note_moment(&mut self, now: Instant, node: &Node, request: u64) {
         (self.request, self.is_joined) = (request, node.phase() == Phase::Joined);
-        self.moment = Moment { now, agreed_at: node.state_agreed_at(), settle_time: node.settle_time() };
+        self.moment = Moment {
+            now,
+            agreed_at: node.state_agreed_at(),
+            settle_time: node.settle_time(),
+            is_ready: node.is_ready(),
+        };
     }
 
     /// Adds the content of a slot of the member table. Returns `false` if it does not fit.

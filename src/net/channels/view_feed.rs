@@ -339,6 +339,7 @@ mod tests {
         let identity = Identity { name, cluster: "views", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
         let params = Params::new(&Config::new(Profile::Local), &limits).expect("consistent");
         let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("valid");
+        node.note_new_address();
         assert_eq!(node.handle_input(Instant::ZERO, Input::Join(&[])), Ok(()));
         (0..KEYS).for_each(|nth| write(&mut node, nth));
         let (reader, mut writer) = feed(&limits);

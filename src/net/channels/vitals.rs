@@ -27,6 +27,8 @@ pub(crate) struct Vitals {
     phase: AtomicU8,
     phase_after_round: AtomicU8,
     is_ready: AtomicBool,
+    /// Whether calls about the shared keys need not wait for the node to get ready.
+    is_past_getting_ready: AtomicBool,
     single: AtomicBool,
     /// The ids of the encryption key that the node has switched to by itself, and of the one that it lacks. 0 for none.
     adopted_key: AtomicU8,
@@ -56,6 +58,7 @@ impl Vitals {
         self.store_phase(node.phase());
         self.phase_after_round.store(node.phase() as u8, Release);
         self.is_ready.store(node.is_ready() && node.knows_where_rumors_begin(), Release);
+        self.is_past_getting_ready.store(!node.is_getting_ready(), Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.voters.store(node);
@@ -121,6 +124,10 @@ impl Vitals {
 
     pub(crate) fn is_ready(&self) -> bool {
         self.is_ready.load(Acquire)
+    }
+
+    pub(crate) fn is_getting_ready(&self) -> bool {
+        !self.is_past_getting_ready.load(Acquire)
     }
 
     pub(crate) fn io(&self) -> IoMode {

@@ -35,7 +35,7 @@ impl Handle {
     /// [`Handle::set`] and [`Handle::set_with`] are shorter, unless you choose the class.
     ///
     /// # Errors
-    /// When the node refuses the write, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
+    /// When the node refuses the write, for example because it does not get [ready](Handle::wait_ready) in time, or the
     /// event loop does not accept or answer the request.
     pub fn write_shared(&self, write: &SharedWrite<'_>) -> Result<(), CommandError> {
         self.update_shared(write, None, false)
@@ -87,7 +87,7 @@ impl Handle {
 
     /// Returns all keys that begin with `prefix`, of all owners, sorted by key. Also returns what each member has
     /// written to shared keys. The event loop returns the keys in several pieces, so a write during the call may be
-    /// included or not.
+    /// included or not. A node that is not [ready](Handle::is_ready) lists the keys that it has so far.
     ///
     /// # Errors
     /// When the loop does not accept or answer the request.
@@ -101,8 +101,10 @@ impl Handle {
     /// when this node holds no write of the key, and [`Merged::Absent`](crate::net::Merged::Absent) after a recent unset.
     ///
     /// # Errors
-    /// When the event loop does not accept or answer the request.
+    /// When the node does not get [ready](Handle::wait_ready) within a few seconds, or the event loop does not accept or
+    /// answer the request.
     pub fn shared(&self, key: &[u8]) -> Result<Option<SharedKey>, CommandError> {
+        self.check_ready()?;
         Ok(super::shared_reads::shared(&self.0, key)?.map(|(key, _)| key))
     }
 
@@ -227,6 +229,7 @@ impl Handle {
         ttl: Option<Span>,
         is_beside: bool,
     ) -> Result<(), CommandError> {
+        self.let_get_ready();
         let SharedWrite { key, op, rule, class, wall_ms } = *write;
         let (key, mut bytes) = (key.to_vec(), Vec::new());
         let op = replace_bytes(op, |borrowed| {

@@ -25,6 +25,10 @@ const STOPPED_WITHIN: Duration = Duration::from_millis(100);
 /// The longest time for handing keys and rumors over to another member, if the caller names no limit.
 const HANDOVER_WITHIN: Duration = Duration::from_millis(500);
 
+/// The longest time for which a call about the shared keys waits for the node to get ready. It is shorter than the time for which
+/// the clients of an agent wait.
+const READY_WITHIN: Duration = Duration::from_secs(4);
+
 /// How a node has ended, as [`Handle::shutdown`] reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -61,9 +65,7 @@ impl Handle {
     }
 
     /// Waits until the node is a member and [ready](Handle::is_ready), or until `timeout`. Returns whether it is a
-    /// member. Before that, the node refuses to publish and to write shared keys.
-    ///
-    /// A node that founds a cluster is a member at once, and ready after 3 s with the default settings.
+    /// member. Before that, the node refuses to publish.
     #[must_use]
     pub fn wait_joined(&self, timeout: Duration) -> bool {
         let shared = &*self.0.shared;
@@ -87,6 +89,35 @@ impl Handle {
             self.0.viewer.catch_up_within(timeout.saturating_sub(began.elapsed()));
         }
         is_ready
+    }
+
+    /// Waits for a few seconds if the node is about to become ready. Returns at once if it has tried for long.
+    #[doc(hidden)]
+    pub fn let_get_ready(&self) {
+        let shared = &*self.0.shared;
+        if shared.vitals.is_getting_ready() {
+            poll_until(READY_WITHIN, || (!shared.vitals.is_getting_ready() || shared.has_stopped()).then_some(()));
+            self.0.viewer.catch_up_within(READY_WITHIN / 8);
+        }
+    }
+
+    /// Checks that the node can answer for the shared keys, after [`Handle::let_get_ready`].
+    ///
+    /// # Errors
+    /// As [`Node::check_ready`](crate::Node::check_ready), and when the event loop does not answer.
+    #[doc(hidden)]
+    pub fn check_ready(&self) -> Result<(), CommandError> {
+        self.let_get_ready();
+        self.check_ready_now()
+    }
+
+    /// Like [`Handle::check_ready`], without the wait.
+    ///
+    /// # Errors
+    /// As [`Handle::check_ready`].
+    #[doc(hidden)]
+    pub fn check_ready_now(&self) -> Result<(), CommandError> {
+        if self.is_ready() { Ok(()) } else { self.0.state.request(|turn| turn.node.check_ready()) }
     }
 
     /// Waits until other members hold all keys that this node holds and the rumors that it has published, or until

@@ -54,6 +54,7 @@ impl Handle {
     #[doc(hidden)]
     #[must_use]
     pub fn write_all_shared(&self, writes: &Arc<[KeyWrite]>) -> Vec<Result<Outcome, CommandError>> {
+        self.let_get_ready();
         let has_total = writes.iter().any(|write| matches!(write.op, KeyOp::BringTo(_)));
         // Otherwise two imports could read the same sum, and both add the difference.
         let _only_one = has_total.then(|| self.0.import.lock().unwrap_or_else(PoisonError::into_inner));
@@ -124,7 +125,7 @@ impl Handle {
         })
     }
 
-    /// Like [`Handle::shared`], with the age, the class and the time to live of each contribution. Their stamps cannot
+    /// Like [`Handle::shared`], also at a node that is not ready, with the age, the class and the time to live of each contribution. Their stamps cannot
     /// identify them, since each log of a process numbers its own writes.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use crate::types::{Class, MergeRule, Refusal};
 /// # Views, attributes and shared keys
 ///
 /// Keys and values are bytes or texts. A write returns when this node has stored it and its views show it, and then
-/// spreads to all members. Keys that begin with `bruit.` are refused, since bruit uses them for itself.
+/// spreads to all members. A write of a shared key waits a few seconds for a new node to get [ready](Handle::is_ready). Keys that begin with `bruit.` are refused, since bruit uses them for itself.
 impl Handle {
     /// Returns the usable members with their tags and attributes, and the shared keys, as one consistent value.
     ///
@@ -116,7 +116,7 @@ impl Handle {
     /// concurrently, [all read the same](ViewValue) of their values. [`Handle::set_with`] can choose another rule.
     ///
     /// # Errors
-    /// When the node has not [joined](Handle::wait_joined) or has left, the key or the value is too long, the store is
+    /// When the node is not [ready](Handle::wait_ready) or has left, the key or the value is too long, the store is
     /// full, the key is a counter or a set, or the event loop does not answer.
     pub fn set(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
         self.change_shared(key.as_ref(), SharedOp::Set(value.as_ref()), Class::Urgent)
@@ -145,7 +145,8 @@ impl Handle {
         self.pass_shared_write(&write, ttl.map(Into::into), false).inspect(|()| self.0.viewer.catch_up())
     }
 
-    /// Returns the value of a shared key, from the present [view](Handle::view).
+    /// Returns the value of a shared key, from the present [view](Handle::view). Does not wait: until the node is
+    /// [ready](Handle::wait_ready), a key may be absent or old.
     #[must_use]
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<ViewValue> {
         self.view().get(key).cloned()
@@ -183,7 +184,8 @@ impl Handle {
     pub fn discard(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
         // A removal would create an empty set.
         let name = key.as_ref().to_vec();
-        if self.is_ready() && self.0.state.call(move |turn| turn.node.shared_rule(&name).is_none())? {
+        self.check_ready()?;
+        if self.0.state.call(move |turn| turn.node.shared_rule(&name).is_none())? {
             return check_visible(key.as_ref()).map_err(CommandError::Refused);
         }
         self.change_shared(key.as_ref(), SharedOp::Remove(element.as_ref()), Class::Urgent)

@@ -134,10 +134,14 @@ impl Mirror {
         }
         core::mem::take(&mut self.touched_keys).iter().for_each(|key| self.update_shared(key));
         let same = self.last.take().filter(|last| last.roster.by_name == self.usable);
-        let is_new = same.as_ref().is_none_or(|last| last.shared != self.shared || last.control != self.control);
+        let is_new = same.as_ref().is_none_or(|last| {
+            last.shared != self.shared || last.control != self.control || last.is_ready != moment.is_ready
+        });
         let roster =
             same.map_or_else(|| Roster::new(self.id, self.me.clone(), self.usable.clone()), |last| last.roster);
-        (self.last.insert(View { roster, shared: self.shared.clone(), control: self.control.clone() }).clone(), is_new)
+        let view =
+            View { roster, shared: self.shared.clone(), control: self.control.clone(), is_ready: moment.is_ready };
+        (self.last.insert(view).clone(), is_new)
     }
 
     fn touch(&mut self, id: NodeId) -> &mut Owner {

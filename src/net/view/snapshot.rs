@@ -35,6 +35,7 @@ pub struct View {
     pub(super) shared: Map<ViewValue>,
     /// The shared keys that begin with `bruit.`.
     pub(super) control: Map<ViewValue>,
+    pub(super) is_ready: bool,
 }
 
 /// The members of a view. Views that differ only in shared keys have the same roster.
@@ -86,6 +87,12 @@ impl View {
     #[must_use]
     pub fn me(&self) -> &ViewMember {
         &self.roster.me
+    }
+
+    /// Whether the node was [ready](crate::net::Handle::is_ready). If not, shared keys may be absent or old, and members too.
+    #[must_use]
+    pub const fn is_ready(&self) -> bool {
+        self.is_ready
     }
 
     /// Returns the value of a shared key.

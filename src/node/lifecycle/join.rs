@@ -108,9 +108,6 @@ impl Node {
         }
         self.hurry_handover();
         if self.cx.phase() == Phase::Joining {
-            if cookie.status == SeedStatus::Joining {
-                self.note_uptime_of_seed(0);
-            }
             self.members.reachability.note_observed_addr(self.members.table.addr(LOCAL_SLOT), cookie.observed);
         }
         if id == self.cx.me.id {
@@ -194,7 +191,10 @@ impl Node {
         if self.cx.phase() == Phase::Joined {
             walk.pages = PAGES_AT_ONCE;
         } else {
-            self.note_uptime_of_seed(cookie.uptime_ms);
+            self.life().change_source(|source| {
+                let other = source.ready_member.filter(|(id, _)| *id != sender.id);
+                source.ready_member = cookie.is_ready.then_some((sender.id, sender.boot)).or(other);
+            });
         }
         walk.note_request();
         self.members.join.request_pages(&mut self.cx, walk);

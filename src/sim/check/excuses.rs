@@ -74,16 +74,8 @@ excuses! {
 
     /// Since the start of the process, a link was cut, a process was slow, or all its greetings may have been lost.
     READY_ALONE = "ready_alone" for "ready_holds_state" in "protocol.md#being-ready",
-    /// Another process has started while links lost many datagrams, and has not become ready. It may be a seed that is alone.
-    READY_THROUGH_LONE_SEED = "ready_through_lone_seed" for "ready_holds_state" in "operations.md#known-limits",
-    /// The former process on the host was alone until just before it crashed, so its folder lists no member.
-    READY_WITH_LAGGING_FOLDER = "ready_with_lagging_folder" for "ready_holds_state" in "data-folder.md#starting",
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
     READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md#zones",
-    /// Links have lost many datagrams since the start of the process, and it has reported that it gives up.
-    READY_AFTER_GIVING_UP = "ready_after_giving_up" for "ready_holds_state" in "protocol.md#being-ready",
-    /// The small store of the process has refused an entry.
-    READY_WITHOUT_ROOM = "ready_without_room" for "ready_holds_state" in "protocol.md#being-ready",
 
     /// A member holds three times `limits.state_keys`. It must still hold all that it claims to be complete.
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md#a-full-store",

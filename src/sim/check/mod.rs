@@ -311,8 +311,6 @@ impl Observer for Checks {
             self.note(host, Happening::Released(member.id));
         } else if let Notice::Fence { .. } = notice {
             self.note(host, Happening::FenceChanged);
-        } else if let Notice::StateIncomplete { .. } = notice {
-            self.note(host, Happening::GaveUp);
         } else if let Notice::WriteDropped { key, writer } = notice {
             self.note(host, Happening::Dropped(*key));
             let needless = self.oracle.dropped(at, host, key.as_bytes(), *writer, &mut self.judgements);

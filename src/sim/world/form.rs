@@ -183,8 +183,8 @@ impl SimulatedSeed<'_> {
         let cookie = Cookie {
             nonce,
             cookie: 0,
-            // The cluster counts as old, so that its members are ready at once.
             uptime_ms: u32::MAX.into(),
+            is_ready: true,
             status: SeedStatus::Joined,
             held: None,
             members: self.members.len() as u32,

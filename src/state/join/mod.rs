@@ -13,12 +13,17 @@ use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
 use crate::state::{States, answer};
 use crate::types::{BootId, Instant, Phase, Span};
-use crate::wire::{Kind, RawStateSpan, RawSurveyed, State, StatePoint, Writer};
+use crate::wire::{Kind, RawStateSpan, RawSurveyed, ReadyStatus, State, StatePoint, Writer};
 use bootstrap::{Arrival, Copied, FirstCopy, Walk};
 use peer_check::{Finding, Scope};
 
 /// The repeated questions of a [check](peer_check) take at most the budget for datagrams divided by this number.
 const QUESTIONS_PART: u64 = 16;
+
+/// Whether this node is a member that holds the state of its cluster, and can read the datagrams of the others.
+pub(crate) fn is_ready(cx: &Context, members: &Members) -> bool {
+    cx.phase() == Phase::Joined && cx.life.ready_status() == ReadyStatus::Ready && members.lockout(cx).is_none()
+}
 
 impl States {
     /// Begins to copy all entries that a member holds.
@@ -131,12 +136,9 @@ impl States {
         if present.is_some() && !self.peer_check.is_silent(cx.now(), patience) {
             return present;
         }
-        let (mut found, has_caught_up) = ([MemberSlot::NONE], cx.life.has_caught_up());
-        let is_other = |slot: MemberSlot| is_alive(slot) && Some(slot) != present;
-        let may_lack_the_same = |slot: MemberSlot| !has_caught_up && members.table.get(slot).newcomer;
+        let mut found = [MemberSlot::NONE];
         let is_found =
-            members.roster.sample(&mut cx.rng, &mut found, |slot| is_other(slot) && !may_lack_the_same(slot)) == 1
-                || members.roster.sample(&mut cx.rng, &mut found, is_other) == 1;
+            members.roster.sample(&mut cx.rng, &mut found, |slot| is_alive(slot) && Some(slot) != present) == 1;
         is_found.then_some(found[0]).or(present)
     }
 

@@ -13,7 +13,7 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Sender;
 use crate::state::store::{EntryStage, Stamp, Store};
 use crate::types::{BootId, Instant, NodeId, Rng, Span};
-use crate::wire::{RawSurvey, RawSurveyed, StateWant};
+use crate::wire::{RawSurvey, RawSurveyed, ReadyStatus, StateWant};
 
 /// The maximum number of logs that the search for the next question passes.
 const LOGS_PER_STEP: usize = 256;
@@ -44,6 +44,8 @@ struct Check {
     began_at: Instant,
     /// The time of the member's last sign of life: an answer, or an open request for pages during a handover.
     answered_at: Option<Instant>,
+    /// The readiness that the member has shown last.
+    status: Option<ReadyStatus>,
     /// No question is repeated before this time.
     paused_until: Instant,
     /// The member's latest listings cover all owners below this id, and show nothing that this node lacks or, in a
@@ -99,6 +101,7 @@ impl PeerCheck {
                 step,
                 began_at: now,
                 answered_at: None,
+                status: None,
                 paused_until: now,
                 listed_below: 0,
                 was_listed: false,
@@ -129,6 +132,11 @@ impl PeerCheck {
     /// Returns the slot of the member with which a check is in progress.
     pub fn peer(&self) -> Option<MemberSlot> {
         self.0.map(|check| check.slot)
+    }
+
+    /// Returns the member of the check, and the readiness that it has shown last.
+    pub fn last_status(&self) -> Option<(MemberSlot, ReadyStatus)> {
+        self.0.and_then(|check| Some((check.slot, check.status?)))
     }
 
     /// Returns the instance to which this node is handing its keys over.
@@ -171,6 +179,10 @@ impl PeerCheck {
         let is_asked = |check: &&mut Check| (Some(check.slot), check.boot) == (sender.slot, sender.boot);
         let (check, theirs) = (self.0.as_mut().filter(is_asked).filter(|check| check.nonce == raw.nonce())?, raw.get());
         check.answered_at = Some(now);
+        if check.step != Step::Agreed && check.status.replace(raw.readiness()) != Some(raw.readiness()) {
+            // The listings so far may be from a time at which the member still lacked entries.
+            check.listed_below = 0;
+        }
         Some(match check.step {
             Step::Log { last: Stamp { owner, life, version }, .. } if theirs.complete < version => {
                 Finding::Lacks(StateWant { owner, life, after: theirs.complete })

@@ -37,6 +37,13 @@ fn too_long(op: SharedOp<'_>, max: usize, stamps: usize) -> Refusal {
     }
 }
 
+/// Checks that this node may write a shared key. A write replaces only the values that its node holds, so the node must be
+/// ready. But any member may unset a key, since that cures a store which is too full to become ready.
+fn check_writer(cx: &Context, members: &Members, op: SharedOp<'_>) -> Result<(), Refusal> {
+    check_phase(cx)?;
+    (op == SharedOp::Unset || crate::state::join::is_ready(cx, members)).ok_or(Refusal::NotReady)
+}
+
 impl<'a> Reader<'a> {
     /// Returns the merge rule for a write, or refuses the write if the key has a different rule.
     fn rule_for(self, write: &SharedWrite<'_>) -> Result<MergeRule, Refusal> {
@@ -179,7 +186,7 @@ impl States {
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         check_key(write.key)?;
-        check_phase(cx)?;
+        check_writer(cx, members, write.op)?;
         let rule = self.reader().rule_for(write)?;
         // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
         // rules, the writer's later entries include this one's content, and would keep it after its time to live.
@@ -234,7 +241,7 @@ impl States {
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         check_key(write.key)?;
-        check_phase(cx)?;
+        check_writer(cx, members, write.op)?;
         let (SharedOp::Set(value), MergeRule::Conflict) = (write.op, self.reader().rule_for(write)?) else {
             return write.apply(self, cx, members, ttl);
         };

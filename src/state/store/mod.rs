@@ -141,8 +141,6 @@ pub struct Store {
     /// The room for the retractions that the [marked](unset_marks) entries wait for. Nothing else may take it.
     /// It grows by the room that a retraction frees, and ends with the last mark.
     pub for_unsets: LogRoom,
-    /// The time of the earliest write that the store has ever held.
-    oldest: Option<Born>,
     records: Records,
     /// The slots of the entries that are held, of the ghosts, and of the entries that may be forgotten when room is
     /// short: tombstones, and unsets of values.
@@ -243,7 +241,6 @@ impl Store {
             reserved: Used::default(),
             reserved_by: None,
             for_unsets: LogRoom::default(),
-            oldest: None,
             settling_count: 0,
             entries_max: entries_max(limits) as u32,
             log_count: 0,
@@ -305,15 +302,9 @@ impl Store {
         self.touched.load(core::sync::atomic::Ordering::Relaxed)
     }
 
-    /// Returns the time of the earliest write that the store has ever held.
-    pub const fn oldest(&self) -> Option<Born> {
-        self.oldest
-    }
-
     /// Corrects the time of a write.
     pub fn set_born(&mut self, slot: EntrySlot, born: Born) {
         self.get_mut(slot).born = born;
-        self.oldest = Some(self.oldest.map_or(born, |oldest| oldest.min(born)));
     }
 
     /// Returns the slots of all entries that are held. Only a restore may do so much in one call.

@@ -124,7 +124,8 @@ impl States {
         writer: &mut Writer<'_>,
     ) {
         let progress = Progress { complete, membership: members.fingerprint.root(), rumors, state: self.root() };
-        cx.put(writer, Kind::Surveyed, &RawSurveyed::new(nonce, &progress));
+        let answer = RawSurveyed::new(nonce, &progress).with_readiness(cx.life.ready_status());
+        cx.put(writer, Kind::Surveyed, &answer);
     }
 
     /// Returns this node's own answer to the survey. `rumors` is the fingerprint of its rumors.

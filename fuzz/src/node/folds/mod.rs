@@ -102,6 +102,7 @@ impl Stage {
         if u.ratio(3, 4)? {
             node.keep_snapshots();
         }
+        node.note_new_address();
         node.handle_input(Instant::ZERO, Input::Join(&[])).expect("a fresh node may join");
         node.handle_input(Instant::ZERO, Input::Watch(b"")).expect("there is room");
         Ok(Self {
@@ -329,6 +330,7 @@ impl Stage {
             self.reached.restores += 1;
             self.node.restore(self.now, self.now.as_nanos() / 1_000_000, &self.stored).expect("its own snapshot");
         }
+        self.node.note_new_address();
         self.node.handle_input(self.now, Input::Join(&[])).expect("a fresh node may join");
         Ok(())
     }

@@ -263,6 +263,9 @@ impl Endpoint {
         Node::check_memory(&params, member_bytes, other_bytes - member_bytes)?;
         let started = setup.clock.now();
         let mut node = seeded_node(params, &Identity { addr, ..*identity }, started)?;
+        if options.bind.port() == 0 && addr.port() == port.local_addr.port() && port.socket.udp().is_some() {
+            node.note_new_address();
+        }
 
         if let (Some(registry), Transport::Udp(socket)) = (setup.registry, &mut port.socket) {
             registry.register(socket, setup.token, Interest::READABLE).map_err(os("watching the socket"))?;

@@ -12,7 +12,7 @@ use crate::sim::check::Quiet;
 use crate::sim::check::census::has_small_store;
 use crate::sim::check::excuses::{Excuse, first_of};
 use crate::state::SharedValue;
-use crate::types::{BootId, Instant, Span};
+use crate::types::{BootId, Instant};
 
 /// The keys that were written only once, and that must not be lost.
 #[derive(Debug, Default)]
@@ -20,8 +20,6 @@ pub(super) struct Keys {
     batches: Vec<Batch>,
     /// Whether a store that is smaller than by default has refused an entry.
     was_full: bool,
-    /// The last time at which a process on each host has stopped waiting for the state.
-    gave_up_at: BTreeMap<HostId, Instant>,
 }
 
 /// The keys that one node has written at one instant.
@@ -81,10 +79,6 @@ impl Keys {
         }
     }
 
-    pub fn note_giving_up(&mut self, host: HostId, at: Instant) {
-        self.gave_up_at.insert(host, at);
-    }
-
     /// Checks that a node which has just become ready holds all keys that had spread before its start.
     pub fn judge_ready(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId, verdicts: &mut Verdicts) {
         let (Some(node), Some(instance)) = (world.node(host), conditions.instance(host)) else { return };
@@ -93,17 +87,9 @@ impl Keys {
         let may_be_alone = conditions.cut.since(began)
             || conditions.hindered.since(began)
             || conditions.rough.since(began) && node.members_up() == 1;
-        let may_be_lone_seed = |(other, node): (HostId, &Node)| {
-            !node.is_ready() && conditions.instance(other).is_some_and(|one| conditions.rough.since(one.started_at))
-        };
-        let has_heavy_loss = conditions.lossy.since(began) && conditions.rough.since(began);
         let excuse = first_of([
             (Excuse::READY_ALONE, may_be_alone),
-            (Excuse::READY_THROUGH_LONE_SEED, conditions.members(world).any(may_be_lone_seed)),
-            (Excuse::READY_WITH_LAGGING_FOLDER, node.members_up() == 1 && has_lagging_folder(world, conditions, host)),
             (Excuse::READY_IN_LOST_ZONE, is_in_unnoticed_zone(world, conditions, host, node, began)),
-            (Excuse::READY_AFTER_GIVING_UP, has_heavy_loss && self.gave_up_at.get(&host) > Some(&began)),
-            (Excuse::READY_WITHOUT_ROOM, has_small_store(node.params()) && node.counters().state_refused > 0),
         ]);
         for batch in self.batches.iter().filter(|batch| batch.spread_at.is_some_and(|at| at < began)) {
             // The node may have copied the state of any member, so all must have had it.
@@ -125,6 +111,14 @@ impl Keys {
         self.was_full |=
             members.iter().any(|(_, node)| has_small_store(node.params()) && node.counters().state_refused > 0);
         let (now, quiet) = (world.now(), Quiet::of(first.params(), conditions.instances.len() as u32, 0));
+        let is_settled = conditions.together_since.is_some_and(|since| now.since(since) > quiet.join + quiet.state);
+        // If no member is ready, a process that is down may be the only one that has all keys.
+        let can_be_ready = members.iter().any(|(_, node)| node.is_ready()) || members.len() == world.hosts().count();
+        if is_settled && can_be_ready && !self.was_full {
+            for (host, node) in &members {
+                verdicts.judge(Promise::BecomesReady, *host, (!node.is_ready()).then(|| "is not ready".to_owned()));
+            }
+        }
         for batch in &mut self.batches {
             let excuse = first_of([
                 (Excuse::KEY_REPORTED_AS_DROPPED, batch.is_reported),
@@ -167,16 +161,6 @@ impl Keys {
         let is_open = |batch: &&Batch| batch.spread_at.is_none() && batch.losers.is_empty();
         self.batches.iter().filter(is_open).any(|batch| is_orderly(conditions, batch.written_at))
     }
-}
-
-/// Returns whether the former process on a host has crashed before its folder could list any member.
-fn has_lagging_folder(world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
-    let former = conditions.instances.iter().filter(|one| one.host == host).nth_back(1);
-    let Some(crashed_at) = former.filter(|former| former.has_crashed).and_then(|former| former.ended_at) else {
-        return false;
-    };
-    let mut joins = conditions.instances.iter().filter(|other| other.host != host).filter_map(|other| other.joined_at);
-    world.build(host).has_folder() && joins.all(|joined_at| joined_at + Span::secs(1) > crashed_at)
 }
 
 /// Returns whether a process has begun in a zone that was lost so recently that the other zones may not have noticed.

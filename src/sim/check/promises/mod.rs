@@ -57,6 +57,8 @@ macro_rules! promises {
 promises! {
     /// A node that becomes ready holds the shared keys that all members held when it started.
     ReadyHoldsState = "ready_holds_state" as Replicas,
+    /// All members become ready while the network has no faults, and their stores have room.
+    BecomesReady = "becomes_ready" as Replicas,
     /// A shared key reaches all members, and stays while any process that has held it runs, or has handed it over.
     KeysSurvive = "keys_survive" as Replicas,
     /// No member takes a node of another cluster for a member of its own.
@@ -122,8 +124,6 @@ impl Violation {
 pub(super) enum Happening {
     /// The node has become ready.
     Ready,
-    /// The node has reported that it stops waiting for the state.
-    GaveUp,
     /// The node has become a member.
     Joined,
     /// The node has lost its name to the one at this address.
@@ -235,7 +235,6 @@ impl Promises {
             match happening {
                 Happening::Up(member) => members::judge_newcomer(conditions, host, &member, &mut verdicts),
                 _ if conditions.foreign.contains(&host) => {}
-                Happening::GaveUp => self.keys.note_giving_up(host, world.now()),
                 Happening::Ready => self.keys.judge_ready(world, conditions, host, &mut verdicts),
                 Happening::Joined => self.names.note_join(world, conditions, host),
                 Happening::NameLost(winner) => self.names.judge_loss(world, host, winner, &mut verdicts),

@@ -4,7 +4,7 @@
 //!  0  nonce u64 of the hello     8  cookie u64              16  sender's uptime in milliseconds u64
 //! 24  held incarnation u64      32  held boot id u64        40  members u32         44  end of the member list u32
 //! 48  held address (18 bytes)   66  observed address (18 bytes)
-//! 84  status u8                 85  held state u8 (255: nothing is held)            86  zero u16
+//! 84  status u8                 85  held state u8 (255: nothing is held)            86  ready u8     87  zero u8
 //! ```
 //! The cookie is a number that the receiver must return when it requests the list of members. This proves that it
 //! receives datagrams at its address. `held` is the last record that the sender has of a member with the receiver's
@@ -13,7 +13,7 @@
 use core::mem::offset_of;
 use core::net::SocketAddr;
 
-use zerocopy::little_endian::{U16, U32, U64};
+use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use super::claims::State;
@@ -62,9 +62,10 @@ pub struct Cookie {
     /// A value that the asking node must return when it requests members. It proves that the asking node receives
     /// datagrams at its address.
     pub cookie: u64,
-    /// The time in milliseconds for which the answering node has been running. A member that is not ready shows less to
-    /// a node of another name.
+    /// The time in milliseconds for which the answering node has been running.
     pub uptime_ms: u64,
+    /// Whether the answering node holds the replicated state of its cluster.
+    pub is_ready: bool,
     /// Whether the answering node is a member and can admit the asking node.
     pub status: SeedStatus,
     /// The last record that the answering node has of a member with the asking node's name, if there is one.
@@ -94,7 +95,8 @@ pub struct RawCookie {
     observed: RawAddr,
     status: u8,
     held_state: u8,
-    zero: U16,
+    ready: u8,
+    zero: u8,
 }
 
 /// The code in the field `held_state` if the answering node has no record of the asking node's name.
@@ -125,7 +127,8 @@ impl RawCookie {
             observed: RawAddr::new(cookie.observed),
             status: cookie.status as u8,
             held_state: held.map_or(NOTHING_HELD, |h| h.state as u8),
-            zero: U16::ZERO,
+            ready: u8::from(cookie.is_ready),
+            zero: 0,
         }
     }
 
@@ -145,6 +148,7 @@ impl RawCookie {
             nonce: self.nonce.get(),
             cookie: self.cookie.get(),
             uptime_ms: self.uptime_ms.get(),
+            is_ready: self.ready == 1,
             status: *SeedStatus::ALL.get(usize::from(self.status))?,
             held,
             members: self.members.get(),
@@ -158,7 +162,8 @@ impl Record for RawCookie {
     fn check(&self) -> bool {
         let nothing_held =
             (self.held_incarnation, self.held_boot, self.held_addr) == (U64::ZERO, U64::ZERO, RawAddr::NONE);
-        self.zero == U16::ZERO
+        self.zero == 0
+            && self.ready <= 1
             && self.held_addr.check_optional()
             && (self.held_state != NOTHING_HELD || nothing_held)
             && self.get().is_some()

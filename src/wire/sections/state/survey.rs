@@ -5,7 +5,7 @@
 //! survey                                           surveyed
 //!  0  nonce u32                                     0  nonce u32
 //!  4  owner's node id u64                           4  complete, 6 bytes
-//! 12  its life u32                                 10  zero u16
+//! 12  its life u32                                 10  readiness u8     11  zero u8
 //!                                                  12  membership fingerprint u64
 //!                                                  20  rumors' fingerprint u64
 //!                                                  28  state fingerprint u64
@@ -15,10 +15,10 @@
 
 use core::mem::offset_of;
 
-use zerocopy::little_endian::{U16, U32, U64};
+use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::types::NodeId;
+use crate::types::{NodeId, closed_enum};
 use crate::wire::sections::body::Record;
 use crate::wire::sections::sequence::RawSequence;
 
@@ -45,7 +45,8 @@ const _: () = {
 pub struct RawSurveyed {
     nonce: U32,
     complete: RawSequence,
-    zero: U16,
+    readiness: u8,
+    zero: u8,
     membership: U64,
     rumors: U64,
     state: U64,
@@ -56,6 +57,20 @@ const _: () = {
     assert!(offset_of!(RawSurveyed, complete) == 4 && offset_of!(RawSurveyed, membership) == 12);
     assert!(offset_of!(RawSurveyed, rumors) == 20 && offset_of!(RawSurveyed, state) == 28);
 };
+
+closed_enum! {
+    /// Whether a member holds the replicated state of its cluster, or why it does not know that.
+    ReadyStatus {
+        /// The member knows of no ready member, and compares its state with all others.
+        Starting = "starting",
+        /// The member has founded a cluster, and waits to be found by an existing one.
+        Founding = "founding",
+        /// The member lacks entries of a ready member, which is up or missing.
+        Behind = "behind",
+        /// The member is ready.
+        Ready = "ready",
+    }
+}
 
 /// The answer of a member to a survey: how much it has received of one owner's writes, and its fingerprints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
@@ -87,11 +102,24 @@ impl RawSurveyed {
         Self {
             nonce: nonce.into(),
             complete: RawSequence::new(progress.complete),
-            zero: 0.into(),
+            readiness: 0,
+            zero: 0,
             membership: progress.membership.into(),
             rumors: progress.rumors.into(),
             state: progress.state.into(),
         }
+    }
+
+    /// Returns the same answer of a member with this readiness.
+    #[must_use]
+    pub const fn with_readiness(self, readiness: ReadyStatus) -> Self {
+        Self { readiness: readiness as u8, ..self }
+    }
+
+    /// Returns the readiness of the answering member.
+    #[must_use]
+    pub fn readiness(&self) -> ReadyStatus {
+        ReadyStatus::ALL.get(usize::from(self.readiness)).copied().unwrap_or(ReadyStatus::Starting)
     }
 
     /// Returns the nonce of the survey that this answers.
@@ -114,6 +142,6 @@ impl RawSurveyed {
 
 impl Record for RawSurveyed {
     fn check(&self) -> bool {
-        self.zero.get() == 0
+        self.zero == 0 && usize::from(self.readiness) < ReadyStatus::ALL.len()
     }
 }

@@ -8,16 +8,19 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 
 use super::state::documents::Key;
 
-/// Calls `each` with the name of the agent and each key of the answer. Returns that name.
+/// Calls `each` with the name of the agent and each key of the answer. Returns that name, and whether the agent was ready.
 ///
 /// # Errors
 /// The first failure of `each`, or the reason why the answer cannot be read.
-pub fn read_keys(answer: impl Read, each: impl FnMut(&str, Key) -> Result<(), Failure>) -> Result<String, Failure> {
-    let mut listing = Listing { own: String::new(), each, failure: None };
+pub fn read_keys(
+    answer: impl Read,
+    each: impl FnMut(&str, Key) -> Result<(), Failure>,
+) -> Result<(String, bool), Failure> {
+    let mut listing = Listing { own: String::new(), is_ready: false, each, failure: None };
     let mut json = serde_json::Deserializer::from_reader(BufReader::new(answer));
     match (json.deserialize_map(&mut listing).and_then(|()| json.end()), listing.failure) {
         (_, Some(failure)) => Err(failure),
-        (Ok(()), None) => Ok(listing.own),
+        (Ok(()), None) => Ok((listing.own, listing.is_ready)),
         (Err(error), None) if error.is_io() => Err(Failure::new(Code::Unreachable, std::io::Error::from(error))),
         (Err(error), None) => Err(Failure::because(format_args!("cannot read the keys of the agent: {error}"))
             .advise("use the `bruit` of the agent's version")),
@@ -26,6 +29,7 @@ pub fn read_keys(answer: impl Read, each: impl FnMut(&str, Key) -> Result<(), Fa
 
 struct Listing<F> {
     own: String,
+    is_ready: bool,
     each: F,
     failure: Option<Failure>,
 }
@@ -43,6 +47,7 @@ impl<'de, F: FnMut(&str, Key) -> Result<(), Failure>> Visitor<'de> for &mut List
         while let Some(name) = fields.next_key::<String>()? {
             match name.as_str() {
                 "self" => self.own = fields.next_value()?,
+                "ready" => self.is_ready = fields.next_value()?,
                 "keys" => has_keys = fields.next_value_seed(&mut *self).map(|()| true)?,
                 _ => drop(fields.next_value::<IgnoredAny>()?),
             }
@@ -83,7 +88,7 @@ mod tests {
             seen.push(format!("{own} {}", key.key));
             Ok(())
         });
-        assert_eq!((own.ok().as_deref(), seen), (Some("a"), vec!["a k".to_owned(); 2]));
+        assert_eq!((own.ok().map(|(own, _)| own), seen), (Some("a".to_owned()), vec!["a k".to_owned(); 2]));
         for wrong in [&whole[..whole.len() - 1], r#"{"schema":1}"#] {
             assert!(read_keys(wrong.as_bytes(), |_, _| Ok(())).is_err(), "{wrong}");
         }

@@ -35,6 +35,7 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::CounterOverflow
             | Refusal::TooManyWatches { .. },
         ) => Code::Failed,
+        CommandError::Refused(Refusal::NotReady) => Code::NotMet,
         CommandError::QueueFull
         | CommandError::TooManyRereads
         | CommandError::SurveyInUse

@@ -1,4 +1,4 @@
-//! Reads all shared keys of an agent. Agents of every release answer these requests.
+//! Reads all shared keys of an agent.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -32,6 +32,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         (false, true) => format!("{}\n", paint.paint(DIM, "no shared key is in conflict")),
         (false, false) => table(&doc.keys).render(paint),
     })?;
+    keys::warn_unless_ready(doc.ready);
     if doc.keys.is_empty() {
         return Ok(());
     }

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use bruit_agent::keys::private_file;
-use bruit_agent::protocol::{Client, Control};
+use bruit_agent::protocol::{Client, Control, Request};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, count};
 use bruit_terminal::progress::Line;
@@ -28,6 +28,9 @@ pub struct Args {
     /// Replace a file that has keys even if the agent has none
     #[arg(long)]
     allow_empty: bool,
+    /// Export the keys that the agent has, even if it is not ready and may lack some
+    #[arg(long)]
+    allow_unready: bool,
     /// How long to wait until the agent is ready
     #[arg(long, value_name = "TIME", default_value = "30s")]
     timeout: Time,
@@ -41,7 +44,16 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     args.file.iter().try_for_each(|path| slip::check_path(path, Code::Failed))?;
     let mut client = Client::connect(&args.control)?;
     let progress = Line::new("export");
-    let info = held::ready(&mut client, args.timeout, &progress)?;
+    let info = if args.allow_unready {
+        client.ask(&Request::Info {})?
+    } else {
+        held::ready(&mut client, args.timeout, &progress).map_err(|no| match no.code {
+            Code::NotMet => {
+                no.advise("nothing was written; `bruit doctor` says why, and --allow-unready exports what it has")
+            }
+            _ => no,
+        })?
+    };
     let mut export = Export::default();
     held::visit(&mut client, &progress, |name, key| export.add(&name, &key.content))?;
     drop(progress);

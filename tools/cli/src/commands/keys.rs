@@ -68,13 +68,23 @@ fn copy(mut answer: impl Read, print: impl Fn(&[u8]) -> Result<(), Failure>) -> 
 fn print_table(answer: impl Read, paint: Paint, print: impl Fn(&[u8]) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut table = Table::new(&["key", "value", "owner", "kind", ">version", ">age", ">left"]);
     let (mut keys, mut shared) = (0, 0);
-    let own = read_keys(answer, |_, key| {
+    let (own, is_ready) = read_keys(answer, |_, key| {
         table.row(row(&key));
         (keys, shared) = (keys + 1, shared + usize::from(key.shared));
         if keys % ROWS_AT_ONCE == 0 { print(table.take_part(paint).as_bytes()) } else { Ok(()) }
     })?;
+    warn_unless_ready(is_ready);
     let foot = format!("{}, {shared} of them shared, as {own} holds them", output::count(keys, "key"));
     print(format!("{}{}\n", table.render(paint), paint.paint(DIM, &foot)).as_bytes())
+}
+
+/// Says that a listing may be incomplete.
+pub fn warn_unless_ready(is_ready: bool) {
+    if !is_ready {
+        eprintln!(
+            "warning: the agent is not ready, so keys of its cluster may be absent or old; `bruit doctor` says why"
+        );
+    }
 }
 
 fn row(key: &Key) -> Vec<Cell> {

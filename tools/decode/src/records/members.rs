@@ -74,6 +74,7 @@ pub(super) fn cookie(cookie: &Cookie) -> Record {
         .hex("cookie", format_args!("{:016x}", cookie.cookie))
         .with("status", cookie.status.name())
         .with("uptime_ms", cookie.uptime_ms)
+        .with("ready", cookie.is_ready)
         .with("members", cookie.members)
         .with("end", cookie.end)
         .hex("observed", cookie.observed);

@@ -132,6 +132,8 @@ pub struct Keys {
     /// The name of the agent that was asked.
     #[serde(rename = "self")]
     pub own: String,
+    /// Whether the agent was ready. If not, keys may be absent or old.
+    pub ready: bool,
     /// The keys, sorted by name. Among equal names the shared key comes first, then the attributes by owner.
     pub keys: Vec<Key>,
 }

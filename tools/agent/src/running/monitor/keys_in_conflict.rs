@@ -56,8 +56,9 @@ impl KeysInConflict {
     pub fn still(&self, shared: &Shared) -> Conflicts {
         let handle = &shared.cx.handle;
         let keys: Vec<Vec<u8>> = locked(&self.keys).iter().cloned().collect();
-        let is_settled =
-            |key: &&Vec<u8>| handle.shared(key).is_ok_and(|key| key.is_none_or(|key| key.value != Merged::Conflict));
+        let is_settled = |key: &&Vec<u8>| {
+            handle.shared_with_writes(key).is_ok_and(|key| key.is_none_or(|(key, _)| key.value != Merged::Conflict))
+        };
         let settled: Vec<&Vec<u8>> = keys.iter().filter(is_settled).collect();
         if !settled.is_empty() {
             locked(&self.keys).retain(|key| !settled.contains(&key));

@@ -77,6 +77,9 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
         if request.as_ref().is_ok_and(quotas::binds) {
             holder.get_or_insert_with(|| Holder::new(shared, stream));
         }
+        if request.as_ref().is_ok_and(shows_what_has_arrived) {
+            shared.cx.handle.let_get_ready();
+        }
         // Each of these functions returns an error if the client has gone.
         let goes_on = match request {
             Ok(Request::Events {}) => events(&mut reader, shared).map(|()| false),
@@ -106,6 +109,15 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             return;
         }
         slot.touch();
+    }
+}
+
+/// Whether a request is answered with the members and keys that the node has, even if it does not get ready in time.
+const fn shows_what_has_arrived(request: &Request) -> bool {
+    match request {
+        Request::View(asked) => !asked.follow,
+        Request::Keys(_) | Request::Conflicts {} | Request::Watch(_) | Request::Owner(_) | Request::Agg(_) => true,
+        _ => false,
     }
 }
 
@@ -223,7 +235,7 @@ fn send_keys(mut stream: &Stream, shared: &Shared, keys: Result<Listing<'_>, Fai
         Err(no) => return send(&mut stream, &refusal(&no)),
     };
     let is_long = keys.takes_shared_memory();
-    write_keys(shared.cx.handle.name().as_str(), keys, |text| {
+    write_keys(shared.cx.handle.name().as_str(), keys.is_ready, keys, |text| {
         if is_long { write_long(stream, text, &shared.replica.unread) } else { stream.write_all(text.as_bytes()) }
     })
 }
@@ -232,10 +244,11 @@ fn send_keys(mut stream: &Stream, shared: &Shared, keys: Result<Listing<'_>, Fai
 /// memory as a whole.
 fn write_keys(
     own: &str,
+    is_ready: bool,
     keys: impl Iterator<Item = Result<Key, Failure>>,
     mut write: impl FnMut(&str) -> std::io::Result<()>,
 ) -> std::io::Result<()> {
-    let mut text = format!("{{\"schema\":1,\"self\":{},\"keys\":[", output::json(&own));
+    let mut text = format!("{{\"schema\":1,\"self\":{},\"ready\":{is_ready},\"keys\":[", output::json(&own));
     let mut comma = "";
     for key in keys {
         // A lookup fails only if the node has ended. The agent then closes the connection in the middle of the answer,
@@ -352,8 +365,13 @@ mod tests {
         for names in [&[][..], &["a"], &["a", "b \"quoted\""]] {
             let mut written = Vec::new();
             let keys = names.iter().map(|name| Ok(key(name)));
-            write_keys("me", keys, |text| written.write_all(text.as_bytes())).expect("a vector takes all");
-            let document = Keys { schema: 1, own: "me".to_owned(), keys: names.iter().map(|name| key(name)).collect() };
+            write_keys("me", true, keys, |text| written.write_all(text.as_bytes())).expect("a vector takes all");
+            let document = Keys {
+                schema: 1,
+                own: "me".to_owned(),
+                ready: true,
+                keys: names.iter().map(|name| key(name)).collect(),
+            };
             assert_eq!(String::from_utf8_lossy(&written), format!("{}\n", output::json(&document)));
         }
     }

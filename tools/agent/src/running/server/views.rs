@@ -114,7 +114,7 @@ fn send_line(stream: &Stream, head: &str, view: &View, prefix: &str) -> io::Resu
 
 /// Writes the fields of a view.
 fn write_view<W: Write>(out: &mut W, view: &View, prefix: &str) -> io::Result<()> {
-    write!(out, r#""self":{},"view":"{}","members":"#, json(&view.me().name()), view.id())?;
+    write!(out, r#""self":{},"view":"{}","ready":{},"members":"#, json(&view.me().name()), view.id(), view.is_ready())?;
     write_list(out, view.members(), |out, member| write_member(out, member, prefix))?;
     out.write_all(br#","keys":"#)?;
     write_list(out, view.keys(prefix), write_entry)

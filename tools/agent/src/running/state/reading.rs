@@ -4,7 +4,7 @@
 use std::iter::Peekable;
 use std::time::Duration;
 
-use bruit::net::{Contributed, Handle, Merged, SharedKey, Value};
+use bruit::net::{CommandError, Contributed, Handle, Merged, SharedKey, Value};
 use bruit::{MergeRule, NodeId};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::shell;
@@ -22,7 +22,17 @@ type Written = (Duration, bruit::Class, Option<Duration>);
 
 /// Returns the key that the request names, with its value.
 pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
-    let (roster, name) = (Roster::now(&replica.handle), asked.key()?);
+    let name = asked.key()?;
+    if asked.mine || asked.of.is_some() {
+        replica.handle.let_get_ready();
+    } else {
+        // A script must be able to tell this from a key that does not exist.
+        replica.handle.check_ready().map_err(|error| match error {
+            CommandError::Refused(_) => Failure::new(Code::NotMet, error),
+            other => convert::refused(other),
+        })?;
+    }
+    let roster = Roster::now(&replica.handle);
     let found = match owner(replica, &roster, asked)? {
         Some(owner) => {
             let value = replica.handle.value(owner, &name).map_err(convert::refused)?;
@@ -87,6 +97,8 @@ pub struct Listing<'a> {
     handle: &'a Handle,
     roster: Roster,
     rest: Values,
+    /// Whether the node was ready when the listing began.
+    pub is_ready: bool,
     /// Whether the listing leaves out the keys that are not in conflict.
     is_of_conflicts: bool,
     /// The JSON documents for the key name that was looked up last, without those that the iterator has already
@@ -102,6 +114,7 @@ impl<'a> Listing<'a> {
     /// Starts a listing of the keys that exist now, have this prefix, and are accepted by `wanted`.
     pub fn new(replica: &'a Replica, prefix: &[u8], wanted: impl FnMut(&Value) -> bool) -> Result<Self, Failure> {
         let mut reservation = replica.unread.reserve(size_at_most(&replica.handle))?;
+        let is_ready = replica.handle.check_ready_now().is_ok();
         let mut values = replica.handle.values(prefix).map_err(convert::refused)?;
         values.retain(|value| !is_hidden(prefix, &value.key));
         values.retain(wanted);
@@ -111,6 +124,7 @@ impl<'a> Listing<'a> {
             handle,
             roster,
             rest: values.into_iter().peekable(),
+            is_ready,
             is_of_conflicts: false,
             ready: Vec::new().into_iter(),
             reservation,
@@ -190,14 +204,14 @@ fn shared_key_with_ages(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<
 
 /// Whether a shared key has a value that no write has overwritten. A later unset with the rule `latest` may hide it.
 pub fn holds_value(handle: &Handle, key: &[u8]) -> Result<bool, Failure> {
-    let found = handle.shared(key).map_err(convert::refused)?;
-    Ok(found.is_some_and(|found| found.contributions.iter().any(|held| !held.dominated && !held.absent)))
+    let found = handle.shared_with_writes(key).map_err(convert::refused)?;
+    Ok(found.is_some_and(|(found, _)| found.contributions.iter().any(|held| !held.dominated && !held.absent)))
 }
 
 /// Returns the merged value of a shared key, without its age. Returns `None` if the key has no value.
 pub fn shared_key(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
-    let found = handle.shared(key).map_err(convert::refused)?;
-    Ok(found.and_then(|found| merged(roster, key, found, &[])))
+    let found = handle.shared_with_writes(key).map_err(convert::refused)?;
+    Ok(found.and_then(|(found, _)| merged(roster, key, found, &[])))
 }
 
 /// Describes a shared key. `writes` has an item for each contribution, or none.
