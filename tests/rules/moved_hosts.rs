@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bruit::sim::{Death, HostId, Spec, World};
-use bruit::{Profile, Span};
+use bruit::{Notice, Profile, Span};
 
 use super::reused_addresses::assert_only_each_other;
 use super::support::{conflicts, named_cluster};
@@ -141,4 +141,41 @@ fn a_node_whose_seed_is_silent_joins_a_node_that_has_it_as_seed() {
             assert_only_each_other(&world, &[first, second], &format!("{names:?}, {wait_s} s"));
         }
     }
+}
+
+#[test]
+fn a_moved_host_whose_seed_is_late_unites_no_clusters() {
+    let mut world = World::new(1);
+    let kind = (true, true);
+    let (mut a, mut b) = (named_cluster(&mut world, "a", 3, kind), named_cluster(&mut world, "b", 2, kind));
+    world.crash(a[2], Death::Refusing);
+    world.network.cut(a[2], b[0]);
+    restart(&mut world, a[2], &b[..1], 10_000);
+    assert_only_each_other(&world, &a, "it has returned");
+    world.network.heal();
+    world.run_for(Span::secs(60));
+    assert_only_each_other(&world, &a, "its seed answers");
+    assert_only_each_other(&world, &b, "its seed answers");
+    let other_cluster = Notice::OtherCluster { at: world.addr(b[0]) };
+    assert_eq!(world.notices(a[2]).filter(|(_, notice)| *notice == other_cluster).count(), 1);
+
+    b.extend(a.pop());
+    restart(&mut world, b[2], &b[..1], 30_000);
+    assert_only_each_other(&world, &a, "a restart completes the move");
+    assert_only_each_other(&world, &b, "a restart completes the move");
+}
+
+#[test]
+fn a_new_seed_that_starts_late_is_found() {
+    let mut world = World::new(1);
+    let mut a = named_cluster(&mut world, "a", 3, (true, false));
+    let addr: SocketAddr = ([10, 9, 9, 9], 4100).into();
+    for host in &a {
+        world.restart(*host, None, &[addr]).expect("it starts");
+        world.run_for(Span::secs(10));
+    }
+    let seed = Spec { addr: Some(addr), ..Spec::new("seed", params(Profile::Lan, 16)) };
+    a.push(world.start(&seed, &[]).expect("a good spec"));
+    world.run_for(Span::secs(30));
+    assert_only_each_other(&world, &a, "a lone founder has nothing to keep apart");
 }

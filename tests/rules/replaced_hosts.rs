@@ -1,6 +1,6 @@
 //! Tests that a process which wakes up yields to the one that has taken its name meanwhile.
 
-use bruit::sim::{HostId, Spec, World};
+use bruit::sim::{HostId, World};
 use bruit::{Class, Event, Handover, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
 
 use super::support::{boot, own_incarnation};
@@ -211,17 +211,4 @@ fn a_member_keeps_its_name_against_a_duplicate_on_the_smaller_side() {
     world.network.heal();
     world.run_for(Span::secs(40));
     assert_eq!(phases(&world), [Some(Phase::Joined), Some(Phase::Joining)]);
-}
-
-#[test]
-fn the_name_of_a_moved_host_becomes_free() {
-    let (mut world, hosts) = five(1);
-    let other = world.start(&Spec::new("other", params(Profile::Lan, 16)), &[]).expect("a good spec");
-    world.run_for(Span::secs(5));
-    world.restart(hosts[4], None, &[world.addr(other)]).expect("it starts");
-    world.run_for(Span::millis(50));
-    let new = join_one(&mut world, &name(4), &params(Profile::Lan, 16));
-    world.run_for(Span::secs(60));
-    assert!(world.events(new).any(|(_, event)| matches!(event, Event::NameConflict { kept: false, .. })));
-    assert_eq!([new, hosts[4]].map(|host| world.node(host).map(bruit::Node::members_up)), [Some(5), Some(2)]);
 }

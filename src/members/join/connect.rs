@@ -139,6 +139,7 @@ impl Members {
     /// Ends the joining, and makes this node alive in its own table.
     pub(crate) fn take_incarnation(&mut self, cx: &mut Context, incarnation: Incarnation) {
         self.join.end_joining(cx, incarnation, self.roster.up_len() == 0);
+        self.join.review_seeds(&self.table);
         let member = self.table.get_mut(LOCAL_SLOT);
         member.incarnation = incarnation;
         member.state = State::Alive;
@@ -207,6 +208,9 @@ impl Members {
                 let trust = self.join.judge_cookie(cx, &self.table, &self.forgotten, sender, &cookie);
                 if let Trust::OtherCluster(addr) = trust {
                     self.greetings.note_other_cluster(addr);
+                    if self.join.targets.is_seed(addr) && self.join.targets.note_other_cluster(addr) {
+                        cx.notify(Notice::OtherCluster { at: addr });
+                    }
                 }
                 trust != Trust::ThisCluster
             }),

@@ -6,13 +6,16 @@
 //! nothing, since a host keeps them when it is moved. A node that has founded a cluster and is still alone has nothing to
 //! keep apart, and is accepted in place of the lost member with its name and address.
 //!
+//! A restored node can return to its former cluster while its seeds are silent. If none of them has been a member there,
+//! the host may have been moved, and must not unite the two clusters later. So the rule then holds for its seeds too.
+//!
 //! The answer to a hello shows what its sender remembers. A node that remembers nothing of a searching member answers
 //! with a hello of its own, and so learns what that member remembers.
 
 use core::net::SocketAddr;
 
 use super::progress::Joining;
-use super::targets::TargetKind;
+use super::targets::{JoinTarget, TargetKind};
 use crate::context::{Context, Message, Sender};
 use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table, to_stranger};
 use crate::types::{BootId, DropReason, NodeId, Phase};
@@ -23,7 +26,7 @@ use crate::wire::{Cookie, Held, SeedStatus, State};
 pub(super) enum Trust {
     ThisCluster,
     Unknown,
-    /// A member of another cluster has answered at this address of a lost member.
+    /// A member of another cluster has answered at this address of a lost member, or of a seed that is in doubt.
     OtherCluster(SocketAddr),
 }
 
@@ -102,6 +105,9 @@ impl Joining {
         let target = self.targets.iter().find(|target| target.nonce == cookie.nonce && cookie.nonce != 0);
         let Some(target) = target else { return trust_if(cx.phase() == Phase::Joining) };
         match target.kind {
+            TargetKind::Seed if target.is_in_doubt && cx.is_member() && cookie.members > 1 => {
+                Trust::OtherCluster(target.addr)
+            }
             TargetKind::Seed => trust_if(!target.is_name_holder || sender.id == cx.me.id),
             TargetKind::Joiner => trust_if(target.joiner == Some(sender.boot)),
             TargetKind::Greeter => trust_if(cookie.held.is_some_and(|held| held.addr == Some(table.addr(LOCAL_SLOT)))),
@@ -110,6 +116,15 @@ impl Joining {
                 self.judge_founder(table, forgotten, sender, target.addr, cookie)
             }
         }
+    }
+
+    /// Called when this node becomes a member. Doubts all seeds if it has returned to the cluster of its snapshot, and
+    /// none of them has answered or has the address of a member.
+    pub(super) fn review_seeds(&mut self, table: &Table) {
+        let is_of_cluster = |seed: &JoinTarget| table.has_addr(seed.addr) || self.recall.has_addr(seed.addr);
+        let has_returned = self.recall.is_restored() && table.len() > 1 && !self.has_seed_answered();
+        let is_in_doubt = has_returned && !self.other_seeds().any(is_of_cluster);
+        self.targets.iter_mut().for_each(|seed| seed.is_in_doubt = is_in_doubt);
     }
 
     /// Trusts the node that has answered at `addr` if it is a lost member that has restarted, founded a cluster, and is

@@ -17,7 +17,7 @@ const STEP_PAUSE: Span = Span::micros(100);
 
 impl Joining {
     /// Returns the seeds that may lead to other nodes.
-    fn other_seeds(&self) -> impl Iterator<Item = &JoinTarget> {
+    pub(super) fn other_seeds(&self) -> impl Iterator<Item = &JoinTarget> {
         self.targets.iter().filter(|target| target.kind == TargetKind::Seed && !target.leads_back_directly())
     }
 

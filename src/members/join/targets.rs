@@ -68,6 +68,9 @@ pub struct JoinTarget {
     /// Whether the address is a seed only because the node there has won a name conflict against this one. Answers
     /// under another name are rejected.
     pub is_name_holder: bool,
+    /// Whether this seed may be of another cluster, because this node has [returned](super::other_clusters) to that of
+    /// its snapshot without any of its seeds.
+    pub is_in_doubt: bool,
     /// The nonce of the unanswered hellos to the address; 0 if there are none.
     pub nonce: u64,
     /// The last answer to a hello: the node that sent it, the time of its arrival, and whether this node can join
@@ -236,6 +239,7 @@ impl JoinTargets {
             kind,
             joiner: None,
             is_name_holder: false,
+            is_in_doubt: false,
             nonce: 0,
             answer: None,
             leads_back: LeadsBack::No,
