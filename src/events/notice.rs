@@ -159,6 +159,14 @@ pub enum Notice {
         /// The id of the key.
         key: KeyId,
     },
+    /// A member refuses the datagrams of this node, and seals its own with another key that this node has. This node
+    /// does not adopt that key, because it has retired it, or its own side is the larger one. So the two stay apart.
+    KeyRefused {
+        /// The address of the member.
+        at: SocketAddr,
+        /// The id of the key with which the member seals.
+        key: KeyId,
+    },
     /// This node seals its datagrams, and its boot id is unsafe as a nonce. An attacker may be able to read and forge
     /// datagrams. Create each node with [`BootId::random`], and replace the keys.
     UnsafeBootId {
@@ -335,6 +343,7 @@ impl Notice {
             Self::Released(_) => "released",
             Self::NotPinned { .. } => "not_pinned",
             Self::KeyAdopted { .. } => "key_adopted",
+            Self::KeyRefused { .. } => "key_refused",
             Self::UnsafeBootId { .. } => "unsafe_boot_id",
             Self::StateIncomplete { .. } => "state_incomplete",
             Self::WriteDropped { .. } => "write_dropped",

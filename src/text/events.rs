@@ -66,6 +66,7 @@ impl Notice {
             | Self::UnknownKey { .. }
             | Self::Unsealed { .. }
             | Self::KeyAdopted { .. }
+            | Self::KeyRefused { .. }
             | Self::Unreachable { .. }
             | Self::AddressChanged { .. }
             | Self::SettingTooSmall { .. }
@@ -194,7 +195,8 @@ impl fmt::Display for Notice {
             Self::OtherCluster { at } => {
                 write!(
                     f,
-                    "the node at {at} belongs to another cluster; give both the same label, or choose other seeds"
+                    "the node at {at} belongs to another cluster; give both the same label, or choose other seeds; if \
+                     this host was moved to that cluster, restart it"
                 )
             }
             Self::UnknownKey { at, key } => write!(
@@ -206,6 +208,11 @@ impl fmt::Display for Notice {
                 f,
                 "the member at {at} refuses the datagrams of this node, which has missed a change of keys; this node now \
                  seals with the key {key}, as that member does; check that all nodes have the same keys"
+            ),
+            Self::KeyRefused { at, key } => write!(
+                f,
+                "the member at {at} refuses the datagrams of this node, and seals with the key {key}; the two stay apart, \
+                 because one side has missed a change of keys; give both sides the newer key, and make them use it"
             ),
             Self::UnsafeBootId { boot, reused } => write!(
                 f,

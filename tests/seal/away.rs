@@ -163,8 +163,11 @@ fn forged_key_ids_neither_lock_out_nor_change_the_key() {
     }
 }
 
-/// Starts two sides that have never met, with these sizes and keys. Only the first has a seed on the other side.
-fn strangers(sides: [(usize, &[u8]); 2]) -> (World, [Vec<HostId>; 2]) {
+/// The size and the keys of one side.
+type Side = (usize, &'static [u8]);
+
+/// Starts two sides that have never met.
+fn strangers(sides: [Side; 2]) -> (World, [Vec<HostId>; 2]) {
     let mut world = World::new(11);
     let hosts = [0, 1].map(|side| {
         let (count, keys) = sides[side];
@@ -191,13 +194,14 @@ fn a_side_that_has_never_met_the_other_adopts_its_key() {
 
 #[test]
 fn both_sides_report_that_keys_keep_them_apart() {
-    let cases: [(&[u8], &[u8], [&str; 2], &str); 1] =
-        [(&[1], &[0], ["unknown_key", "unknown_key"], "neither has the key of the other")];
-    for (first, second, notices, why) in cases {
-        let (mut world, sides) = strangers([(2, first), (if first.len() == 1 { 3 } else { 2 }, second)]);
-        if first.len() > 1 {
-            sides[0].iter().for_each(|host| world.set_sealing(*host, sealing(&[1, 0])));
-        }
+    let cases: [(&[u8], Side, [&str; 2], &str); 3] = [
+        (&[1], (2, &[0]), ["unknown_key", "unknown_key"], "neither has the key of the other"),
+        (&[1], (3, &[0, 1]), ["unknown_key", "key_refused"], "a smaller side changes no key"),
+        (&[1, 0], (2, &[0]), ["key_refused", "unknown_key"], "nobody returns to a retired key"),
+    ];
+    for (new_keys, old_side, notices, why) in cases {
+        let (mut world, sides) = strangers([(2, &[0]), old_side]);
+        sides[0].iter().for_each(|host| world.set_sealing(*host, sealing(new_keys)));
         world.join(sides[0][0], &[world.addr(sides[1][0])]);
         // The reports go on for as long as the sides are apart.
         world.run_for(Span::secs(3_000));

@@ -90,6 +90,8 @@ impl Members {
             if let Some(slot) = sender.slot {
                 self.probe(cx, slot);
             }
+        } else if sealer.choice().stays_apart(cx, &answer, sealer.sender_key().map(Key::id)) {
+            self.unopened.report(cx, Notice::KeyRefused { at: sender.addr, key });
         }
     }
 

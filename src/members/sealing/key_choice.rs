@@ -271,6 +271,14 @@ impl KeyChoice {
         !self.is_retired(key) || is_outnumbered || self.was_mistaken(topology, key, present)
     }
 
+    /// Whether an answer whose key this member does not adopt comes from a member of its cluster that refuses `present`.
+    pub(super) fn stays_apart(&self, cx: &Context, answer: &KeyAnswer<'_>, present: Option<KeyId>) -> bool {
+        let KeyAnswer { sender, key, cookie, is_unrelated } = *answer;
+        let is_related = !is_unrelated || cookie.held.is_some() || self.seeker == Some(sender.id);
+        let was_tried = self.tried.is_some_and(|trial| trial.key == key) && present != Some(key);
+        cx.phase() == Phase::Joined && cookie.status != SeedStatus::Joining && is_related && was_tried
+    }
+
     /// Switches from the key `present` to the key of an answer, and retires the former.
     pub(super) fn adopt(&mut self, answer: &KeyAnswer<'_>, present: Option<KeyId>, configured: Option<KeyId>) {
         debug_assert_ne!(present, Some(answer.key), "only another key is adopted");

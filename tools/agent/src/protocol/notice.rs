@@ -17,7 +17,7 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         }
         Notice::OtherCluster { at } | Notice::Unsealed { at } => vec![("at", at.to_string().into())],
         Notice::OtherProtocol { at, version } => vec![("at", at.to_string().into()), ("version", (*version).into())],
-        Notice::UnknownKey { at, key } | Notice::KeyAdopted { at, key } => {
+        Notice::UnknownKey { at, key } | Notice::KeyAdopted { at, key } | Notice::KeyRefused { at, key } => {
             vec![("at", at.to_string().into()), ("key", key.to_string().into())]
         }
         Notice::Unreachable { addr, seen, members } => vec![
@@ -111,7 +111,8 @@ pub fn sentence(notice: &Notice) -> String {
         }
         Notice::OtherCluster { at } => {
             format!(
-                "the node at {at} belongs to another cluster; give this one the same --cluster label, or other seeds"
+                "the node at {at} belongs to another cluster; give this one the same --cluster label, or other seeds; if \
+                 this host was moved to that cluster, restart it"
             )
         }
         Notice::UnknownKey { at, key } => format!(

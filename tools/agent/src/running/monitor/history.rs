@@ -45,7 +45,7 @@ impl Monitor {
     /// Notes a notice of the node.
     pub fn note_notice(&self, notice: &Notice, handle: &Handle) {
         self.reachability.note(notice, handle);
-        if let Notice::UnknownKey { at, .. } | Notice::Unsealed { at } = *notice {
+        if let Notice::UnknownKey { at, .. } | Notice::KeyRefused { at, .. } | Notice::Unsealed { at } = *notice {
             *locked(&self.apart_from) = (handle.phase() == Phase::Joined).then_some(at);
         }
         if let Notice::StoreFailed { os_error: Some(code), .. } = notice
