@@ -81,7 +81,7 @@ excuses! {
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md#a-full-store",
     /// A member holds three times `limits.state_keys`, so it can neither close nor supply the gap before an attribute.
     VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md#the-view",
-    /// Two processes of one name have had the same generation. Members must still agree.
+    /// Two processes of one name have had the same generation. The key has a durable write of one that has ended, and no value of one that runs. Members must still agree.
     REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md#what-attributes-guarantee",
     /// The owner has gone before its last write of the key reached a survivor. A lasting attribute that all members have held must keep some value.
     LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md#what-attributes-guarantee",
@@ -195,18 +195,8 @@ excuses! {
     /// No process or data folder on the smaller side has known the cluster.
     SMALLER_SIDE_FORGETS = "smaller_side_forgets" for "larger_side_keeps" in "partitions.md#stranded-agents",
 
-    /// A process ran on behind a partition while its successor was restarted or replaced in turn.
-    NAME_CHANGED_HANDS_TWICE = "name_changed_hands_twice" for "successor_stays" in "operations.md#known-limits",
-    /// The process had been replaced before, by an earlier process on the other host, which has a data folder.
-    SUCCESSOR_BACK_WITH_FOLDER = "successor_back_with_folder" for "successor_stays" in "operations.md#known-limits",
-    /// The two processes were cut off from each other, while the replaced one reached a member that knew its successor.
-    SUCCESSOR_OUT_OF_REACH = "successor_out_of_reach" for "successor_stays" in "operations.md#known-limits",
-    /// The cable of the replaced process was throttled.
-    SLOW_LINK_OF_NAMESAKE = "slow_link_of_namesake" for "successor_stays" in "operations.md#known-limits",
-    /// A member has declared the replaced process dead only after its successor had started, or a seed within reach has not yet.
+    /// A member has declared the replaced process dead only after its successor had started, or a seed within reach has not yet. The replaced one has then defended its name in time.
     SUCCESSOR_STARTED_EARLY = "successor_started_early" for "successor_stays" in "operations.md#known-limits",
-    /// More members were declared dead than `limits.book` has room for.
-    PREDECESSOR_FORGOTTEN = "predecessor_forgotten" for "successor_stays" in "operations.md#known-limits",
 
     /// The key file of a process has lacked the key with which another one encrypts.
     QUESTION_WITHOUT_KEY = "question_without_key" for "questions" in "questions.md#missing-answers",
