@@ -17,7 +17,7 @@ fn fence(c: &mut Criterion) {
     let addr = "127.0.0.1:0".parse().expect("an address");
     let (name, boot) = (Name::new("only").expect("a name"), net::fresh_boot().expect("random bits"));
     let identity = Identity { name, cluster: "fence", addr, boot, zone: "", tags: &[] };
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent");
+    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent").unsealed();
     let params = params.with_fence(Voters::new(1).expect("not 0"), Duration::from_secs(5)).expect("long enough");
     let node = net::start(params, &identity, &[], &Options { bind: addr, ..Options::default() }).expect("a free port");
     let began = Instant::now();

@@ -1,4 +1,4 @@
-//! The program of `docs/guide.md`, which explains each part: `cargo run --example guide --features seal,testing`. All
+//! The program of `docs/guide.md`, which explains each part: `cargo run --example guide --features testing`. All
 //! nodes run in this process, while an application usually has only one.
 
 use std::time::Duration;
@@ -153,7 +153,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
+/// Runs the program in a process whose default key is in a temporary folder.
 #[test]
 fn the_guide_runs() -> Result<(), Box<dyn std::error::Error>> {
-    main()
+    const IS_CHILD: &str = "GUIDE_HAS_ITS_OWN_KEY";
+    if std::env::var_os(IS_CHILD).is_some() {
+        return main();
+    }
+    let folder = std::env::temp_dir().join(format!("bruit-guide-key-{}", std::process::id()));
+    let mut child = std::process::Command::new(std::env::current_exe()?);
+    assert!(child.env(IS_CHILD, "yes").env("XDG_CONFIG_HOME", &folder).status()?.success());
+    Ok(std::fs::remove_dir_all(folder)?)
 }

@@ -2,18 +2,21 @@
 //!
 //! An application that has a mio event loop does not need a second one. It owns the socket and the clock, and calls the
 //! `Node` itself: it hands in each datagram that arrives, sends the datagrams that the node returns, reads the events
-//! and notices, and sleeps until the node's next time-out. This example prints its members once a second.
+//! and notices, and sleeps until the node's next time-out. This example prints its members once a second, and
+//! leaves the cluster when you type `leave`.
 //!
 //! `bruit::net` does more: it sends and receives batches of datagrams per system call, uses ICMP errors that the kernel
 //! reports, and gives other threads access to the members and the counters.
 
 use std::io::ErrorKind::WouldBlock;
 use std::net::SocketAddr;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant as Clock};
 
-use bruit::{BootId, Config, Identity, Instant, Name, Node, Profile};
+use bruit::wire::MAX_MAX_DATAGRAM;
+use bruit::{BootId, Config, Event, Identity, Instant, Name, Node, Order, Params, Phase, Profile};
 use mio::net::UdpSocket;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Interest, Poll, Token, Waker};
 
 /// The maximum number of datagrams that are handed in before the timers run, so that a flood of datagrams cannot delay
 /// the timers.
@@ -42,7 +45,13 @@ impl Application {
             }
         }
         while let Some(event) = self.node.poll_event() {
-            println!("{event}");
+            // The payload of a rumor stays in the node, until the next input.
+            match event {
+                Event::Rumor(rumor) => {
+                    println!("{event}: {}", self.node.rumor(&rumor).unwrap_or_default().escape_ascii());
+                }
+                _ => println!("{event}"),
+            }
         }
         // A notice names something that an operator must know, such as a write that was dropped.
         while let Some(notice) = self.node.poll_notice() {
@@ -66,6 +75,19 @@ impl Application {
     }
 }
 
+/// Returns a channel that gets a message, and wakes the loop, when the user types `leave`.
+fn requests_to_leave(poll: &Poll) -> std::io::Result<(mpsc::Receiver<()>, Arc<Waker>)> {
+    let (waker, (sender, requests)) = (Arc::new(Waker::new(poll.registry(), Token(1))?), mpsc::channel());
+    let of_thread = Arc::clone(&waker);
+    std::thread::spawn(move || {
+        if std::io::stdin().lines().map_while(Result::ok).any(|line| line.trim() == "leave") && sender.send(()).is_ok()
+        {
+            of_thread.wake().expect("the selector is open");
+        }
+    });
+    Ok((requests, waker))
+}
+
 fn main() -> Result<(), Box<dyn core::error::Error>> {
     let mut args = std::env::args().skip(1);
     let name: Name = args.next().ok_or("usage: own_loop NAME BIND [SEED]...")?.parse()?;
@@ -77,20 +99,25 @@ fn main() -> Result<(), Box<dyn core::error::Error>> {
     let mut socket = UdpSocket::bind(bind)?;
     poll.registry().register(&mut socket, Token(0), Interest::READABLE)?;
 
-    let params: bruit::Params = Config::new(Profile::Lan).try_into()?;
+    // The node reads no file, so give it the key. `with_sealing` takes another one than the user's default key.
+    let params = Params::try_from(Config::new(Profile::Lan))?.with_default_key(&seeds)?;
     let (boot, seed) = (BootId::random(), getrandom::u64()?);
     let identity = Identity { name, cluster: "embed", addr: socket.local_addr()?, boot, zone: "", tags: &[] };
     let buf = vec![0; params.max_datagram()];
-    // One byte more than the node accepts, so that a datagram that is too long is not truncated to a valid length.
-    let mut datagram = vec![0; params.max_datagram() + 1];
-    let mut node = Node::new(params, &identity, seed, Instant::ZERO)?;
-    node.set_secret(u128::from(getrandom::u64()?) << 64 | u128::from(getrandom::u64()?));
+    // Other members may send longer datagrams than this node. With one byte more than any node accepts, a datagram that
+    // is too long is not truncated to a valid length.
+    let mut datagram = vec![0; MAX_MAX_DATAGRAM + 1];
+    let node = Node::new(params, &identity, seed, Instant::ZERO)?;
     let mut app = Application { node, socket, started: Clock::now(), buf };
+    app.node.subscribe(app.now(), None, Order::Arrival)?;
+    // A node without seeds needs this call too: it then founds a cluster.
     app.node.join(app.now(), &seeds)?;
     app.drain();
 
+    let (requests, _waker) = requests_to_leave(&poll)?;
     let (mut print_at, mut more) = (Clock::now(), false);
-    loop {
+    // Go on until the node has left, so that the others do not take its end for a crash.
+    while app.node.phase() != Phase::Left {
         let until_print = print_at.saturating_duration_since(Clock::now());
         let until_tick = app.node.poll_timeout().map_or(Duration::MAX, |at| at.since(app.now()).into());
         let sleep = if more { Duration::ZERO } else { until_tick.min(until_print) };
@@ -102,6 +129,9 @@ fn main() -> Result<(), Box<dyn core::error::Error>> {
         // Read the socket before the tick, even if the selector has reported nothing. Otherwise a probe could time out
         // although its answer has already arrived.
         more = app.receive(&mut datagram);
+        if requests.try_recv().is_ok() {
+            app.node.leave(app.now())?;
+        }
         app.node.tick(app.now());
         app.drain();
         if Clock::now() >= print_at {
@@ -110,4 +140,5 @@ fn main() -> Result<(), Box<dyn core::error::Error>> {
             println!("{}: {}", app.node.phase().name(), members.join(", "));
         }
     }
+    Ok(())
 }

@@ -27,6 +27,9 @@
 //! # fn main() {}
 //! ```
 //!
+//! The node encrypts with the user's default key, `~/.config/bruit/cluster.key`. The first node of a cluster makes that
+//! file, and other hosts need a copy.
+//!
 //! [`owners`] assigns keys to members, and [`seal`] has the keys for encryption. The module `testing` runs clusters in
 //! memory for your tests. For programs on tokio, there is the crate `bruit-tokio`, and the crate `bruit-cli` has the
 //! command `bruit`.
@@ -41,6 +44,9 @@
 //!
 //! ```
 //! use bruit::{BootId, Config, Identity, Instant, Node, Params};
+//! # #[cfg(not(all(feature = "net", feature = "seal")))]
+//! # fn main() {}
+//! # #[cfg(all(feature = "net", feature = "seal"))]
 //! # fn main() -> Result<(), Box<dyn core::error::Error>> {
 //! let identity = Identity {
 //!     name: "alpha".parse()?,
@@ -51,6 +57,8 @@
 //!     tags: &[],
 //! };
 //! let params = Params::try_from(Config::default())?;
+//! # let params = params.with_sealing(bruit::seal::Key::random()?.into())?; // So that the test makes no file.
+//! let params = params.with_default_key(&[])?; // pass the seeds; `with_sealing` takes a key of your own
 //! let mut buf = vec![0; params.max_datagram()];
 //! let now = Instant::ZERO; // nanoseconds on your monotonic clock
 //! let mut node = Node::new(params, &identity, 7, now)?;
@@ -76,7 +84,7 @@
 //!
 //! # Features
 //! - `net` (default): sockets, threads and the event loop, best on Linux.
-//! - `seal`: encrypts and authenticates datagrams, see [`seal`]. Needs a C compiler.
+//! - `seal` (default): encrypts and authenticates datagrams, see [`seal`]. Needs a C compiler.
 //! - `aes`: the same as `seal`, and keys for AES-256-GCM.
 //! - `serde`: settings, ids, names, members, events, rumors and values can be serialized and deserialized. Notices and
 //!   statistics can be serialized, and secret keys never. In formats such as JSON, ids and names have the same text as

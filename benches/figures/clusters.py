@@ -10,7 +10,7 @@ from .programs import Setup, say
 def lab(setup: Setup, command: str) -> Any:
     """Runs `bruit-lab`, which fails if a count is not as promised."""
     say(f"    bruit-lab {command}")
-    return setup.json("bruit-lab", *command.split())
+    return setup.json("bruit-lab", "--unsealed", *command.split())
 
 
 def reactions(setup: Setup) -> str:

@@ -70,7 +70,7 @@ class Bruit:
         self.setup = setup
         self.folder = Path(tempfile.mkdtemp(dir=setup.scratch))
         self.agents: list[Agent] = []
-        self.key: Command = ["--key-file", self.folder / "key"] if encrypted else []
+        self.key: Command = ["--key-file", self.folder / "key"] if encrypted else ["--unsealed"]
         setup.run("bruit", "keygen", self.folder / "key")
 
     def __enter__(self) -> "Bruit":
@@ -84,7 +84,7 @@ class Bruit:
         """Starts an agent, and waits until it has founded the cluster or joined through the first agent."""
         address, seed = free_address(), ["--join", self.agents[0].address] if self.agents else []
         command: Command = [self.setup.programs["bruit"], "agent", "--name", name, "--bind", address, *self.key]
-        command += ["--control", self.folder / f"{name}.sock", "--log-format", "json", *seed, *args]
+        command += ["--control", self.folder / f"{name}.sock", "--log-format", "json", "--in-memory", *seed, *args]
         agent = Agent(name, address, command, env or {}, self.folder / f"{name}.log")
         self.agents.append(agent)
         wait_until(f"{name} joins", lambda: bool(agent.logged('"event":"joined"')), pause=0.002)

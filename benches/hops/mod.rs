@@ -41,5 +41,5 @@ fn params() -> Params {
         rumor_start: RumorStart::Retained,
         ..Config::new(Profile::Wan)
     };
-    Params::new(&config, &limits).expect("valid settings")
+    Params::new(&config, &limits).expect("valid settings").unsealed()
 }

@@ -145,7 +145,8 @@ impl<'a> Network<'a> {
         let (name, boot) = (format!("n{name}").parse().expect("a name"), BootId::from_u64(self.rng.next_u64()));
         let (zone, tags) = self.place;
         let identity = Identity { name, cluster: LABEL, addr: addr_of(number), boot, zone, tags };
-        let mut node = Node::new(self.params.clone(), &identity, self.rng.next_u64(), self.now).expect("valid");
+        let mut node =
+            Node::new(self.params.clone().unsealed(), &identity, self.rng.next_u64(), self.now).expect("valid");
         prepare(&mut node, self.now);
         node.watch_prefix(self.now, b"").expect("the first watch");
         if number < MEASURED {

@@ -112,7 +112,7 @@ fn index(n: usize) -> u32 {
 /// Returns the parameters of the `lan` profile, with room for `members`.
 pub fn params(members: usize) -> Params {
     let limits = Limits::for_members(u32::try_from(members).expect("a size that fits"));
-    Params::new(&Config::default(), &limits).expect("the profile agrees with itself")
+    Params::new(&Config::default(), &limits).expect("the profile agrees with itself").unsealed()
 }
 
 /// Returns the address of the member with this number.

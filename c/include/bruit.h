@@ -232,7 +232,8 @@ typedef struct {
   // Must be 0.
   uint32_t reserved;
   // The path of a file with the keys with which all nodes encrypt their datagrams. `bruit keygen` makes one. Default:
-  // datagrams are not encrypted.
+  // the user's default key, ~/.config/bruit/cluster.key. A node whose seeds are all on loopback makes that file if it
+  // is missing. Other hosts need a copy of it.
   const char *key_file;
   // A key as 64 hexadecimal digits, instead of a file. The library wipes its copies when it does not need them any
   // more. Wipe your own when the node has started.
@@ -251,6 +252,10 @@ typedef struct {
   // The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
   // Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
   const char *data_dir;
+  // 1 lets a bruit_core use the default key, as bruit_start does by itself. A core opens no file unasked.
+  uint32_t default_key;
+  // 1 lets the node run without a key. Anybody who can send datagrams to it can then join, read and write.
+  uint32_t unsealed;
 } bruit_config;
 
 // Something that a node reports. Fields without a meaning for its kind are zero.
@@ -499,15 +504,16 @@ bruit_status bruit_core_reply(bruit_core *core, uint64_t now, uint64_t id, const
 bruit_status bruit_core_decline(bruit_core *core, uint64_t now, uint64_t id);
 
 // Creates a node that joins through the seeds of the config. `boot` and `seed` are fresh random bits. The config must
-// have the address at which others reach the node: `advertise`, or else `bind`. Returns null if something is wrong;
-// bruit_error says what. Then drain the datagrams and the events, as after each call that takes a time.
+// have the address at which others reach the node: `advertise`, or else `bind`. It must also have `default_key`,
+// `key_file`, `key` or `unsealed`. Returns null if something is wrong; bruit_error says what. Then drain the datagrams
+// and the events, as after each call that takes a time.
 //
 // Take `boot` from getentropy for each node, and never use a value twice, not even after a restart. The members would
 // take the new node for the old one. Where datagrams are encrypted, the boot id is also the nonce of the cipher.
 bruit_core *bruit_core_new(const bruit_config *config, uint64_t boot, uint64_t seed, uint64_t now);
 
-// Gives the node 128 random bits that nobody else can know. Call this immediately after bruit_core_new, with bits from
-// the operating system. Otherwise somebody who observes the node may make it send answers to forged addresses.
+// Replaces the 128 secret bits that bruit_core_new has drawn from the operating system. No program needs this call,
+// except to make a test repeatable.
 bruit_status bruit_core_set_secret(bruit_core *core, uint64_t high, uint64_t low);
 
 // Takes a datagram that has arrived, exactly as received, with the address of its sender. A datagram that is invalid

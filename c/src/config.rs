@@ -48,7 +48,8 @@ pub struct bruit_config {
     /// Must be 0.
     pub reserved: u32,
     /// The path of a file with the keys with which all nodes encrypt their datagrams. `bruit keygen` makes one. Default:
-    /// datagrams are not encrypted.
+    /// the user's default key, ~/.config/bruit/cluster.key. A node whose seeds are all on loopback makes that file if it
+    /// is missing. Other hosts need a copy of it.
     pub key_file: *const c_char,
     /// A key as 64 hexadecimal digits, instead of a file. The library wipes its copies when it does not need them any
     /// more. Wipe your own when the node has started.
@@ -68,10 +69,14 @@ pub struct bruit_config {
     /// The folder in which the node keeps shared keys, tags and the addresses of members. It is created if necessary.
     /// Default: none, and a restart of all nodes loses every key. For a bruit_core, see bruit_core_restore.
     pub data_dir: *const c_char,
+    /// 1 lets a bruit_core use the default key, as bruit_start does by itself. A core opens no file unasked.
+    pub default_key: u32,
+    /// 1 lets the node run without a key. Anybody who can send datagrams to it can then join, read and write.
+    pub unsealed: u32,
 }
 
 const _: () = assert!(
-    size_of::<bruit_config>() == offset_of!(bruit_config, data_dir) + size_of::<*const c_char>(),
+    size_of::<bruit_config>() == offset_of!(bruit_config, unsealed) + size_of::<u32>(),
     "padding at the end would have random bytes, and a later setting may be there"
 );
 
@@ -86,6 +91,7 @@ pub(crate) struct Settings<'a> {
     pub tags: Vec<(&'a str, &'a str)>,
     pub params: Params,
     pub data_dir: Option<&'a str>,
+    pub wants_default_key: bool,
 }
 
 /// Copies the settings. If the program was compiled with an older header, the settings that the older header lacks are
@@ -141,6 +147,12 @@ pub(crate) unsafe fn settings<'a>(config: *const bruit_config) -> Result<Setting
     if let Some(sealing) = sealing(text("config.key_file", config.key_file)?, text("config.key", config.key)?)? {
         params = params.with_sealing(sealing).map_err(invalid)?;
     }
+    if config.unsealed != 0 {
+        if params.sealing().is_some() || config.default_key != 0 {
+            return Err(fail(BRUIT_INVALID, "config.unsealed and a key are both set; set one"));
+        }
+        params = params.unsealed();
+    }
     let voter_tag = if config.voters == 0 { None } else { text("config.voter_tag", config.voter_tag)? };
     if let Some(voters) = declared(config.voters, voter_tag.unwrap_or_default())? {
         let ttl = if config.fence_ttl_ms == 0 { FENCE_TTL_MS } else { config.fence_ttl_ms };
@@ -155,6 +167,7 @@ pub(crate) unsafe fn settings<'a>(config: *const bruit_config) -> Result<Setting
         zone: text("config.zone", config.zone)?.unwrap_or_default(),
         tags: pairs(text("config.tags", config.tags)?.unwrap_or_default())?,
         params,
+        wants_default_key: config.default_key != 0,
         data_dir: text("config.data_dir", config.data_dir)?.filter(|dir| !dir.is_empty()),
     })
 }

@@ -1,21 +1,16 @@
 //! Reads the keys with which a node encrypts its datagrams.
 
-use std::fs::File;
-use std::io::Read;
-use std::os::unix::fs::MetadataExt;
+use std::net::SocketAddr;
 
+use engine::Params;
+use engine::net::key_file;
 use engine::seal::Sealing;
+use engine::seal::key_text::parse;
 use zeroize::Zeroizing;
 
 use crate::failure::{bruit_status, fail};
-use crate::key_text::parse;
 use crate::text::decode;
 use bruit_status::BRUIT_INVALID;
-
-/// The greatest length of a key file in bytes. A longer file is no key file.
-const LEN_MAX: u64 = 64 << 10;
-/// The remedy for a file that is no key file.
-const ADVICE: &str = "`bruit keygen FILE` makes a key file";
 
 /// Returns the keys in a file or in a text. Returns `None` if neither is given.
 pub(crate) fn sealing(file: Option<&str>, text: Option<&str>) -> Result<Option<Sealing>, bruit_status> {
@@ -30,22 +25,17 @@ pub(crate) fn sealing(file: Option<&str>, text: Option<&str>) -> Result<Option<S
     Ok(Some(Sealing::new(keys)))
 }
 
-/// Reads a key file, unless other users than its owner may read or change it. If the file belongs to root, its group may
-/// read it: this is how Kubernetes and systemd hand out secrets.
 fn read(path: &str) -> Result<Zeroizing<Vec<u8>>, bruit_status> {
-    let invalid = |wrong: &dyn std::fmt::Display| fail(BRUIT_INVALID, format_args!("the key file {path}: {wrong}"));
-    let file = File::open(path).map_err(|error| invalid(&error))?;
-    let about = file.metadata().map_err(|error| invalid(&error))?;
-    // There is room for the longest file. A vector that grows would leave copies of the keys in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(LEN_MAX as usize + 1));
-    // Read first: a device or a folder must not get the advice to change its mode.
-    let read = file.take(LEN_MAX + 1).read_to_end(&mut bytes);
-    if read.map_err(|error| invalid(&format_args!("{error}; {ADVICE}")))? as u64 > LEN_MAX {
-        return Err(invalid(&format_args!("it has more than {LEN_MAX} bytes; {ADVICE}")));
-    }
-    let permitted = if about.uid() == 0 { 0o740 } else { 0o700 };
-    if about.mode() & 0o777 & !permitted != 0 && (about.is_file() || !bytes.is_empty()) {
-        return Err(invalid(&"others may read it; run `chmod 600`, and replace the key if they may have done so"));
-    }
-    Ok(bytes)
+    key_file::read(path.as_ref()).map_err(|error| fail(BRUIT_INVALID, format_args!("the key file {path}: {error}")))
+}
+
+/// Adds the user's default key, unless the parameters have a key or are unsealed.
+pub(crate) fn with_default_key(params: Params, seeds: &[SocketAddr]) -> Result<Params, bruit_status> {
+    params.with_default_key(seeds).map_err(|error| match error.key_error() {
+        Some(error) => {
+            let (cause, remedy) = error.explain("config.key_file");
+            fail(BRUIT_INVALID, format_args!("{cause}; {remedy}"))
+        }
+        None => fail(BRUIT_INVALID, error),
+    })
 }

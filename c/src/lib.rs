@@ -12,9 +12,6 @@ mod arguments;
 mod config;
 mod event;
 mod failure;
-#[path = "linked/agent/key_text.rs"]
-#[cfg_attr(not(test), expect(dead_code, reason = "this library makes no keys"))]
-mod key_text;
 mod keys;
 mod node;
 mod owners;
@@ -26,9 +23,6 @@ mod tags;
 #[path = "linked/terminal/text.rs"]
 mod text;
 mod voters;
-
-// The agent reads key files by the same code, in which the library has its own name.
-extern crate engine as bruit;
 
 use std::ffi::{CStr, c_char};
 

@@ -12,6 +12,7 @@ use crate::arguments::{Room, bytes, class, optional_text, store, text, value};
 use crate::config::{bruit_config, settings};
 use crate::event::{bruit_event, bruit_member};
 use crate::failure::{bruit_status, caught, fail, not_done, refused, status};
+use crate::keys::with_default_key;
 use bruit_status::{BRUIT_ENDED, BRUIT_INTERRUPTED, BRUIT_INVALID, BRUIT_SYSTEM, BRUIT_TIMEOUT};
 
 /// How urgently a message spreads.
@@ -99,8 +100,8 @@ pub unsafe extern "C" fn bruit_start(config: *const bruit_config) -> *mut bruit_
         let settings = unsafe { settings(config) }?;
         let payload = settings.params.limits().rumor_payload as usize;
         let named = Builder::new(settings.name).map_err(|error| fail(BRUIT_INVALID, error))?.views_from_start(false);
-        let mut builder = named.cluster(settings.cluster).zone(settings.zone).seeds(settings.seeds);
-        builder = builder.params(settings.params);
+        let params = with_default_key(settings.params, &settings.seeds)?;
+        let mut builder = named.cluster(settings.cluster).zone(settings.zone).seeds(settings.seeds).params(params);
         for (key, value) in settings.tags {
             builder = builder.tag(key, value);
         }

@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_int, c_void};
 
 use engine::wire::MIN_MAX_DATAGRAM;
-use engine::{BootId, Event, Identity, Instant, Node, Order, Publication, Topic};
+use engine::{BootId, ConfigError, Event, Identity, Instant, Node, Order, Publication, Topic};
 use libc::{sockaddr, sockaddr_storage, socklen_t};
 use socket2::SockAddr;
 
@@ -11,6 +11,7 @@ use crate::arguments::{Room, address, bytes, class, optional_text, store, text, 
 use crate::config::{bruit_config, settings};
 use crate::event::{bruit_event, bruit_member};
 use crate::failure::{bruit_status, caught, fail, refused, status};
+use crate::keys::with_default_key;
 use bruit_status::{BRUIT_BUG, BRUIT_INVALID, BRUIT_TIMEOUT};
 
 /// The maximum length of a datagram in bytes. Receive into a buffer with one byte more, so that a datagram that is too
@@ -77,8 +78,9 @@ pub(crate) unsafe fn with<T>(
 }
 
 /// Creates a node that joins through the seeds of the config. `boot` and `seed` are fresh random bits. The config must
-/// have the address at which others reach the node: `advertise`, or else `bind`. Returns null if something is wrong;
-/// bruit_error says what. Then drain the datagrams and the events, as after each call that takes a time.
+/// have the address at which others reach the node: `advertise`, or else `bind`. It must also have `default_key`,
+/// `key_file`, `key` or `unsealed`. Returns null if something is wrong; bruit_error says what. Then drain the datagrams
+/// and the events, as after each call that takes a time.
 ///
 /// Take `boot` from getentropy for each node, and never use a value twice, not even after a restart. The members would
 /// take the new node for the old one. Where datagrams are encrypted, the boot id is also the nonce of the cipher.
@@ -119,7 +121,13 @@ pub(crate) unsafe fn create(
             tags: &settings.tags,
         };
         let now = instant(now)?;
-        let mut node = Node::new(settings.params, &identity, seed, now).map_err(|error| fail(BRUIT_INVALID, error))?;
+        let mut params = settings.params;
+        if settings.wants_default_key {
+            params = with_default_key(params, &settings.seeds)?;
+        }
+        let mut node = Node::new(params, &identity, seed, now).map_err(not_created)?;
+        let [high, low] = [BootId::random(), BootId::random()].map(|bits| u128::from(bits.as_u64()));
+        node.set_secret(high << 64 | low);
         prepare(&mut node, now)?;
         node.join(now, &settings.seeds).map_err(refused)?;
         Ok(Box::new(bruit_core { node, now, datagram: [0; BRUIT_DATAGRAM_SIZE], broken: false }))
@@ -127,8 +135,12 @@ pub(crate) unsafe fn create(
     created.map_or(std::ptr::null_mut(), Box::into_raw)
 }
 
-/// Gives the node 128 random bits that nobody else can know. Call this immediately after bruit_core_new, with bits from
-/// the operating system. Otherwise somebody who observes the node may make it send answers to forged addresses.
+fn not_created(error: ConfigError) -> bruit_status {
+    fail(BRUIT_INVALID, error)
+}
+
+/// Replaces the 128 secret bits that bruit_core_new has drawn from the operating system. No program needs this call,
+/// except to make a test repeatable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_core_set_secret(core: *mut bruit_core, high: u64, low: u64) -> bruit_status {
     // SAFETY: the caller passes null or a core.

@@ -73,6 +73,13 @@ static void refuse_wrong_arguments(void) {
     struct sockaddr_in from = address(0);
     struct sockaddr_storage other = {.ss_family = AF_UNIX};
     CHECK(bruit_core_new(&config, 1, 2, 3) == NULL && strstr(bruit_error(), "config.advertise is missing"));
+    config.advertise = "127.0.0.1:4100";
+    config.default_key = 1;
+    config.seeds = "192.0.2.1:4100";
+    CHECK(bruit_core_new(&config, 1, 2, 3) == NULL && strstr(bruit_error(), "scp 192.0.2.1:.config/bruit/cluster.key"));
+    CHECK(strstr(bruit_error(), "config.key_file"));
+    config.unsealed = 1;
+    CHECK(bruit_core_new(&config, 1, 2, 3) == NULL && strstr(bruit_error(), "config.unsealed and a key are both set"));
     CHECK(bruit_core_new(NULL, 1, 2, 3) == NULL && strstr(bruit_error(), "null"));
     CHECK(bruit_core_set_secret(NULL, 1, 2) == BRUIT_INVALID && strstr(bruit_error(), "null"));
     CHECK(bruit_core_deadline(NULL) == UINT64_MAX && bruit_core_members(NULL, NULL, 0) == 0);

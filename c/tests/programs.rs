@@ -10,7 +10,8 @@ mod failure;
 
 use std::ffi::CStr;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::io::Write;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -55,10 +56,17 @@ fn compile(name: &str, sources: &[&str], libraries: &[&str]) -> PathBuf {
     program
 }
 
+/// Returns the folder that a program has in place of the user's `~/.config`.
+fn config_folder(program: &Path) -> PathBuf {
+    program.with_extension(format!("config-{}", std::process::id()))
+}
+
 /// Runs a program, which must succeed. Returns the text that it has printed.
 fn run(program: &Path, args: &[&str]) -> String {
     // Cargo sets this variable, and it would lead to an older library that `cargo build` has left.
-    let output = Command::new(program).args(args).env_remove("LD_LIBRARY_PATH").output().expect("it runs");
+    let mut command = Command::new(program);
+    command.env_remove("LD_LIBRARY_PATH").env("XDG_CONFIG_HOME", config_folder(program));
+    let output = command.args(args).output().expect("it runs");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -136,7 +144,13 @@ fn a_program_joins_publishes_and_hears_a_death() {
     let libraries = [counted, "-Wl,--wrap=bruit_start,--wrap=bruit_free", "-l:libbruit.a", "-lm", "-pthread", "-ldl"];
     let program = compile("join", &["examples/join.c", "tests/allocations.c"], &libraries);
     let bind = "127.0.0.1:0".parse().expect("an address");
-    let seed = Builder::new("seed").expect("a name").profile(Profile::Local).bind(bind).start().expect("a free port");
+    let (key, folder) = ("c0ffee0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d", config_folder(&program));
+    fs::create_dir_all(folder.join("bruit")).expect("a folder of our own");
+    let mut options = fs::File::options();
+    let file = options.write(true).create(true).truncate(true).mode(0o600).open(folder.join("bruit/cluster.key"));
+    file.and_then(|mut file| file.write_all(key.as_bytes())).expect("our own file");
+    let builder = Builder::new("seed").expect("a name").key(key.parse().expect("a key"));
+    let seed = builder.profile(Profile::Local).bind(bind).start().expect("a free port");
     assert!(seed.wait_joined(PATIENCE));
     seed.subscribe(Some(Topic::new("greetings")), Order::Arrival).expect("room");
     let running = std::thread::spawn({

@@ -76,7 +76,7 @@ static bruit_question_event next(bruit_core *core, uint64_t *now) {
 }
 
 static void with_a_core(void) {
-    bruit_config config = {.size = sizeof config, .name = "c", .advertise = "127.0.0.1:4000"};
+    bruit_config config = {.size = sizeof config, .name = "c", .advertise = "127.0.0.1:4000", .default_key = 1};
     uint64_t now = 1, id;
     bruit_core *core = bruit_core_new(&config, 100, 200, now);
     bruit_question question = {.topic = "echo", .data = payload, .len = 65536, .to = "c"};

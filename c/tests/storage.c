@@ -53,7 +53,7 @@ static size_t take(bruit_core *core, uint64_t now) {
 }
 
 static void restore_a_core(void) {
-    bruit_config config = {.size = sizeof config, .name = "a", .advertise = "127.0.0.1:4000"};
+    bruit_config config = {.size = sizeof config, .name = "a", .advertise = "127.0.0.1:4000", .unsealed = 1};
     static char data[BRUIT_DATA_SIZE];
     uint64_t now = SECOND;
     bruit_core *core = bruit_core_restore(&config, 1, 2, now, WALL_MS, NULL, 0);

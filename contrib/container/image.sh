@@ -5,7 +5,10 @@
 #   contrib/container/image.sh bruit.tar PROGRAM    # takes a static program, which may be for another processor
 #
 #   docker load -i bruit.tar
-#   docker run --hostname a -v bruit-a:/var/lib/bruit bruit agent --data-dir /var/lib/bruit
+#   docker run --hostname a -v bruit-key:/etc/bruit -v bruit-a:/var/lib/bruit bruit
+#
+# The key is /etc/bruit/cluster.key. An agent without seeds makes it, and the others need the same volume, or a copy that
+# only the user 65532 may read. The data folder is /var/lib/bruit/LABEL/NAME.
 #
 # The program looks names up only in /etc/hosts and DNS.
 # The image has nothing but the program. It has no shell, so `on_event` cannot run programs. To reach the control socket
@@ -52,10 +55,10 @@ fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-mkdir -p "$work"/{run,var/lib}/bruit
+mkdir -p "$work"/{etc,run,var/lib}/bruit
 install -- "$program" "$work/bruit"
-pack -cf "$work/layer.tar" -C "$work" --owner=0 --group=0 --no-recursion bruit run var var/lib
-pack -rf "$work/layer.tar" -C "$work" --owner=65532 --group=65532 run/bruit var/lib/bruit
+pack -cf "$work/layer.tar" -C "$work" --owner=0 --group=0 --no-recursion bruit etc run var var/lib
+pack -rf "$work/layer.tar" -C "$work" --owner=65532 --group=65532 etc/bruit run/bruit var/lib/bruit
 cat >"$work/config.json" <<END
 {
   "os": "linux",
@@ -63,7 +66,8 @@ cat >"$work/config.json" <<END
   "config": {
     "User": "65532:65532",
     "ExposedPorts": {"4100/udp": {}},
-    "Env": ["BRUIT_CONTROL=/run/bruit/bruit.sock"],
+    "Env": ["BRUIT_CONTROL=/run/bruit/bruit.sock", "XDG_CONFIG_HOME=/etc", "XDG_STATE_HOME=/var/lib"],
+    "Volumes": {"/etc/bruit": {}, "/var/lib/bruit": {}},
     "Entrypoint": ["/bruit"],
     "Cmd": ["agent"]
   },

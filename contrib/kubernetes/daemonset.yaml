@@ -1,7 +1,8 @@
 # One agent on each host, under the name of the host. Programs of root on the host ask it at
-# /run/bruit/bruit.sock. The pods use the network and a folder of the host, so their namespace must allow the Pod Security
-# level `privileged`.
+# /run/bruit/bruit.sock. The pods use the network and two folders of the host, so their namespace must allow the Pod
+# Security level `privileged`.
 #
+#   bruit keygen hosts.key && kubectl create secret generic bruit-hosts-key --from-file=bruit.key=hosts.key
 #   kubectl apply -f daemonset.yaml
 ---
 apiVersion: v1
@@ -34,7 +35,8 @@ spec:
       # The agents reach each other at the addresses of the hosts, on UDP port 4100.
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
-      terminationGracePeriodSeconds: 10
+      # More than the wait for the disk (10 s).
+      terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
       # Variables such as BRUIT_HOSTS_PORT, which Kubernetes would set, are no settings of the agent.
       enableServiceLinks: false
@@ -69,6 +71,10 @@ spec:
               value: 2s
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
+            - name: BRUIT_DATA_DIR
+              value: /var/lib/bruit/data
+            - name: BRUIT_KEY_FILE
+              value: /etc/bruit/bruit.key
           livenessProbe:
             httpGet:
               host: 127.0.0.1
@@ -87,8 +93,8 @@ spec:
               memory: 16Mi
             limits:
               memory: 128Mi
-          # The folder of the socket belongs to root on the host. Without capabilities, root can do no more than write
-          # there.
+          # The folders of the socket and the data belong to root on the host. Without capabilities, root can do no more
+          # than write there.
           securityContext:
             runAsUser: 0
             allowPrivilegeEscalation: false
@@ -98,8 +104,21 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/bruit
+            - name: data
+              mountPath: /var/lib/bruit
+            - name: key
+              mountPath: /etc/bruit
+              readOnly: true
       volumes:
         - name: run
           hostPath:
             path: /run/bruit
             type: DirectoryOrCreate
+        - name: data
+          hostPath:
+            path: /var/lib/bruit-hosts
+            type: DirectoryOrCreate
+        - name: key
+          secret:
+            secretName: bruit-hosts-key
+            defaultMode: 0400

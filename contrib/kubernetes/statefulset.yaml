@@ -1,14 +1,11 @@
 # A cluster of three agents. Each has the name of its pod, and keeps it and its data folder when it is restarted.
 #
+#   bruit keygen bruit.key && kubectl create secret generic bruit-key --from-file=bruit.key
 #   kubectl apply -f statefulset.yaml
 #   kubectl exec bruit-0 -- /bruit members
 #   kubectl port-forward bruit-0 9464        # then open http://127.0.0.1:9464/
 #
 # docs/kubernetes.md says how to upgrade and resize it, and how to replace its key.
-#
-# To encrypt, make a Secret before the first start, and remove the `#` from the lines about the key at three places below:
-#
-#   bruit keygen bruit.key && kubectl create secret generic bruit-key --from-file=bruit.key
 ---
 # Other agents may have to join before any is ready, so the name of the service stands for all pods at any time.
 apiVersion: v1
@@ -75,7 +72,8 @@ spec:
           # For a registry of your own, change both lines.
           image: bruit:latest
           imagePullPolicy: Never
-          args: [agent, --join, bruit, --http, "0.0.0.0:9464", --leave-delay, 5s, --data-dir, /var/lib/bruit/data]
+          # The probes come from outside the pod. With `--http-local-page`, other pods get only them and the metrics.
+          args: [agent, --join, bruit, --http, "0.0.0.0:9464", --http-local-page, --leave-delay, 5s]
           env:
             - name: POD_NAMESPACE
               valueFrom:
@@ -90,8 +88,10 @@ spec:
               value: 2s
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
-            #- name: BRUIT_KEY_FILE
-            #  value: /etc/bruit/bruit.key
+            - name: BRUIT_DATA_DIR
+              value: /var/lib/bruit/data
+            - name: BRUIT_KEY_FILE
+              value: /etc/bruit/bruit.key
           ports:
             - name: gossip
               containerPort: 4100
@@ -125,16 +125,16 @@ spec:
               mountPath: /run/bruit
             - name: data
               mountPath: /var/lib/bruit
-            #- name: key
-            #  mountPath: /etc/bruit
-            #  readOnly: true
+            - name: key
+              mountPath: /etc/bruit
+              readOnly: true
       volumes:
         - name: run
           emptyDir: {}
-        #- name: key
-        #  secret:
-        #    secretName: bruit-key
-        #    defaultMode: 0400
+        - name: key
+          secret:
+            secretName: bruit-key
+            defaultMode: 0400
   volumeClaimTemplates:
     - metadata:
         name: data

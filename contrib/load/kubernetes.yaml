@@ -1,5 +1,5 @@
 # Runs a load test on several Kubernetes nodes: starts agents, publishes rumors through the first one, prints one report,
-# and ends all agents. docs/load.md has the commands.
+# and ends all agents. It needs the Secret `bruit-load-key`. docs/load.md has the commands.
 #
 # To change the number of agents, change `parallelism`, `completions` and `--agents`.
 ---
@@ -74,6 +74,10 @@ spec:
               value: bruit-load
             - name: BRUIT_CONTROL
               value: /run/bruit/bruit.sock
+            - name: BRUIT_DATA_DIR
+              value: /var/lib/bruit/data
+            - name: BRUIT_KEY_FILE
+              value: /etc/bruit/bruit.key
           ports:
             - name: gossip
               containerPort: 4100
@@ -93,7 +97,19 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/bruit
+            - name: data
+              mountPath: /var/lib/bruit
+            - name: key
+              mountPath: /etc/bruit
+              readOnly: true
       volumes:
         - name: run
           emptyDir:
             sizeLimit: 16Mi
+        - name: data
+          emptyDir:
+            sizeLimit: 64Mi
+        - name: key
+          secret:
+            secretName: bruit-load-key
+            defaultMode: 0400

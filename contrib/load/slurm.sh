@@ -4,7 +4,8 @@
 #
 #   sbatch --nodes=16 slurm.sh --rate 10000 --duration 30s
 #
-# Each job takes a UDP port of its own from 20000 to 29999, which must be open between the nodes. To choose the port:
+# Each job has a new key, and each agent a temporary data folder. A job takes a UDP port of its own from 20000 to
+# 29999, which must be open between the nodes. To choose the port:
 #
 #   BRUIT_BIND=0.0.0.0:4100 sbatch slurm.sh
 #
@@ -28,8 +29,35 @@ export BRUIT_BIND=${BRUIT_BIND:-$any:$((20000 + SLURM_JOB_ID % 10000))}
 export BRUIT_JOIN=$seed:${BRUIT_BIND##*:}
 # Agents of other jobs must not join.
 export BRUIT_CLUSTER=bruit-load-$SLURM_JOB_ID
-# That socket would belong to another agent.
-unset BRUIT_CONTROL
-# The agent with the first name publishes. A host's name can be the same as that of another one until the first dot.
-# shellcheck disable=SC2016 # The shell of each task expands these.
-srun --kill-on-bad-exit=1 bash -c 'BRUIT_NAME=$SLURM_PROCID-$(hostname) exec bruit load --cluster --agents "$SLURM_NTASKS" "$@"' task "$@"
+# That socket would belong to another agent. The job has a key and folders of its own.
+unset BRUIT_CONTROL BRUIT_UNSEALED BRUIT_IN_MEMORY
+# Slurm passes the environment to the tasks, and other users cannot read it.
+LOAD_KEY=$(bruit keygen)
+export LOAD_KEY
+
+folder_of_task() { echo "${TMPDIR:-/tmp}/bruit-load-$SLURM_JOB_ID-$SLURM_PROCID"; }
+clean_up() { rm -rf "$(folder_of_task)"; }
+
+task() {
+    local folder
+    folder=$(folder_of_task)
+    umask 077
+    # This fails if another user has prepared the folder.
+    mkdir "$folder" || exit
+    trap clean_up EXIT
+    # The agent gets these signals too. Wait for its end.
+    trap : INT TERM
+    echo "$LOAD_KEY" >"$folder/key"
+    unset LOAD_KEY
+    # The agent with the first name publishes. A host's name can be the same as that of another one until the first dot.
+    BRUIT_NAME=$SLURM_PROCID-$(hostname) BRUIT_KEY_FILE=$folder/key BRUIT_DATA_DIR=$folder/data \
+        bruit load --cluster --agents "$SLURM_NTASKS" "$@"
+}
+
+functions=$(declare -f folder_of_task clean_up task)
+srun --kill-on-bad-exit=1 bash -c "$functions; task \"\$@\"" task "$@" || {
+    status=$?
+    # Slurm has killed the other tasks, so they have not cleaned up.
+    srun bash -c "$functions; clean_up" || true
+    exit "$status"
+}

@@ -6,8 +6,6 @@ pub mod config;
 pub mod decode;
 pub mod http;
 pub mod key_file;
-#[path = "../../tools/agent/src/keys/key_text.rs"]
-mod key_text;
 pub mod node;
 pub mod requests;
 

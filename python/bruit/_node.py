@@ -30,6 +30,7 @@ def start(
     tags: Mapping[str, str] | None = None,
     voters: int | None = None,
     key_file: str | os.PathLike[str] | None = None,
+    unsealed: bool = False,
     data_dir: str | os.PathLike[str] | None = None,
     config: str | os.PathLike[str] | None = None,
     timeout: float | None = 30.0,
@@ -40,6 +41,10 @@ def start(
     when the agent has joined and holds the shared keys. Without any, it founds a cluster and returns at once, so a
     restarted node is alone and lacks the shared keys until its former cluster finds it. To avoid that, give all nodes
     the same two or more seeds. Each then waits for another node, so start the first ones at the same time.
+
+    Without `key_file`, the node encrypts with the user's default key, `~/.config/bruit/cluster.key`. It makes that file
+    if all its seeds are on loopback; other hosts need a copy. With `unsealed`, it has no key, and anybody can join.
+    Without `data_dir`, it stores nothing.
 
     The other options are the flags of `bruit agent`. `bind` is `IP:PORT`, by default port 4100 of all addresses; with
     port 0, `Node.addr` has the one that the system chose. All further settings come from the TOML file `config` and
@@ -61,6 +66,7 @@ def start(
     paths = {"key-file": key_file, "data-dir": data_dir, "config": config}
     flags = [f"--{flag}={value}" for flag, value in options.items() if value is not None]
     flags += [f"--{flag}={os.fspath(path)}" for flag, path in paths.items() if path is not None]
+    flags += ["--unsealed"] if unsealed else []
     flags += [f"--join={seed}" for seed in seeds]
     flags += [f"--tag={key}={value}" for key, value in (tags or {}).items()]
     process = Process(flags)

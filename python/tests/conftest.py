@@ -14,9 +14,12 @@ import bruit
 
 
 @pytest.fixture(autouse=True)
-def _surroundings(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def _surroundings(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     for name in [name for name in os.environ if name.startswith("BRUIT_")]:
         monkeypatch.delenv(name)
+    monkeypatch.delenv("STATE_DIRECTORY", raising=False)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path_factory.mktemp("config")))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
     # A new cluster is ready after one and a half of these.
     monkeypatch.setenv("BRUIT_PROTOCOL_REVIVE_INTERVAL", "200ms")
     signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test hangs"))

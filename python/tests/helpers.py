@@ -88,7 +88,7 @@ class Service:
 
     def start(self) -> None:
         self._agent = subprocess.Popen(
-            [_find_program(), "agent", "--name=s", f"--bind={address()}", f"--control={self.control}"]
+            [_find_program(), "agent", "--name=s", "--in-memory", f"--bind={address()}", f"--control={self.control}"]
         )
         command("wait", "--members=1", f"--control={self.control}")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import signal
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -118,3 +119,16 @@ def test_calls_connect_again(service: Service) -> None:
         service.start()
         node.set_attributes({"k": "2"}, bound=True)
         assert node.members()[0].attributes == {"k": "2"}
+
+
+def test_nodes_share_a_default_key_and_store_nothing(a: bruit.Node, b: bruit.Node) -> None:
+    assert (Path(os.environ["XDG_CONFIG_HOME"]) / "bruit" / "cluster.key").stat().st_mode & 0o777 == 0o600
+    assert os.listdir(os.environ["XDG_STATE_HOME"]) == []
+    with pytest.raises(bruit.StartError, match="cluster.key"):
+        bruit.start("stranger", bind=address(), seeds=[a.addr], unsealed=True, timeout=2)
+    assert len(a.members()) == 2
+
+
+def test_a_seed_elsewhere_needs_a_copy_of_the_key() -> None:
+    with pytest.raises(bruit.StartError, match=r"scp 192\.0\.2\.1:\.config/bruit/cluster\.key"):
+        bruit.start("a", bind=address(), seeds=["192.0.2.1"])

@@ -80,6 +80,10 @@ pub struct Params {
     pub(crate) fence: Option<FenceParams>,
     pub(crate) fast: Option<FastParams>,
     pub(crate) sealing: Option<Sealing>,
+    /// See [`Params::unsealed`].
+    pub(crate) may_be_unsealed: bool,
+    /// Whether the keys are those of a default key file that was made for this node.
+    pub(crate) has_made_key: bool,
     /// `None` if the node neither asks nor answers.
     pub(crate) questions: Option<QuestionLimits>,
     /// The second cluster whose label the node accepts from its start on.
@@ -136,6 +140,7 @@ impl Params {
     #[cfg(any(feature = "net", feature = "sim"))]
     pub(crate) fn handle_only_rumors(&mut self) {
         (self.voters, self.fence, self.questions, self.fast) = (None, None, None, None);
+        self.has_made_key = false;
         self.limits = Limits {
             suspects: 1,
             book: 1,
@@ -213,6 +218,8 @@ impl Params {
             fence: None,
             fast: None,
             sealing: None,
+            may_be_unsealed: false,
+            has_made_key: false,
             questions: Some(QuestionLimits::default()),
             accepted_cluster: None,
             rumors_wait: false,
@@ -256,8 +263,7 @@ impl Params {
         Ok(Self { fence: Some(FenceParams { ttl }), ..self.with_voters(voters) })
     }
 
-    /// Gives the node keys, with which it encrypts and authenticates its datagrams. Without them, anybody who can send
-    /// datagrams to the nodes can change the members, the rumors and the replicated state of the cluster.
+    /// Gives the node keys, with which it encrypts and authenticates its datagrams.
     ///
     /// A node that was created with keys can get others while it runs, see
     /// [`Node::set_sealing`](crate::Node::set_sealing).
@@ -268,6 +274,18 @@ impl Params {
     pub fn with_sealing(self, sealing: Sealing) -> Result<Self, ConfigError> {
         check_payload(self.max_datagram - OVERHEAD_SEALED, &self.limits)?;
         Ok(Self { sealing: Some(sealing), ..self })
+    }
+
+    /// Lets the node run without keys. Anybody who can send datagrams to it, also another user of its host, can then
+    /// join, read and write. [Keys](Params::with_sealing) still count, whatever the order of the calls.
+    #[must_use]
+    pub fn unsealed(self) -> Self {
+        Self { may_be_unsealed: true, ..self }
+    }
+
+    /// Whether the parameters have neither keys nor the choice to do without.
+    pub(crate) const fn lacks_key(&self) -> bool {
+        self.sealing.is_none() && !self.may_be_unsealed
     }
 
     /// Returns the keys of the node, and how it uses them. `None` if it has none.

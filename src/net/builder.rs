@@ -201,11 +201,20 @@ impl Builder {
         self
     }
 
-    /// Gives the node the secret key of its cluster, with which it [encrypts](crate::seal) its datagrams. Default: none.
+    /// Gives the node the secret key of its cluster, with which it [encrypts](crate::seal) its datagrams.
+    ///
+    /// Default: the user's [default key](crate::net::DefaultKey), `~/.config/bruit/cluster.key`. A node whose seeds are
+    /// all on loopback makes that file if it is missing. Other hosts need a copy of it.
     #[cfg(feature = "seal")]
     pub fn key(mut self, key: crate::seal::Key) -> Self {
-        let keyring = crate::seal::Keyring::new([key]).expect("one key makes a keyring");
-        self.params.sealing = Some(crate::seal::Sealing::new(keyring));
+        self.params.sealing = Some(key.into());
+        self
+    }
+
+    /// Lets the node run without the default key. Anybody who can send datagrams to it, also another user of its host,
+    /// can then join, read and write. A key that another call gives still counts.
+    pub fn unsealed(mut self) -> Self {
+        self.params.may_be_unsealed = true;
         self
     }
 
@@ -330,6 +339,10 @@ impl Builder {
             options.bind = default_bind(options.bind.port(), self.advertised, known);
         }
         let (addr, lacks) = self.address(options.bind, known)?;
+        #[cfg(feature = "seal")]
+        if params.lacks_key() {
+            params = self.with_key(params, lookup.as_ref())?;
+        }
         params.starts_idle = lacks != Lacks::Nothing;
         let max = params.limits.seeds as usize;
         let seeds = match lacks {
@@ -367,6 +380,18 @@ impl Builder {
             lookup.follow(&handle, (&seeds, max), lacks)?;
         }
         Ok(handle)
+    }
+
+    /// Adds the key of the network in memory, or else the default key.
+    #[cfg(feature = "seal")]
+    fn with_key(&self, params: Params, lookup: Option<&FirstLookup>) -> Result<Params, StartError> {
+        match (&self.host, lookup) {
+            (Some(host), _) => Ok(params.with_sealing(host.key().into())?),
+            (None, Some(lookup)) => {
+                Ok(crate::net::DefaultKey::open_resolving(lookup.seeds(), lookup.resolver())?.add_to(params)?)
+            }
+            (None, None) => params.with_default_key(&self.seeds),
+        }
     }
 
     /// Whether there are names to resolve. A network in memory has its own seeds.

@@ -12,6 +12,7 @@ pub(super) struct ChosenParams {
     pub config: Config,
     pub limits: Limits,
     pub sealing: Option<Sealing>,
+    pub may_be_unsealed: bool,
     pub voters: Option<Voters>,
     pub fence_ttl: Option<Duration>,
     pub admit: Option<AdmitRule>,
@@ -28,6 +29,7 @@ impl ChosenParams {
             self.limits = params.limits.clone();
         }
         self.sealing = params.sealing.clone().or(self.sealing.take());
+        self.may_be_unsealed |= params.may_be_unsealed;
         self.voters = params.voters.clone().or(self.voters.take());
         self.fence_ttl = params.fence.as_ref().map(|fence| fence.ttl.into()).or(self.fence_ttl);
         self.admit = params.admit.clone().or(self.admit.take());
@@ -37,9 +39,12 @@ impl ChosenParams {
     /// Puts the parts together, and checks that they agree.
     pub fn build(&self) -> Result<Params, ConfigError> {
         let mut params = Params { admit: self.admit.clone(), ..Params::new(&self.config, &self.limits)? };
-        if let Some(Params { zone_links, questions, accepted_cluster, rumors_wait, .. }) = self.others.clone() {
-            params = Params { zone_links, questions, accepted_cluster, rumors_wait, ..params };
+        if let Some(Params { zone_links, questions, accepted_cluster, rumors_wait, has_made_key, .. }) =
+            self.others.clone()
+        {
+            params = Params { zone_links, questions, accepted_cluster, rumors_wait, has_made_key, ..params };
         }
+        params.may_be_unsealed = self.may_be_unsealed;
         if let Some(sealing) = self.sealing.clone() {
             params = params.with_sealing(sealing)?;
         }

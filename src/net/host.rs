@@ -16,6 +16,10 @@ pub(crate) trait Host: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     /// Returns the address of the host.
     fn addr(&self) -> SocketAddr;
 
+    /// Returns the key of the nodes that are given no other.
+    #[cfg(feature = "seal")]
+    fn key(&self) -> crate::seal::Key;
+
     /// Makes the event loop of a node on this host. `seeds` are those that the program has named.
     fn event_loop(
         &self,

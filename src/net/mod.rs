@@ -28,7 +28,9 @@
 //
 //   builder      starts a node with defaults
 //   host         what a builder asks of a network in memory
-//   event_loop   drives the nodes;  seeds: resolves the names of seeds
+//   event_loop   drives the nodes
+//   default_key  reads or makes the key of the user;  key_file: reads a file with keys
+//   seeds        resolves the names of seeds
 //   handle       the calls of a program;  data_dir: the thread that writes snapshots;  socket: batches of datagrams
 //   view         the thread that builds views, and their types
 //   channels     queues and memory that threads share
@@ -38,11 +40,16 @@ mod builder;
 mod channels;
 mod chosen_params;
 mod data_dir;
+#[cfg(feature = "seal")]
+mod default_key;
 mod dscp;
 mod error;
 mod event_loop;
 mod handle;
 mod host;
+#[cfg(feature = "seal")]
+#[doc(hidden)]
+pub mod key_file;
 mod lock_free;
 #[cfg(all(test, unix))]
 #[path = "../../tests/common/not_run.rs"]
@@ -58,6 +65,8 @@ mod wakeups;
 
 pub use builder::Builder;
 pub use channels::storage::Storage;
+#[cfg(feature = "seal")]
+pub use default_key::{DefaultKey, DefaultKeyError};
 pub use dscp::{Dscp, DscpError};
 pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
 pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};

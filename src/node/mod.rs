@@ -169,12 +169,15 @@ pub struct Node {
 impl Node {
     /// Creates a node and allocates all memory that it will ever need.
     ///
-    /// `seed` initializes the random number generator. `now` is the time on the driver's clock. Outside of tests, also
-    /// call [`Node::set_secret`].
+    /// `seed` initializes the random number generator. `now` is the time on the driver's clock. The node is idle
+    /// until [`Node::join`]. If that call is still missing after a second, it reports [`Notice::JoinMissing`].
+    ///
+    /// The parameters need a key, from `Params::with_default_key` or [`Params::with_sealing`], or else the choice
+    /// [`Params::unsealed`].
     ///
     /// # Errors
-    /// Returns an error if other nodes cannot send to the address, if a text is too long or contains a control
-    /// character, if name, zone and tags together are longer than
+    /// Returns an error if there is no key, if other nodes cannot send to the address, if a text is too long or contains
+    /// a control character, if name, zone and tags together are longer than
     /// [`Limits::profile_bytes`](crate::Limits::profile_bytes), or if the system refuses the memory.
     pub fn new(
         params: impl Into<Arc<Params>>,
@@ -182,7 +185,21 @@ impl Node {
         seed: u64,
         now: Instant,
     ) -> Result<Self, ConfigError> {
-        let mut params = params.into();
+        let params = params.into();
+        let mut node = Self::create(params, identity, seed, now)?;
+        if let Some(sealing) = &node.cx.params.sealing {
+            node.set_secret(sealing.keys().first().secret_of(identity.boot.as_u64()));
+        }
+        Ok(node)
+    }
+
+    /// Creates a node for the simulator: it needs no key, has its secret from `seed`, and reports no missing call.
+    pub(crate) fn create(
+        mut params: Arc<Params>,
+        identity: &Identity<'_>,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, ConfigError> {
         Self::check_memory(&params, 0, 0)?;
         if params.sealing.is_some() {
             // Copy the parameters if they are shared, so that `set_sealing` can remove encryption keys from them.
@@ -227,11 +244,11 @@ impl Node {
         Ok(node)
     }
 
-    /// Gives this node 128 secret random bits. Call this once, before the node handles any input.
+    /// Gives this node 128 secret random bits. Only an [unsealed](Params::unsealed) node needs this call, before it
+    /// handles any input. A node with keys derives its secret from them.
     ///
-    /// The secret keys the cookies that validate the addresses of non-members. Without this call, it comes from the
-    /// seeded random number generator. An eavesdropper could then predict cookies, and direct answers to a forged
-    /// address.
+    /// The secret keys the cookies that validate the addresses of non-members. An eavesdropper who can predict cookies
+    /// can direct answers to a forged address. So a node that joins without a secret reports [`Notice::SecretMissing`].
     pub fn set_secret(&mut self, secret: u128) {
         let secret = ((secret >> 64) as u64, secret as u64);
         self.members.join.cookies = CookieIssuer::new(secret);

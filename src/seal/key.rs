@@ -86,6 +86,12 @@ impl Key {
         self.secret.seal(nonce, context, text)
     }
 
+    /// Returns 128 bits for the instance with this boot id, which only holders of the key can compute.
+    pub(crate) fn secret_of(&self, boot: u64) -> u128 {
+        // No packet counter gets this far, and the nonce always has the same empty text.
+        u128::from_le_bytes(self.seal(&Nonce { boot, counter: u64::MAX - 1, sender: 0 }, &[], &mut []))
+    }
+
     /// Decrypts `text` in place. Returns `false` if the tag is wrong; `text` is erased then.
     pub(crate) fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
         self.secret.open(nonce, context, text, tag)
@@ -176,6 +182,17 @@ mod text {
             let key = derive_aegis(bytes);
             wipe_stack();
             key
+        }
+
+        /// Draws a new key for AEGIS-128L, for nodes that all run in this process.
+        ///
+        /// # Errors
+        /// If the system has no random bytes to give.
+        #[cfg(feature = "net")]
+        pub fn random() -> std::io::Result<Self> {
+            let mut bytes = Zeroizing::new([0; KEY_LEN]);
+            getrandom::fill(&mut *bytes).map_err(|error| std::io::Error::other(error.to_string()))?;
+            Ok(Self::from_bytes(&bytes))
         }
 
         /// Returns the key for a cipher with these bytes. They must be as random as those for [`Key::from_bytes`], and

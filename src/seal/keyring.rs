@@ -100,6 +100,13 @@ pub struct Sealing {
     send_unsealed: bool,
 }
 
+/// Seals with this one key.
+impl From<Key> for Sealing {
+    fn from(key: Key) -> Self {
+        Self::new(Keyring(ArrayVec::from_iter([key])))
+    }
+}
+
 impl Sealing {
     /// Creates the settings of a node that seals all its datagrams, and accepts only sealed ones.
     #[must_use]

@@ -5,6 +5,9 @@
 //! with which a running cluster begins to seal, or stops. [`Params::with_sealing`](crate::Params::with_sealing) gives
 //! the keys and the switches to a node.
 //!
+//! Every node has a key, unless its program says [`unsealed`](crate::Params::unsealed). A node that `net` starts
+//! without one takes the user's [default key](default_key_path).
+//!
 //! ```
 //! # #[cfg(feature = "seal")]
 //! # fn main() -> Result<(), Box<dyn core::error::Error>> {
@@ -36,14 +39,18 @@
 //! what sealing protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
 
 mod cipher;
+mod default_path;
 mod evicted;
 mod key;
+#[cfg(feature = "seal")]
+pub mod key_text;
 mod keyring;
 pub(crate) mod removal;
 mod window;
 
 pub(crate) use cipher::Nonce;
 pub use cipher::{Cipher, TAG_LEN};
+pub use default_path::default_key_path;
 pub use key::{Key, KeyId};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
 pub use removal::KeyFingerprint;

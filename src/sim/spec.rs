@@ -33,7 +33,7 @@ pub enum Death {
 pub struct Spec {
     /// The name of the node. If two hosts get the same name, there is a name conflict.
     pub name: String,
-    /// The parameters of the node. Several nodes can share one copy.
+    /// The parameters of the node. Several nodes can share one copy. Without keys, the node is unsealed.
     pub params: Arc<Params>,
     /// The name of the cluster. Nodes ignore datagrams of other clusters. Default: "sim".
     pub cluster: String,
@@ -83,6 +83,6 @@ impl Spec {
             zone: &self.zone,
             tags: &tags,
         };
-        Node::new(params, &identity, seed, now).map(Box::new)
+        Node::create(params, &identity, seed, now).map(Box::new)
     }
 }

@@ -10,6 +10,7 @@ use super::inbox::Inbox;
 use super::switch::{Activity, Instance, State, Switch, addr_of};
 use crate::config::{Identity, Params};
 use crate::net::{Arrived, Handle, Host, Loop, MemorySocket, Options, Shared, StartError};
+use crate::seal::Key;
 use crate::types::{BootId, Instant, in_range};
 
 /// One host of a network.
@@ -67,6 +68,10 @@ impl HostRef {
 impl Host for HostRef {
     fn addr(&self) -> SocketAddr {
         addr_of(self.index)
+    }
+
+    fn key(&self) -> Key {
+        self.switch.key.clone()
     }
 
     fn event_loop(

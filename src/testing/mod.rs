@@ -108,6 +108,7 @@ impl Network {
     /// |---|---|
     /// | [`bind`](Builder::bind), [`advertise`](Builder::advertise) | ignored: the node has the address [`Network::addr`] |
     /// | [`seed`](Builder::seed) | addresses of this network replace the automatic seeds; others are ignored, and so is [`seed_name`](Builder::seed_name) |
+    /// | [`key`](Builder::key) | default: a key of this network; no file is read or made |
     /// | [`loops`](Builder::loops) | ignored: the node has one event loop |
     /// | [`params`](Builder::params), [`profile`](Builder::profile) | replace the short timers; begin with [`params()`] or [`config()`] to keep them |
     ///

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use super::inbox::Inbox;
 use super::links::Links;
 use crate::net::Shared;
+use crate::seal::Key;
 use crate::types::{BootId, Phase, Rng};
 
 /// The address of the first host. The range 198.18.0.0/15 is reserved for tests (RFC 2544), so no real seed is in it.
@@ -133,6 +134,8 @@ pub(super) struct Switch {
     state: Mutex<State>,
     /// Notified when an instance ends, or its [`Activity`] changes.
     pub changed: Condvar,
+    /// The key of the nodes that are given no other.
+    pub key: Key,
 }
 
 impl Switch {
@@ -145,7 +148,11 @@ impl Switch {
             is_closed: false,
             rng: Rng::from_seed(seed),
         };
-        Self { state: Mutex::new(state), changed: Condvar::new() }
+        Self {
+            state: Mutex::new(state),
+            changed: Condvar::new(),
+            key: Key::random().expect("the system has random bytes"),
+        }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {

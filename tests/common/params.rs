@@ -2,7 +2,7 @@
 
 use core::net::SocketAddr;
 
-use bruit::seal::{Key, Keyring, Sealing};
+use bruit::seal::Key;
 use bruit::{BootId, Config, Identity, Limits, Name, Params, Profile};
 
 /// Returns the parameters for a configuration profile, with room for `members` members.
@@ -17,10 +17,11 @@ pub fn tuned(profile: Profile, members: u32, change: impl FnOnce(&mut Config)) -
     params_with(&config, &Limits::for_members(members))
 }
 
-/// Returns the parameters for any configuration and limits that agree with each other.
+/// Returns the parameters for any configuration and limits that agree with each other. They have no key, so that tests
+/// can read and write datagrams; [`sealed_if`] adds one.
 #[track_caller]
 pub fn params_with(config: &Config, limits: &Limits) -> Params {
-    Params::new(config, limits).expect("settings that agree with each other")
+    Params::new(config, limits).expect("settings that agree with each other").unsealed()
 }
 
 /// Returns limits with little room for rumors and keys, for tests that start thousands of nodes. If the allocator reuses
@@ -67,8 +68,12 @@ pub fn smallest_limits() -> Limits {
 
 /// Returns the parameters with a key, if `is_sealed` is set. All nodes get the same key.
 pub fn sealed_if(is_sealed: bool, params: Params) -> Params {
-    let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
-    if is_sealed { params.with_sealing(Sealing::new(keys)).expect("rumors are short enough") } else { params }
+    if is_sealed { params.with_sealing(key().into()).expect("rumors are short enough") } else { params }
+}
+
+/// Returns the key of the tests. A node with sockets needs it, or it would take the default key of the user.
+pub fn key() -> Key {
+    Key::from_bytes(&core::array::from_fn(|n| n as u8))
 }
 
 /// Returns the `local` profile with the lowest limit on datagrams that is permitted.

@@ -7,7 +7,7 @@ use bruit::net::{self, Builder, Handle, Options, Stats};
 use bruit::wire::State;
 use bruit::{Identity, Profile};
 
-use super::params::identity;
+use super::params::{identity, key};
 use super::waiting::{PATIENCE, until};
 
 /// Returns the loopback address without a port.
@@ -31,9 +31,14 @@ pub fn fresh_identity<'a>(name: &str, cluster: &'a str, addr: SocketAddr) -> Ide
     identity(name, cluster, addr, net::fresh_boot().expect("random bits"))
 }
 
-/// Returns the builder of a node on [`loopback`] with the `local` profile.
+/// Returns the builder of a node with the [`key`] of the tests.
+pub fn keyed_builder(name: &str) -> Builder {
+    Builder::new(name).expect("a name").key(key())
+}
+
+/// Returns a [`keyed_builder`] on [`loopback`] with the `local` profile.
 pub fn local_builder(name: &str, cluster: &str) -> Builder {
-    Builder::new(name).expect("a name").bind(loopback()).cluster(cluster).profile(Profile::Local)
+    keyed_builder(name).bind(loopback()).cluster(cluster).profile(Profile::Local)
 }
 
 /// Starts a node, and waits until it is a member.

@@ -37,7 +37,7 @@ def running(*command: str | Path) -> Iterator[subprocess.Popen[str]]:
 def agent(name: str, folder: Path, bind: str, *flags: str) -> Iterator[subprocess.Popen[str]]:
     """Runs an agent whose control socket is in this folder, under its name."""
     control = f"--control={folder / name}"
-    with running("bruit", "agent", f"--name={name}", f"--bind={bind}", control, *flags) as process:
+    with running("bruit", "agent", "--in-memory", f"--name={name}", f"--bind={bind}", control, *flags) as process:
         output("bruit", "wait", "--members=1", control)
         yield process
 

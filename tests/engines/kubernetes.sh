@@ -99,6 +99,15 @@ print_start() {
 }
 since() { awk -v from="$1" -v to="$2" 'BEGIN { printf "%.1f", to - from }'; }
 
+# Usage: http_status POD PATH
+http_status() {
+    local status connection
+    exec {connection}<>"/dev/tcp/$(kubectl get pod "$1" -o jsonpath='{.status.podIP}')/9464"
+    printf 'GET %s HTTP/1.0\r\n\r\n' "$2" >&"$connection"
+    read -r _ status _ <&"$connection"
+    echo "$status"
+}
+
 deploy() {
     local began watcher
     check "the Secret is made" works kubernetes Deploy 1
@@ -112,6 +121,8 @@ deploy() {
     check "all agents encrypt, and have the label of the namespace" \
         all_pods 3 shows info '.cluster == "bruit.default" and (.seal.keys | length == 1)'
     check "a shared key is written" write_key first
+    check "other hosts get the health checks" [ "$(http_status bruit-0 /readyz)" = 200 ]
+    check "they do not get the page" [ "$(http_status bruit-0 /) $(http_status bruit-0 /status.json)" = '403 403' ]
 }
 
 # The second container has its own process ids, and shares only the folder of the socket.
@@ -191,6 +202,8 @@ daemon_set() {
     check "root on a host sees three members" on_node 2 bruit wait --members 3 --exactly --timeout 2m "${socket[@]}"
     check "its agent has the name of the host, and a label of its own" \
         [ "$(on_node 2 bruit info --json "${socket[@]}" | jq -r '.name + " " + .cluster')" = 'n2 bruit-hosts.default' ]
+    check "it encrypts, and has a data folder" \
+        [ "$(on_node 2 bruit info --json "${socket[@]}" | jq '.seal != null and .storage != null')" = true ]
 }
 
 lose_node() {

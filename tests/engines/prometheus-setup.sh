@@ -72,13 +72,13 @@ patiently() {
 # Usage: configure LINE... Adds lines to the file that all agents of the cluster share.
 configure() { printf '%s\n' "$@" >>"agents/$cluster.toml"; }
 
-# Usage: with_key_and_voters COUNT
-with_key_and_voters() { configure 'key_file = "/run/test/agents/key"' "voters = $1" 'fence_ttl = "5s"'; }
+# Usage: with_voters COUNT
+with_voters() { configure "voters = $1" 'fence_ttl = "5s"'; }
 
-# Usage: start HOST FLAG... Starts an agent, and waits until it answers.
+# Usage: start HOST FLAG... Starts an agent, and waits until it answers. It has a data folder only with --data-dir.
 start() {
     # shellcheck disable=SC2016
-    on_host "$1" sh -c 'echo $$ >"$0"; exec "$@"' "agents/n$1.pid" bruit agent \
+    on_host "$1" env BRUIT_KEY_FILE=/run/test/agents/key BRUIT_IN_MEMORY=true sh -c 'echo $$ >"$0"; exec "$@"' "agents/n$1.pid" bruit agent \
         --config "agents/$cluster.toml" --control "/run/test/agents/n$1.sock" "${@:2}" >>"agents/$cluster-n$1.log" 2>&1 &
     within 120 get "$1" /healthz
 }

@@ -14,7 +14,7 @@ isolate "${1:-}" prometheus nftables strace curl jq
 targets[healthy]='1 2 3 4 5 6'
 healthy() {
     local n title expression
-    with_key_and_voters 6
+    with_voters 6
     configure 'join = ["n1", "n4"]' 'data_dir = "/tmp/data"'
     for n in 1 2 3; do start "$n" --zone eu; done
     for n in 4 5 6; do start "$n" --zone us; done
@@ -41,7 +41,7 @@ panels() {
 targets[upgrade]='16 17 18 19'
 upgrade() {
     local n
-    with_key_and_voters 4
+    with_voters 4
     configure 'join = ["n16", "n17"]'
     for n in 16 17 18 19; do start "$n"; done
     claim "Prometheus scrapes the agents" all_see 4
@@ -57,7 +57,7 @@ upgrade() {
 targets[crash]='11 12 13'
 crash() {
     local n
-    with_key_and_voters 3
+    with_voters 3
     configure 'join = ["n11", "n12"]'
     for n in 11 12 13; do start "$n"; done
     all_see 3
@@ -122,7 +122,7 @@ shrink() {
 targets[halves]='31 32 33 34'
 halves() {
     local n
-    configure 'join = ["n31", "n33"]' 'key_file = "/run/test/agents/key"'
+    configure 'join = ["n31", "n33"]'
     for n in 31 32 33 34; do start "$n"; done
     all_see 4
     separate '31 32' '33 34'
@@ -137,7 +137,7 @@ halves() {
 targets[zones]='41 42 43 44 45 46 47'
 zones() {
     local n alert
-    with_key_and_voters 7
+    with_voters 7
     configure 'join = ["n41", "n45"]'
     for n in 41 42 43 44; do start "$n" --zone eu; done
     for n in 45 46 47; do start "$n" --zone us; done

@@ -111,7 +111,7 @@ within 120 has_ended "$first"
 check "a finished job and a cancelled one leave nothing" nothing_is_left
 
 # Only one of the four agents fails, so Slurm ends the others.
-on_host 3 bruit agent --bind 0.0.0.0:4100 --control /run/other.sock 2>../other.log &
+on_host 3 env XDG_CONFIG_HOME=/run/other bruit agent --in-memory --bind 0.0.0.0:4100 --control /run/other.sock 2>../other.log &
 within 60 runs_agents 1 3
 job=$(BRUIT_BIND=0.0.0.0:4100 submit '--nodelist=n[1-4]' "${short[@]}")
 check "a port that is in use fails the job at once, with the cause" fails_at_once "$job" '4100.*in use'

@@ -84,17 +84,15 @@ drop_in() {
     install -D -m 644 /dev/stdin "hosts.d/$1/etc/systemd/system/bruit.service.d/$2.conf" && on "$1" systemctl daemon-reload
 }
 
-# Steps 1 and 2 of "Encryption".
+# Steps 1 and 2 of "A key for the service".
 make_key() { quietly on 1 "$(command_in_manual encryption 'bruit keygen')" && cp -p hosts.d/1/root/bruit.key .; }
 # Step 3.
 install_key() { scp bruit.key "host-$1": && on "$1" "$(from_manual encryption groupadd)"; }
-# Step 5.
-grant_key() { on "$1" "$(from_manual encryption SupplementaryGroups)"; }
 
 # Usage: add_member N [NAME]. Starts an agent on a new host, with the file and the key of host 1.
 add_member() {
     new_host "$@" && cp hosts.d/1/etc/bruit.key . && cp hosts.d/1/etc/bruit.toml "hosts.d/$1/etc" &&
-        quietly install_key "$1" && quietly grant_key "$1" && enable_service "$1" && cluster+=("$1")
+        quietly install_key "$1" && enable_service "$1" && cluster+=("$1")
 }
 
 # Usage: drop_member N...

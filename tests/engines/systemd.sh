@@ -25,6 +25,10 @@ deploy() {
     cluster=(1 2 3)
     for n in "${cluster[@]}"; do new_host "$n"; done
     add_dependent_service
+    make_key
+    each install_key
+    # The part `encryption` turns encryption on while the cluster runs.
+    each configure key_file 'unsealed = true'
     check "the file of the manual is valid" quietly on 1 "$(command_in_manual operations 'bruit config check')"
     mv hosts.d/1/etc/hosts{,.later}
     check "the service starts while no seed resolves" enable_service 1
@@ -116,8 +120,7 @@ journal() {
 # Encryption and label
 
 encrypt_running_cluster() {
-    make_key && each install_key && each grant_key &&
-        each restart 'key_file = "/etc/bruit.key"' 'accept_unsealed = true' 'send_unsealed = true' && is_whole &&
+    each restart unsealed 'key_file = "/etc/bruit.key"' 'accept_unsealed = true' 'send_unsealed = true' && is_whole &&
         undisturbed each reload send_unsealed && undisturbed each reload accept_unsealed
 }
 
@@ -287,18 +290,18 @@ start_anew() {
 }
 
 encrypt_new_cluster() {
-    make_key && each install_key && each configure "$(command_in_manual encryption 'key_file = ')" && each "$1" &&
-        each enable_service && is_whole && is_encrypted
+    make_key && each install_key && each enable_service && is_whole && is_encrypted
 }
 
 stop_encrypting() {
     undisturbed each reload 'accept_unsealed = true' && undisturbed each reload 'send_unsealed = true' &&
-        each restart key_file accept_unsealed send_unsealed && is_whole && each on '! bruit info --json | grep accepts_unsealed'
+        each restart key_file accept_unsealed send_unsealed 'unsealed = true' &&
+        is_whole && each on '! bruit info --json | grep accepts_unsealed'
 }
 
 new_encrypted_cluster() {
     start_anew 1 2
-    check "a new cluster is encrypted from its start" encrypt_new_cluster grant_key
+    check "a new cluster is encrypted from its start" encrypt_new_cluster
     check "it goes back to no encryption in three steps" stop_encrypting
 }
 
@@ -331,7 +334,7 @@ runs_new_program() { on "$1" 'cmp "/proc/$(systemctl show --value -p MainPID bru
 
 upgrade() {
     start_anew 1 2 3
-    check "an encrypted cluster runs" encrypt_new_cluster grant_key
+    check "an encrypted cluster runs" encrypt_new_cluster
     check "it takes keys" write_keys
     mkdir new
     cp bin/bruit contrib/systemd/bruit.service new

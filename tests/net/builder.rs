@@ -7,7 +7,8 @@ use std::time::Duration;
 use bruit::net::{self, Builder, CommandError, Handle, Loop, Options, Shutdown};
 use bruit::{Class, Config, Event, Identity, Params, Phase, Profile, Refusal, Topic, Write};
 
-use crate::common::real::{fresh_identity, joined, local_builder, loopback};
+use crate::common::params::sealed_if;
+use crate::common::real::{fresh_identity, joined, keyed_builder, local_builder, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The environment variable that holds the seed for the process that a test starts.
@@ -47,7 +48,7 @@ fn labels_have_no_control_characters() {
 #[test]
 fn a_builder_needs_only_a_name() {
     let seed = joined(builder("a", &[]));
-    let few = Builder::new("b").expect("a name").cluster("builder").bind(loopback()).seed(seed.addr());
+    let few = keyed_builder("b").cluster("builder").bind(loopback()).seed(seed.addr());
     let node = few.zone("here").tag("role", "web").start().expect("a free port");
     assert!(node.wait_joined(PATIENCE));
     until("the seed knows it", || seed.members().len() == 2);
@@ -78,7 +79,7 @@ fn dropping_the_last_handle_leaves_the_cluster() {
 /// Returns all parts of a node, for those who start it without a builder.
 fn parts(name: &str) -> (Params, Identity<'static>, Options) {
     let identity = fresh_identity(name, "builder", loopback());
-    let params = Params::try_from(Config::new(Profile::Local)).expect("consistent");
+    let params = sealed_if(true, Params::try_from(Config::new(Profile::Local)).expect("consistent"));
     (params, identity, Options { bind: loopback(), ..Options::default() })
 }
 
@@ -168,7 +169,7 @@ fn wrong_names_are_refused_at_once() {
 #[test]
 fn errors_name_the_missing_route() {
     let seed = "[::1]:9".parse().expect("an address");
-    let builder = Builder::new("a").expect("a name").bind(([0, 0, 0, 0], 0).into()).seed(seed);
+    let builder = keyed_builder("a").bind(([0, 0, 0, 0], 0).into()).seed(seed);
     let error = builder.start().expect_err("an IPv4 socket cannot reach the seed").to_string();
     assert!(error.contains("no route leads from 0.0.0.0 to a seed"), "{error}");
 }

@@ -8,6 +8,7 @@ use bruit::testing::{self, Network};
 use bruit::{Limits, MergeRule, Notice, Phase, Profile, Voters};
 
 use crate::common::params::params_with;
+use crate::common::real::keyed_builder;
 use crate::common::waiting::{PATIENCE, until};
 
 const TTL: Duration = Duration::from_secs(3);
@@ -89,7 +90,7 @@ fn one_call_writes_with_a_rule_and_a_time_to_live() {
 
 #[test]
 fn the_loser_of_a_name_keeps_its_attributes_and_does_not_blame_its_seeds() {
-    let builder = |name| Builder::new(name).expect("a name").bind(super::address_of(58)).params(testing::params());
+    let builder = |name| keyed_builder(name).bind(super::address_of(58)).params(testing::params());
     let start = |builder: Builder| -> Handle { builder.start().expect("it starts") };
     let a = start(builder("a"));
     let old = start(builder("b").seed(a.addr()));

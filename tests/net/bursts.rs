@@ -2,15 +2,15 @@
 
 use std::net::SocketAddr;
 
-use bruit::net::{Builder, Delivery, Handle, Options};
+use bruit::net::{Delivery, Handle, Options};
 use bruit::{Class, Config, Order, Params, Profile, Publication, Topic};
 
-use crate::common::real::{defaults, joined, loopback};
+use crate::common::real::{defaults, joined, keyed_builder, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 fn start(name: &str, seeds: &[SocketAddr], config: &Config, options: Options) -> Handle {
     let params = Params::try_from(config.clone()).expect("consistent");
-    let builder = Builder::new(name).expect("a name").cluster("bursts").params(params).options(options);
+    let builder = keyed_builder(name).cluster("bursts").params(params).options(options);
     joined(builder.bind(loopback()).seeds(seeds.iter().copied()))
 }
 

@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use bruit::net::{Builder, Change, Delivery, Handle, Incoming, Options};
+use bruit::net::{Change, Delivery, Handle, Incoming, Options};
 use bruit::{Class, Event, FastSuspicion, Order, Topic, Write};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
-use crate::common::real::{joined, local_builder, loopback};
+use crate::common::real::{joined, keyed_builder, local_builder, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 const TOPIC: &str = "incoming";
@@ -172,7 +172,7 @@ fn the_descriptor_is_readable_while_something_waits() {
 #[test]
 fn pings_do_not_make_the_descriptor_readable() {
     let start = |name: &str, seeds: &[SocketAddr]| {
-        let builder = Builder::new(name).expect("a name").cluster("pings").fast_suspicion(FastSuspicion::default());
+        let builder = keyed_builder(name).cluster("pings").fast_suspicion(FastSuspicion::default());
         builder.bind(loopback()).seeds(seeds.iter().copied()).start().expect("a free port")
     };
     let a = start("a", &[]);

@@ -99,7 +99,7 @@ fn a_program_that_does_not_take_part_prevents_orders() {
     assert_eq!(report.members.last().map(|member| &member.stored), Some(&ids(&[NEW, OLD])));
 
     let unsealed = Network::new();
-    let keyless = unsealed.builder("a").start().expect("it starts");
+    let keyless = unsealed.builder("a").unsealed().start().expect("it starts");
     assert_eq!(keyless.keyring().map(drop), Err(ClusterKeysError::NoKeys));
 }
 

@@ -7,6 +7,7 @@ mod bursts;
 #[path = "../common/mod.rs"]
 mod common;
 mod data_dir;
+mod default_key;
 mod dscp;
 mod fences;
 mod handle;

@@ -9,7 +9,7 @@ use bruit::{Class, Config, Event, Limits, Notice, Order, Profile, Topic, Write};
 
 use super::hosts::Host;
 use crate::common::params::params_with;
-use crate::common::real::{alive, defaults, fresh_identity, io};
+use crate::common::real::{alive, defaults, fresh_identity, io, keyed_builder};
 use crate::common::waiting::until;
 
 /// Starts a node on a host.
@@ -100,9 +100,8 @@ fn builders_need_no_address_on_hosts_with_only_ipv6() {
     let Some([a, b]) = Host::several(&["ip"]) else { return };
     a.join(&b, "eth0", 1_500, [&["fd00::1/64"], &["fd00::2/64"]]);
     let at: SocketAddr = "[fd00::1]:4100".parse().expect("an address");
-    let builder = |name| net::Builder::new(name).expect("a name");
-    let first = a.run(move || builder("a").advertise(at).start().expect("a free port"));
-    let second = b.run(move || builder("b").seed(at).start().expect("a route to the seed"));
+    let first = a.run(move || keyed_builder("a").advertise(at).start().expect("a free port"));
+    let second = b.run(move || keyed_builder("b").seed(at).start().expect("a route to the seed"));
     until("both see both", || alive(&first) == 2 && alive(&second) == 2);
 }
 

@@ -6,7 +6,7 @@ use bruit::sim::{Spec, World};
 use bruit::testing::{self, Network};
 use bruit::{Class, NodeId, Span, Write};
 
-use crate::common::real::loopback;
+use crate::common::real::{keyed_builder, loopback};
 use crate::common::waiting::until;
 
 /// The name, the zone and the role of each member. The last one announces its departure.
@@ -69,7 +69,7 @@ fn views_and_bare_nodes_name_the_same_owners() {
 
 #[test]
 fn a_node_owns_nothing_before_it_joins() {
-    let builder = bruit::net::Builder::new("a").expect("a name").bind(loopback());
+    let builder = keyed_builder("a").bind(loopback());
     let node = builder.seed_name("peers.test").resolver(|_, _| Ok(Vec::new())).start().expect("a free port");
     assert!(node.view().owners("key", 1).is_empty());
     node.join(&[]).expect("it founds a cluster");

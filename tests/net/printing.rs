@@ -2,10 +2,10 @@
 
 use std::collections::HashSet;
 
-use bruit::net::{Builder, Options, Shutdown, Usage};
+use bruit::net::{Options, Shutdown, Usage};
 use bruit::{Counters, Limits, NodeId, Proposal, Summary};
 
-use crate::common::real::loopback;
+use crate::common::real::{keyed_builder, loopback};
 use crate::common::waiting::PATIENCE;
 
 #[test]
@@ -31,7 +31,7 @@ fn counters_at_zero_are_not_printed() {
 
 #[test]
 fn settings_and_reports_can_be_hashed() {
-    let node = Builder::new("a").expect("a name").bind(loopback()).start().expect("a free port");
+    let node = keyed_builder("a").bind(loopback()).start().expect("a free port");
     assert!(node.wait_joined(PATIENCE));
     let all = (Limits::default(), Options::default(), node.info(), node.stats(), node.zones());
     assert_eq!(HashSet::from([all.clone(), all]).len(), 1);

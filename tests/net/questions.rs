@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use bruit::net::{Answers, Builder, Handle, Loops};
+use bruit::net::{Answers, Handle, Loops};
 use bruit::{Profile, QUESTION_PAYLOAD_MAX, Question, QuestionError, Unanswered};
 
-use crate::common::real::join_all;
+use crate::common::real::{join_all, keyed_builder};
 use crate::common::waiting::{PATIENCE, until};
 
 /// Starts the nodes `n0`, `n1` and so on. The odd ones have the tag `odd`, and `n1` has two event loops.
 fn odd_and_even(count: usize) -> Vec<Handle> {
     let nodes = join_all(count, |i, seeds| {
-        let builder = Builder::new(&format!("n{i}")).expect("a name").profile(Profile::Lan).bind(crate::address_of(78));
+        let builder = keyed_builder(&format!("n{i}")).profile(Profile::Lan).bind(crate::address_of(78));
         let builder = builder.tag("odd", &(i % 2).to_string()).loops(Loops::new(1 + usize::from(i == 1)).expect("few"));
         builder.seeds(seeds.iter().copied()).start().expect("a free port")
     });
@@ -66,7 +66,7 @@ fn each_member_answers_or_is_named() {
 
 #[test]
 fn a_question_passes_over_a_large_table_in_steps() {
-    let builder = |name: &str| Builder::new(name).expect("a name").bind(crate::address_of(78));
+    let builder = |name: &str| keyed_builder(name).bind(crate::address_of(78));
     let first = builder("first").start().expect("a free port");
     let join = |name: &str| {
         let node = builder(name).seeds([first.local_addr()]).start().expect("a free port");

@@ -1,6 +1,6 @@
 //! Clusters that begin to seal, change their keys and ciphers, and stop while they run, and nodes that have missed this.
 
-use bruit::seal::Sealing;
+use bruit::seal::{Key, Sealing};
 use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Notice, Params, Phase, Publication, Span, Topic};
 
@@ -100,6 +100,18 @@ fn nodes_without_the_key_wait_for_it() {
         world.set_sealing(host, sealing(&[1, 0]));
     }
     world.run_until(Span::secs(1), |world| world.all_see(NODES + 3)).expect("they join at once");
+}
+
+#[test]
+fn both_sides_report_another_key_with_the_same_id() {
+    let (mut world, _) = with_two_seeds(5, &params(sealing(&[0])));
+    let all = (0..=u16::MAX).map(|n| Key::from_bytes(&core::array::from_fn(|at| n.to_le_bytes()[at % 2])));
+    let twin = all.skip(1).find(|other| other.id() == key(0).id()).expect("there are only 255 ids");
+    let stranger = start(&mut world, NODES, &params(twin.into()));
+    world.run_for(Span::secs(5));
+    let has_told = |host| world.notices(host).any(|(_, notice)| matches!(notice, Notice::UnknownKey { .. }));
+    assert!(has_told(stranger) && world.hosts().take(NODES).any(has_told));
+    assert_eq!(world.node(stranger).expect("it runs").phase(), Phase::Joining);
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn bytes(limits: &Limits) -> usize {
 
 #[test]
 fn questions_take_their_declared_memory() {
-    let default = Params::try_from(Config::default()).expect("agrees with itself");
+    let default = Params::try_from(Config::default()).expect("agrees with itself").unsealed();
     let mut odd = bruit::QuestionLimits::default();
     (odd.asked, odd.awaited, odd.handled, odd.topics, odd.bytes) = (7, 3_001, 13, 3, 100_001);
     let all = [default.clone().without_questions(), default.clone(), default.with_questions(odd).expect("in range")];

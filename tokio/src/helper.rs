@@ -91,7 +91,12 @@ mod tests {
     #[test]
     fn the_thread_ends_although_the_node_runs() {
         let patience = Duration::from_secs(120);
-        let handle = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        let handle = Builder::new("a")
+            .expect("a name")
+            .unsealed()
+            .bind(([127, 0, 0, 1], 0).into())
+            .start()
+            .expect("a free port");
         assert!(handle.wait_joined(patience));
         while handle.try_next().is_some() {}
         let helper = Helper::new(&handle).expect("a thread");

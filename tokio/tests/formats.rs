@@ -111,7 +111,8 @@ fn copies<T: Serialize + DeserializeOwned>(value: &T) -> [T; 2] {
 fn deserialized_events_refer_to_no_node() {
     let (name, addr, now) = ("a".parse().expect("a name"), ([10, 0, 0, 7], 4_100).into(), Instant::ZERO);
     let identity = Identity { name, cluster: "test", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
-    let mut node = Node::new(Params::try_from(Config::default()).expect("valid"), &identity, 7, now).expect("a node");
+    let mut node =
+        Node::new(Params::try_from(Config::default()).expect("valid").unsealed(), &identity, 7, now).expect("a node");
     node.note_new_address();
     node.join(now, &[]).expect("it founds a cluster");
 
@@ -232,7 +233,13 @@ fn wrong_settings_are_refused() {
 
 #[test]
 fn reports_have_names_for_their_numbers() {
-    let node = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).zone("eu").start().expect("a port");
+    let node = Builder::new("a")
+        .expect("a name")
+        .unsealed()
+        .bind(([127, 0, 0, 1], 0).into())
+        .zone("eu")
+        .start()
+        .expect("a port");
     assert!(node.wait_joined(Duration::from_secs(120)));
     let info = written(&node.info());
     assert_eq!((&info["name"], &info["phase"]), (&json!("a"), &json!("joined")));

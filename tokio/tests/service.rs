@@ -18,7 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Starts a service on loopback. Returns the addresses of its node and of its web server.
 async fn start(name: &str, seeds: &[SocketAddr]) -> (SocketAddr, SocketAddr) {
     let loopback: SocketAddr = ([127, 0, 0, 1], 0).into();
-    let builder = Builder::new(name).expect("a name").bind(loopback).seeds(seeds.iter().copied());
+    let key = bruit::seal::Key::from_bytes(&core::array::from_fn(|n| n as u8));
+    let builder = Builder::new(name).expect("a name").key(key).bind(loopback).seeds(seeds.iter().copied());
     let node = bruit_tokio::start(builder.cluster("service").profile(Profile::Local)).await.expect("a free port");
     let listener = TcpListener::bind(loopback).await.expect("a free port");
     let at = (node.handle().addr(), listener.local_addr().expect("it is bound"));

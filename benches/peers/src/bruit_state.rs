@@ -99,7 +99,7 @@ impl States for BruitStates {
             state_bytes: count * (KEYS * (VALUE + key_of(0).len())) as u32 + 2_400,
             ..Limits::for_members(count + 8)
         };
-        let params = Params::new(&Config::default(), &limits).expect("the profile agrees with itself");
+        let params = Params::new(&Config::default(), &limits).expect("the profile agrees with itself").unsealed();
         // chitchat's two nodes own keys, but bruit's two nodes do not. Add two members, so that both clusters have the
         // same number of owners.
         let nodes = Cluster::pair(members + 2, &params);

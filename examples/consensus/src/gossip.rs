@@ -4,9 +4,10 @@
 //! `bruit::net::start` instead of using this file, and get the members from `Handle::members`.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use bruit::seal::Key;
 use bruit::wire::State;
 use bruit::{BootId, Config, Identity, Incarnation, Input, Limits, Name, Node, Params, Profile};
 use tokio::net::UdpSocket;
@@ -25,6 +26,9 @@ pub struct Member {
     pub incarnation: Incarnation,
 }
 
+/// All servers run in this process, so their key needs no file.
+static KEY: LazyLock<Key> = LazyLock::new(|| Key::random().expect("the system has random bytes"));
+
 pub struct Gossip {
     node: Node,
     socket: UdpSocket,
@@ -42,7 +46,8 @@ impl Gossip {
         links: Arc<Links>,
         members: watch::Sender<Vec<Member>>,
     ) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
-        let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(32))?;
+        let params =
+            Params::new(&Config::new(Profile::Local), &Limits::for_members(32))?.with_sealing(KEY.clone().into())?;
         let addr = socket.local_addr()?;
         let boot = BootId::random();
         let identity = Identity { name, cluster: "settings", addr, boot, zone: "", tags: &[] };

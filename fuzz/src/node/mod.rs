@@ -171,7 +171,7 @@ impl Stage {
             repair_per_second: 40,
             ..Config::new(Profile::Local)
         };
-        let mut params = Params::new(&config, &limits).expect("small limits are good limits");
+        let mut params = Params::new(&config, &limits).expect("small limits are good limits").unsealed();
         if sealed {
             let keys = Keyring::new(SECRETS[..2].iter().map(Key::from_bytes)).expect("two keys");
             params = params.with_sealing(Sealing::new(keys)).expect("short rumors");

@@ -130,7 +130,8 @@ impl Program {
     fn new(sealed: bool) -> Self {
         let mut limits = QuestionLimits::default();
         (limits.asked, limits.handled) = (3, 4);
-        let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(5)).expect("good limits");
+        let params =
+            Params::new(&Config::new(Profile::Local), &Limits::for_members(5)).expect("good limits").unsealed();
         let mut params = params.with_questions(limits).expect("in range");
         if sealed {
             let keys = Keyring::new([Key::from_bytes(&SECRETS[0])]).expect("a key");

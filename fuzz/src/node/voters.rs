@@ -19,7 +19,7 @@ const TTL: Duration = Duration::from_secs(1);
 /// Runs the script in `u`.
 pub fn script(u: &mut Unstructured<'_>) -> Result<()> {
     let voters = |u: &mut Unstructured<'_>| Ok(Voters::new(u.int_in_range(1..=5)?).expect("not 0"));
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(5)).expect("good limits");
+    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(5)).expect("good limits").unsealed();
     let params = params.with_fence(voters(u)?, TTL).expect("longer than a probe interval");
     let (name, Actor { addr, boot, .. }) = (Name::new(CAST[0].name).expect("a good name"), CAST[0]);
     let identity = Identity { name, cluster: LABEL, addr, boot, zone: "", tags: &[] };

@@ -39,6 +39,11 @@ impl Members {
             send_whois(cx, sender.addr, datagram);
             return Err(DropReason::UnknownSender.into());
         }
+        let is_hello = datagram.header.intro.is_some() && datagram.header.receiver.is_none();
+        if is_hello && sender.slot.is_none() && matches!(body, Err(Dropped::Seal(SealDrop::Forged))) {
+            // One in 255 other keys has the id of ours. Its owner must be told like all others.
+            self.on_unopened(cx, sender.addr, datagram);
+        }
         let sections = Sections::check_all(body?, check_extension)?;
         let (Some(key), Some(sealer)) = (key, &mut self.sealer) else { return Ok(Some(sections)) };
         match sealer.check(cx, &self.table, datagram, sender, counter, sections)? {
@@ -146,8 +151,14 @@ impl Members {
     /// Notes the key in the header of a whois that may refuse a hello of this node.
     pub(crate) fn on_hello_refused(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let (Some(key), Some(sealer)) = (datagram.sealed_by(), &mut self.sealer) else { return };
-        let peer = Peer { id: datagram.header.sender, addr: from };
-        sealer.on_refusal(cx, &self.table, peer, key, self.join.targets.awaits_cookie_from(from));
+        let (peer, is_awaited) =
+            (Peer { id: datagram.header.sender, addr: from }, self.join.targets.awaits_cookie_from(from));
+        if Some(key) != sealer.sender_key().map(Key::id) {
+            sealer.on_refusal(cx, &self.table, peer, key, is_awaited);
+        } else if is_awaited && cx.phase() == Phase::Joining && self.table.find(peer.id).is_none() {
+            // The stranger has another key with the same id.
+            self.unopened.report(cx, Notice::UnknownKey { at: from, key });
+        }
     }
 
     /// Tests the key named by the peer that last refused this node's key. Runs once per probe interval and round of

@@ -140,7 +140,8 @@ mod tests {
 
         const PATIENCE: Duration = Duration::from_secs(120);
         let keys = Keyring::new([Key::from_bytes(&core::array::from_fn(|n| n as u8))]).expect("one key");
-        let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(16)).expect("consistent");
+        let params =
+            Params::new(&Config::new(Profile::Local), &Limits::for_members(16)).expect("consistent").unsealed();
         let params = params.with_sealing(Sealing::new(keys)).expect("rumors are short enough");
         let options = Options { bind: ([127, 0, 0, 1], 0).into(), ..Options::default() };
         let identity = |name: &str| {

@@ -337,7 +337,7 @@ mod tests {
         let limits = Limits { state_keys: KEYS as u32, state_bytes: 2 << 20, ..Limits::for_members(4) };
         let (name, addr) = (Name::new("a").expect("short"), ([127, 0, 0, 1], 9).into());
         let identity = Identity { name, cluster: "views", addr, boot: BootId::from_u64(1), zone: "", tags: &[] };
-        let params = Params::new(&Config::new(Profile::Local), &limits).expect("consistent");
+        let params = Params::new(&Config::new(Profile::Local), &limits).expect("consistent").unsealed();
         let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("valid");
         node.note_new_address();
         assert_eq!(node.handle_input(Instant::ZERO, Input::Join(&[])), Ok(()));

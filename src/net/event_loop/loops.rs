@@ -215,6 +215,10 @@ impl Loop {
         seeds: &[SocketAddr],
         options: &Options,
     ) -> Result<(Vec<Self>, Handle), StartError> {
+        #[cfg(feature = "seal")]
+        {
+            params = params.with_default_key(seeds)?;
+        }
         if loops.count > 1 {
             params.divide_budgets(u32::from(loops.count));
         }

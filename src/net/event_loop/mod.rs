@@ -122,6 +122,8 @@ impl Loop {
     /// Makes an event loop with one node: binds its socket and allocates everything. Without seeds the node founds a
     /// cluster. The kernel already stores datagrams that arrive before [`Loop::run`] is called.
     ///
+    /// Unless `params` has keys or says [`unsealed`](Params::unsealed), the node takes the user's default key.
+    ///
     /// # Errors
     /// [`StartError`] says what to change so that the node can start.
     pub fn new(
@@ -198,6 +200,8 @@ impl Loop {
     ) -> Result<Handle, StartError> {
         options.check()?;
         in_range("seeds", seeds.len() as u64, 0, u64::from(params.limits().seeds))?;
+        #[cfg(feature = "seal")]
+        let params = params.with_default_key(seeds)?;
         self.add_at(BoundSocket::open(options)?, params, identity, seeds, options)
     }
 

@@ -15,7 +15,7 @@ use crate::types::{BootId, Name};
 fn unstarted() -> (Loop, Handle) {
     let (name, bind) = (Name::new("a").expect("short"), ([127, 0, 0, 1], 0).into());
     let identity = Identity { name, cluster: "calls", addr: bind, boot: BootId::from_u64(1), zone: "", tags: &[] };
-    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(4)).expect("consistent");
+    let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(4)).expect("consistent").unsealed();
     Loop::new(params, &identity, &[], &Options { bind, ..Options::default() }).expect("a free port")
 }
 

@@ -32,6 +32,16 @@ impl FirstLookup {
         Ok(Self { resolver, seeds, found })
     }
 
+    #[cfg(feature = "seal")]
+    pub(in crate::net) fn seeds(&self) -> &[Seed] {
+        &self.seeds
+    }
+
+    #[cfg(feature = "seal")]
+    pub(in crate::net) const fn resolver(&self) -> &Resolver {
+        &self.resolver
+    }
+
     /// Returns the addresses that are known so far.
     pub(in crate::net) fn addrs(&self) -> &[SocketAddr] {
         &self.found.addrs

@@ -170,8 +170,12 @@ mod tests {
     fn no_reader_yields_during_a_pause() {
         NO_YIELD_BEFORE.set(Some(Instant::now() + Duration::from_secs(3600)));
         assert!(yields_in(std::thread::yield_now) > 0, "yields are counted");
-        let node =
-            Builder::new("alone").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        let node = Builder::new("alone")
+            .expect("a name")
+            .unsealed()
+            .bind(([127, 0, 0, 1], 0).into())
+            .start()
+            .expect("a free port");
         assert!(node.wait_joined(Duration::from_secs(60)));
         assert!(node.incoming_within(Duration::from_millis(200)).count() > 0, "it has reported that it has joined");
         let yields = [
@@ -190,7 +194,7 @@ mod tests {
     fn a_reader_of_rumors_always_yields_to_a_loop_that_spins() {
         NO_YIELD_BEFORE.set(Some(Instant::now() + Duration::from_secs(3600)));
         let options = Options { spin: Duration::from_micros(50), ..Options::default() };
-        let builder = Builder::new("alone").expect("a name").options(options);
+        let builder = Builder::new("alone").expect("a name").unsealed().options(options);
         let node = builder.bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
         assert!(yields_in(|| node.next_rumor(SHORT)) > 0);
     }

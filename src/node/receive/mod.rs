@@ -97,7 +97,7 @@ impl Node {
             return Err(reason.into());
         }
         let is_whois = header.receiver.is_none() && header.intro.is_none();
-        if is_whois && datagram.sealed_by() != self.members.sender_key_id() {
+        if is_whois {
             self.members.on_hello_refused(&mut self.cx, from, datagram);
         }
         if header.receiver.is_some_and(|short| short != boot.short()) {

@@ -141,7 +141,7 @@ impl Node {
     /// # let start = || -> Result<Node, Box<dyn core::error::Error>> {
     /// #     let (name, addr) = ("alpha".parse()?, "127.0.0.1:4100".parse()?);
     /// #     let identity = Identity { name, cluster: "example", addr, boot: BootId::random(), zone: "", tags: &[] };
-    /// #     Ok(Node::new(Params::try_from(Config::default())?, &identity, 7, now)?)
+    /// #     Ok(Node::new(Params::try_from(Config::default())?.unsealed(), &identity, 7, now)?)
     /// # };
     /// let mut node = start()?;
     /// node.keep_snapshots();

@@ -365,8 +365,8 @@ fn views_do_not_need_the_event_loop() {
 
     let (name, addr, boot) = ("b".parse().expect("a name"), crate::address_of(47), bruit::BootId::random());
     let identity = Identity { name, cluster: "views", addr, boot, zone: "", tags: &[("role", "db")] };
-    let (looped, b) =
-        Loop::new(testing::params(), &identity, &[], &Options { bind: addr, ..defaults() }).expect("a free port");
+    let (looped, b) = Loop::new(testing::params().unsealed(), &identity, &[], &Options { bind: addr, ..defaults() })
+        .expect("a free port");
     let mut views = b.views();
     let first = views.next_within(Duration::ZERO).expect("the loop has never run");
     assert_eq!((first.members().len(), first.me().tag("role")), (1, Some("db")));

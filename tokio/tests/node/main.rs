@@ -68,7 +68,8 @@ fn run(test: impl Future<Output = ()>) {
 }
 
 fn builder(name: &str, seeds: &[SocketAddr]) -> Builder {
-    let builder = Builder::new(name).expect("a name").bind(([127, 0, 0, 1], 0).into());
+    let key = bruit::seal::Key::from_bytes(&core::array::from_fn(|n| n as u8));
+    let builder = Builder::new(name).expect("a name").key(key).bind(([127, 0, 0, 1], 0).into());
     builder.seeds(seeds.iter().copied()).cluster("tokio").profile(Profile::Local)
 }
 

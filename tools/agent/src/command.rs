@@ -1,6 +1,7 @@
 //! The command `bruit agent`, which runs one node in the foreground.
 
 pub use crate::running::lifecycle::args::Args;
+pub use crate::running::lifecycle::default_key::warning as key_warning;
 pub use crate::running::lifecycle::node_settings::{check, memory_bytes, params};
 pub use crate::running::lifecycle::supervise::run;
 #[doc(hidden)]

@@ -13,9 +13,6 @@ pub mod keys;
 pub mod protocol;
 mod running;
 
-// The fuzz target that the tests of this module include finds it at the root of its crate.
-#[cfg(test)]
-use keys::key_text;
 /// The version of the crate that [`Metrics`] is a collector for.
 pub use prometheus_client;
 pub use running::Metrics;

@@ -41,7 +41,7 @@ def metrics():
         options = "--bind 127.0.0.1:0 --http 127.0.0.1:0 --log-format json --voters 1 --fence-ttl 5s --zone".split()
         command = [BRUIT, "agent", "--name", "a", "--control", f"{folder}/a.sock", *options, 'a "quoted" \\ zone']
         command += ["--data-dir", f"{folder}/data"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as agent:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, env={"XDG_CONFIG_HOME": folder}) as agent:
             try:
                 address = json.loads(agent.stdout.readline())["http"]
                 return fetch(address, "application/openmetrics-text"), fetch(address, "*/*")

@@ -14,6 +14,8 @@ const [bruit, executablePath] = process.argv.slice(2);
 const MARKUP = `<script>document.title="gone"</script>'"&`;
 const SECRET = `secret${MARKUP}`.padEnd(400, "x");
 const folder = mkdtempSync(join(tmpdir(), "bruit-page-"));
+// The agents make their default key here, and not in the home of the user.
+Object.assign(process.env, { XDG_CONFIG_HOME: folder, BRUIT_IN_MEMORY: "true" });
 const running = [];
 let browser;
 

@@ -11,6 +11,8 @@ const { chromium } = require("playwright-core");
 const [bruit, executablePath, file] = process.argv.slice(2);
 const MEMBERS = { "web-1": "eu", "web-2": "eu", "db-1": "eu", "web-3": "us", "web-4": "us", "db-2": "us" };
 const folder = mkdtempSync(join(tmpdir(), "bruit-picture-"));
+// The agents make their default key here, and not in the home of the user.
+Object.assign(process.env, { XDG_CONFIG_HOME: folder, BRUIT_IN_MEMORY: "true" });
 const agents = new Map();
 
 const control = name => ["--control", join(folder, `${name}.sock`)];

@@ -39,9 +39,15 @@ pub fn mistakes(resolved: &Resolved, file: &str, is_complete: bool) -> Vec<(usiz
         add(&[path], wrong);
     }
     for (path, is_set) in [("accept_unsealed", settings.accept_unsealed), ("send_unsealed", settings.send_unsealed)] {
-        if is_set && settings.key_file.is_none() {
-            add(&[path], format!("{path} needs key_file; without keys, nothing is sealed anyway"));
+        if is_set && settings.unsealed {
+            add(&[path], format!("{path} needs a key; with unsealed, nothing is sealed anyway"));
         }
+    }
+    if settings.unsealed && settings.key_file.is_some() {
+        add(&["unsealed"], "unsealed contradicts key_file; remove one of them".to_owned());
+    }
+    if settings.in_memory && settings.data_dir.as_ref().is_some_and(|dir| !dir.as_os_str().is_empty()) {
+        add(&["in_memory"], "in_memory contradicts data_dir; remove one of them".to_owned());
     }
     let (bytes, [min, max]) = (settings.subscriber_buffer, SUBSCRIBER_BUFFER);
     if !(min..=max).contains(&bytes) {

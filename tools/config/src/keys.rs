@@ -70,9 +70,9 @@ macro_rules! keys {
 
 keys! {
     top: name bind advertise join cluster zone tags profile control http on_event log_format leave_timeout leave_delay
-        leave_on_term join_delay join_once voters voter_tag minority_writes fence_ttl key_file accept_unsealed send_unsealed
-        accept_cluster data_dir loops pin_loops fast_suspicion fast_interval fast_silence realtime_priority lock_memory
-        subscriber_buffer http_values dscp;
+        leave_on_term join_delay join_once voters voter_tag minority_writes fence_ttl key_file unsealed accept_unsealed
+        send_unsealed accept_cluster data_dir in_memory loops pin_loops fast_suspicion fast_interval fast_silence
+        realtime_priority lock_memory subscriber_buffer http_values http_local_page dscp;
     protocol: probe_interval helpers direct_pings helper_rounds helper_nacks ack_floor ack_prior ack_ceiling
         pause_to_forgive suspect_first suspicion_factor confirmations accusers volunteers loud_suspicions buddy any_proof
         health_max lag_tolerance lag_grace kernel_evidence gossip_interval fanout expected_loss_permille one_miss_in sends

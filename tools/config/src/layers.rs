@@ -93,6 +93,7 @@ pub fn resolve_with(flags: &Flags, env: &Environment, file: Option<(&[u8], &Path
     layers.apply(flags, env, &file, |key| key.path == "profile");
     layers.settings = Settings::of(layers.settings.profile);
     layers.apply(flags, env, &file, |_| true);
+    layers.settle_opposites();
 
     let Layers { settings, origins, mut mistakes } = layers;
     let mut resolved = Resolved { settings, origins, warnings: unknown_variables(env), unusable_seeds: Vec::new() };
@@ -170,6 +171,35 @@ struct Layers {
 }
 
 impl Layers {
+    /// Whether one key was set in a layer that takes precedence over that of another one.
+    fn overrides(&self, path: &str, other: &str) -> bool {
+        let rank = |path| match self.origins.get(path) {
+            Some(Origin::Flag) => 3,
+            Some(Origin::Env(_)) => 2,
+            Some(Origin::File(_)) => 1,
+            Some(Origin::Profile | Origin::Default) | None => 0,
+        };
+        rank(path) > rank(other)
+    }
+
+    /// Lets the higher layer decide between keys that contradict each other. `unsealed` never wins, so that a forgotten
+    /// variable cannot turn encryption off.
+    fn settle_opposites(&mut self) {
+        if self.settings.unsealed && self.settings.key_file.is_some() && self.overrides("key_file", "unsealed") {
+            self.settings.unsealed = false;
+            self.origins.remove("unsealed");
+        }
+        if self.settings.in_memory && self.settings.data_dir.is_some() {
+            if self.overrides("data_dir", "in_memory") {
+                self.settings.in_memory = false;
+                self.origins.remove("in_memory");
+            } else if self.overrides("in_memory", "data_dir") {
+                self.settings.data_dir = None;
+                self.origins.remove("data_dir");
+            }
+        }
+    }
+
     fn apply(&mut self, flags: &Flags, env: &Environment, file: &file::File, which: impl Fn(&Key) -> bool) {
         for entry in file.entries.iter().filter(|e| which(e.key)) {
             match (entry.key.from_toml)(&mut self.settings, &entry.value) {
@@ -241,6 +271,29 @@ mod tests {
         assert_eq!(origin("cluster"), "file, line 4");
         assert_eq!(origin("protocol.fanout"), "profile");
         assert_eq!(origin("bind"), "default");
+    }
+
+    #[test]
+    fn the_higher_layer_decides_between_opposites() {
+        let cases = [
+            ("in_memory = true", Some(("BRUIT_DATA_DIR", "/d")), Ok((true, false))),
+            ("data_dir = '/d'", Some(("BRUIT_IN_MEMORY", "true")), Ok((false, false))),
+            ("data_dir = '/d'", Some(("BRUIT_IN_MEMORY", "false")), Ok((true, false))),
+            ("data_dir = '/d'\nin_memory = true", None, Err("in_memory contradicts data_dir")),
+            ("unsealed = true", None, Ok((false, true))),
+            ("unsealed = true", Some(("BRUIT_KEY_FILE", "/k")), Ok((false, false))),
+            ("key_file = '/k'", Some(("BRUIT_UNSEALED", "true")), Err("unsealed contradicts key_file")),
+            ("unsealed = true\nsend_unsealed = true", None, Err("send_unsealed needs a key")),
+        ];
+        for (file, variable, expected) in cases {
+            match (with_file(file, &env(variable.as_slice()), &Vec::new()), expected) {
+                (Ok(Resolved { settings, .. }), Ok(expected)) => {
+                    assert_eq!((settings.data_dir().is_some(), settings.unsealed), expected, "{file}");
+                }
+                (Err(failure), Err(cause)) => assert!(failure.cause.contains(cause), "{failure}"),
+                (got, _) => panic!("{file} with {variable:?}: {got:?}"),
+            }
+        }
     }
 
     #[test]

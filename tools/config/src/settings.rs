@@ -57,6 +57,9 @@ pub struct Settings {
     /// Whether answers over HTTP may contain the values of attributes and of shared keys. There is no password, so
     /// everybody who reaches `http` can then read them.
     pub http_values: bool,
+    /// Whether only clients on this host, such as a forwarded port, get the page and the lists of members. Others then
+    /// get only the health checks and the metrics.
+    pub http_local_page: bool,
     /// A shell command that the agent runs for each event (a change of the membership) and each notice (a condition
     /// that an operator should know about). It runs one at a time, for 30 s at most. It reads the event as JSON from
     /// its standard input, and `$1` is the name of the event.
@@ -88,18 +91,23 @@ pub struct Settings {
     /// voters has answered the node less than this time ago. Set the same time at every voter. It needs `voters`.
     pub fence_ttl: Option<Duration>,
     /// The file with the keys that encrypt and authenticate datagrams. `bruit keygen` makes it, and only its owner may
-    /// be able to read it. The agent notices when the file changes. Without it, nothing is encrypted.
+    /// be able to read it. The agent notices when the file changes. Without it, the agent takes the user's default key,
+    /// `bruit/cluster.key` in `$XDG_CONFIG_HOME` or else in `~/.config`. It makes that file if all its seeds are on
+    /// loopback. Other hosts need a copy.
     pub key_file: Option<PathBuf>,
-    /// Whether the agent also accepts datagrams without encryption, while other agents have no key yet. It needs
-    /// `key_file`.
+    /// Whether the agent runs without any key. Anybody who can send UDP to it, also another user of its host, can then
+    /// join, read and write.
+    pub unsealed: bool,
+    /// Whether the agent also accepts datagrams without encryption, while other agents have no key yet.
     pub accept_unsealed: bool,
-    /// Whether the agent sends its datagrams without encryption, while other agents have no key yet. It needs
-    /// `key_file`.
+    /// Whether the agent sends its datagrams without encryption, while other agents have no key yet.
     pub send_unsealed: bool,
     /// The folder in which the agent keeps shared keys, durable attributes, tags and the addresses of members across
-    /// restarts. It is created if necessary. Without one, a restart of all agents loses every key. An empty path means
-    /// none.
+    /// restarts. It is created if necessary. Without it, the folder is `bruit/LABEL/NAME` in `$STATE_DIRECTORY`, in
+    /// `$XDG_STATE_HOME`, or else in `~/.local/state`. An empty path means none.
     pub data_dir: Option<PathBuf>,
+    /// Whether the agent does without a data folder. If all agents do, their restart loses every key.
+    pub in_memory: bool,
     /// The number of event loops that work for the node; `auto` stands for one for each core. Further loops take over a
     /// part of the rumors that others publish.
     pub loops: Loops,
@@ -152,6 +160,7 @@ impl Settings {
             control: None,
             http: None,
             http_values: false,
+            http_local_page: false,
             on_event: None,
             log_format: LogFormat::Text,
             leave_timeout: Duration::from_secs(3),
@@ -164,9 +173,11 @@ impl Settings {
             minority_writes: MinorityWrites::Accept,
             fence_ttl: None,
             key_file: None,
+            unsealed: false,
             accept_unsealed: false,
             send_unsealed: false,
             data_dir: None,
+            in_memory: false,
             loops: Loops::ONE,
             pin_loops: false,
             subscriber_buffer: 8 << 20,
@@ -186,7 +197,7 @@ impl Settings {
     /// Returns the data folder. An empty path means none, so that a variable can overrule the file.
     #[must_use]
     pub fn data_dir(&self) -> Option<&Path> {
-        self.data_dir.as_deref().filter(|dir| !dir.as_os_str().is_empty())
+        self.data_dir.as_deref().filter(|dir| !self.in_memory && !dir.as_os_str().is_empty())
     }
 
     /// Returns the number and the tag of the voters, the members that count for a majority. Returns `None` if the

@@ -1,32 +1,34 @@
-//! The switch `--encrypt`: one key for all nodes and agents that this process starts.
+//! One key for all nodes and agents that this process starts, and the switch `--unsealed`.
 
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bruit::Params;
-use bruit::seal::{Key, Keyring, Sealing};
+use bruit::seal::Key;
 use bruit_terminal::failure::Failure;
 
-/// The key as hexadecimal digits, if encryption is on.
-static KEY: OnceLock<String> = OnceLock::new();
+static IS_OFF: AtomicBool = AtomicBool::new(false);
 
-/// Makes all clusters that are started afterwards encrypt their datagrams.
-///
-/// # Errors
-/// If the system has no random numbers.
-pub fn turn_on() -> Result<(), Failure> {
-    let key = draw()?;
-    KEY.get_or_init(|| key);
-    Ok(())
+/// Makes all clusters that are started afterwards run without a key.
+pub fn turn_off() {
+    IS_OFF.store(true, Ordering::Relaxed);
 }
 
-/// Whether [`turn_on`] has been called.
+/// Whether [`turn_off`] has not been called.
 #[must_use]
 pub fn is_on() -> bool {
-    KEY.get().is_some()
+    !IS_OFF.load(Ordering::Relaxed)
+}
+
+/// Returns the key as hexadecimal digits, if encryption is on.
+fn key() -> Result<Option<&'static str>, Failure> {
+    static KEY: OnceLock<String> = OnceLock::new();
+    let drawn = draw()?;
+    Ok(is_on().then(|| KEY.get_or_init(|| drawn).as_str()))
 }
 
 /// Returns a new key as hexadecimal digits.
@@ -37,14 +39,14 @@ pub(crate) fn draw() -> Result<String, Failure> {
 
 /// Adds the key to the parameters of a node, if encryption is on.
 pub(crate) fn params(params: Params) -> Result<Params, Failure> {
-    let Some(key) = KEY.get() else { return Ok(params) };
+    let Some(key) = key()? else { return Ok(params.unsealed()) };
     let key: Key = key.parse().map_err(Failure::because)?;
-    params.with_sealing(Sealing::new(Keyring::new([key]).map_err(Failure::because)?)).map_err(Failure::because)
+    params.with_sealing(key.into()).map_err(Failure::because)
 }
 
 /// Writes the key into a folder for agents, if encryption is on. Returns the path of the file.
 pub(crate) fn key_file(folder: &Path) -> Result<Option<PathBuf>, Failure> {
-    KEY.get().map(|key| write(key, folder)).transpose()
+    key()?.map(|key| write(key, folder)).transpose()
 }
 
 /// Writes a key into a folder, and returns the path of the file.

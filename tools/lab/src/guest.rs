@@ -33,7 +33,7 @@ impl Guest {
     /// If the node cannot be created or has no socket.
     pub fn new(cluster: &str, config: &Config, keys: Keyring, seed: SocketAddr) -> Result<Self, Failure> {
         let doing = "starting a member in this process";
-        let params = Params::new(config, &Limits::default()).map_err(Failure::doing(doing))?;
+        let params = Params::new(config, &Limits::default()).map_err(Failure::doing(doing))?.unsealed();
         let params = params.with_sealing(Sealing::new(keys)).map_err(Failure::doing(doing))?;
         let socket = UdpSocket::bind("127.0.0.1:0").map_err(Failure::doing(doing))?;
         socket.set_read_timeout(Some(WAIT)).map_err(Failure::doing(doing))?;

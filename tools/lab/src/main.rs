@@ -16,17 +16,23 @@ struct Cli {
     /// Print one JSON document instead of tables
     #[arg(long, global = true)]
     json: bool,
-    /// Encrypt the datagrams of all nodes and agents, with a new key
+    /// Encrypt the datagrams of all nodes and agents, with a new key. This is the default
     #[arg(long, global = true)]
     encrypt: bool,
+    /// Run nodes and agents without a key
+    #[arg(long, global = true, conflicts_with = "encrypt")]
+    unsealed: bool,
     #[command(subcommand)]
     command: command::Command,
 }
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    let keyed = if cli.encrypt { encryption::turn_on() } else { Ok(()) };
-    let report = keyed.and_then(|()| interrupt::listen()).and_then(|()| cli.command.run());
+    // `receive` writes its datagrams itself, and cannot encrypt them.
+    if cli.unsealed || !cli.encrypt && matches!(cli.command, command::Command::Receive(_)) {
+        encryption::turn_off();
+    }
+    let report = interrupt::listen().and_then(|()| cli.command.run());
     match report {
         Ok(report) => {
             let text = if cli.json { format!("{}\n", report.json()) } else { report.text() };

@@ -98,7 +98,8 @@ impl Stage {
         };
         let (down_retention, tombstone_retention) = (Duration::from_secs(10), Duration::from_secs(3));
         let config = Config { down_retention, tombstone_retention, ..Config::new(Profile::Local) };
-        let mut node = new_node(Params::new(&config, &limits).expect("good limits"), CAST[0].boot, Instant::ZERO);
+        let mut node =
+            new_node(Params::new(&config, &limits).expect("good limits").unsealed(), CAST[0].boot, Instant::ZERO);
         if u.ratio(3, 4)? {
             node.keep_snapshots();
         }

@@ -139,7 +139,8 @@ mod tests {
             let name = Name::new(name).expect("short");
             Identity { name, cluster: "flood", addr: bind, boot: BootId::from_u64(1), zone: "", tags: &[] }
         };
-        let params = || Params::new(&Config::new(Profile::Local), &Limits::for_members(4)).expect("consistent");
+        let params =
+            || Params::new(&Config::new(Profile::Local), &Limits::for_members(4)).expect("consistent").unsealed();
         let options = Options { bind, batch: 64, ..Options::default() };
         let (mut event_loop, first) = Loop::new(params(), &identity("a"), &[], &options).expect("a free port");
         let second = event_loop.add(params(), &identity("b"), &[], &options).expect("a free port");

@@ -11,7 +11,7 @@ use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::input::is_pipe;
 use zeroize::Zeroizing;
 
-use super::key_file::{is_in_secret, parse, read_text};
+use super::key_file::{is_default, is_in_secret, parse, read_text, shared_by_clusters};
 use super::private_file;
 
 /// Changes a key file. Adds the keys in the text `added`, moves the
@@ -30,6 +30,9 @@ pub fn edit(path: &Path, added: &str, first: Option<KeyId>, removed: &BTreeSet<K
     let after = edited(&before, added, first, removed)
         .map_err(|wrong| Failure::new(Code::Invalid, format_args!("{name} would not be valid any more: {wrong}")))?;
     if *after != *before {
+        if is_default(path) {
+            return Err(shared_by_clusters(path));
+        }
         replace(path, &after).map_err(|error| {
             let advice = if is_in_secret(path) {
                 "change the Secret with kubectl; the agents read it without a restart"

@@ -1,18 +1,17 @@
-//! Reads the file with the keys that all agents of a cluster share. `key_text.rs` has the format of its text.
+//! Reads the file with the keys that all agents of a cluster share. [`bruit::seal::key_text`] has the format of its text.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use bruit::net::key_file::exposing_mode;
+pub use bruit::seal::key_text::{parse, write};
 use bruit::seal::{Keyring, Sealing};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::input::{Input, is_pipe};
 use bruit_terminal::{shell, text};
 use zeroize::Zeroizing;
-
-use super::private_file;
-pub use crate::keys::key_text::{parse, write};
 
 /// A key file. One with four keys has 400 bytes.
 const KEY_FILE: Input<'_> =
@@ -60,7 +59,7 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
     let text = text_of(&file, &name.to_string())?;
     let invalid = |what: String| Failure::new(Code::Invalid, what);
     let about = file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
-    if let Some(mode) = private_file::exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
+    if let Some(mode) = exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
         let file = shell::word(&name.to_string());
         return Err(invalid(format!("others may read the key file {name}, which has the mode {mode:04o}"))
             .advise(format_args!("run `chmod 600 {file}`, and replace the key if others may have read it")));
@@ -80,8 +79,43 @@ pub fn text_of(stream: impl Read, name: &str) -> Result<Zeroizing<String>, Failu
     Ok(Zeroizing::new(text::decode(&bytes).map_err(|wrong| invalid(format!("{name}: {wrong}")))?))
 }
 
+/// Whether a path leads to the default key of this user, which the user's other clusters have too.
+#[must_use]
+pub fn is_default(path: &Path) -> bool {
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    bruit::seal::default_key_path().is_some_and(|default| real(&default) == real(path))
+}
+
+/// Returns the refusal to change the default key file at `path`.
+#[must_use]
+pub fn shared_by_clusters(path: &Path) -> Failure {
+    Failure::because(format_args!("{} is the default key, which the user's other clusters have too", path.display()))
+        .advise(format_args!("{OWN_FILE}; then run the command again"))
+}
+
+/// The remedy for a cluster that is to replace the default key.
+pub const OWN_FILE: &str = "give this cluster a file of its own: on each host, copy the default key with `cp -p`, set \
+                            key_file to the copy, and reload or restart the agent";
+
 /// Whether a key file is in a Secret of Kubernetes, which nobody in the pod can change. The folder of such a volume has
 /// a link `..data` to its present contents.
 pub fn is_in_secret(path: &Path) -> bool {
     path.with_file_name("..data").is_symlink()
+}
+
+#[cfg(test)]
+#[path = "../../../../fuzz/src/key_file.rs"]
+mod fuzz;
+
+#[cfg(test)]
+mod tests {
+    use super::fuzz;
+
+    #[test]
+    fn fuzz_corpus_passes() {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/corpus/key_file");
+        let files = std::fs::read_dir(folder).expect("a corpus").map(|file| file.expect("a file").path());
+        let valid: Vec<bool> = files.map(|file| fuzz::run(&std::fs::read(file).expect("a readable file"))).collect();
+        assert!(valid.contains(&true) && valid.contains(&false), "{valid:?}");
+    }
 }

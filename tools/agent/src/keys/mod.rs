@@ -2,5 +2,4 @@
 
 pub mod key_edit;
 pub mod key_file;
-pub(crate) mod key_text;
 pub mod private_file;

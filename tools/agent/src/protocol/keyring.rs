@@ -31,6 +31,8 @@ pub struct Keyring {
     pub own: String,
     /// The key file of the agent.
     pub file: String,
+    /// Whether that file is the default key of its user, which no command changes.
+    pub file_is_default: bool,
     /// How many members are up.
     pub members: usize,
     /// All keys that a member or its file has, sorted by id.
@@ -111,6 +113,7 @@ impl Keyring {
             schema: 1,
             own,
             file,
+            file_is_default: false,
             members: members.len(),
             keys,
             unknown,

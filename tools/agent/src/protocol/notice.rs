@@ -116,12 +116,12 @@ pub fn sentence(notice: &Notice) -> String {
             )
         }
         Notice::UnknownKey { at, key } => format!(
-            "the node at {at} seals its datagrams with the key {key}, which this one does not have; add that key to the \
-             --key-file of this node, or restart it with --key-file if it has none"
+            "the node at {at} seals its datagrams with the key {key}, which this one does not have; copy the key file \
+             of that node to this host, by default ~/.config/bruit/cluster.key, and run this agent without --unsealed"
         ),
         Notice::Unsealed { at } => format!(
-            "the node at {at} does not seal its datagrams, and this one accepts only sealed ones; give that node the \
-             --key-file, or this one --accept-unsealed until all have it"
+            "the node at {at} does not seal its datagrams, and this one accepts only sealed ones; give that node a \
+             copy of the key file, by default ~/.config/bruit/cluster.key, and run it without --unsealed"
         ),
         Notice::Unreachable { addr, seen: Some(seen), .. } if seen != addr => {
             format!(

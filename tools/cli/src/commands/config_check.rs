@@ -43,7 +43,8 @@ struct KeyDoc {
 
 /// Resolves and checks the configuration, and prints the result.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    let checked = args.agent.resolve().and_then(|resolved| {
+    let checked = args.agent.resolve().and_then(|mut resolved| {
+        resolved.warnings.extend(agent::key_warning(&resolved));
         if !resolved.unusable_seeds.is_empty() {
             return Err(Failure::new(Code::Invalid, resolved.unusable_seeds.join("\n")));
         }

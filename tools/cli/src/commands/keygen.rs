@@ -13,8 +13,8 @@ use zeroize::Zeroizing;
 
 /// Make a key with which the agents of a cluster encrypt and authenticate their datagrams
 ///
-/// Copy the file to all hosts, and start the agents with --key-file. Everybody who has it can read and forge all
-/// datagrams of the cluster. To replace a key while the agents run, see "Replace the key" in docs/encryption.md.
+/// Copy the file to all hosts, and start the agents with --key-file. Agents without that flag take the default key,
+/// ~/.config/bruit/cluster.key. Everybody who has the file can read and forge all datagrams of the cluster. To replace a key while the agents run, see "Replace the key" in docs/encryption.md.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The new file for the key, which only its owner may read. Without it, the key goes to standard output, which must
@@ -44,6 +44,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     };
     slip::check_path(path, Code::Failed)?;
     let name = path.display().to_string();
+    if let Some(folder) = path.parent().filter(|_| key_file::is_default(path)) {
+        private_file::create_folder(folder).map_err(|error| not_written(&name, &error))?;
+    }
     let mut file = private_file::create(path).map_err(|error| {
         if error.kind() == ErrorKind::AlreadyExists {
             let file = shell::word(&name);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bruit_agent::keys::key_edit::edit;
-use bruit_agent::keys::key_file::{is_in_secret, parse, read_text, text_of};
+use bruit_agent::keys::key_file::{is_in_secret, parse, read_text, shared_by_clusters, text_of};
 use bruit_agent::protocol::keyring::{self, Keyring};
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, Control, Request};
@@ -177,6 +177,9 @@ fn install(args: &Install) -> Result<(), Failure> {
         return Err(
             Failure::new(Code::Failed, cause).advise("give it the key in its own way, for `ClusterKeys::install`")
         );
+    }
+    if doc.file_is_default {
+        return Err(shared_by_clusters(Path::new(&doc.file)));
     }
     if let Some((key, _)) = new.iter().zip(&fingerprints).find(|(_, print)| doc.removed_fingerprints.contains(print)) {
         let cause = format!("the key {key} was removed from the cluster for good");

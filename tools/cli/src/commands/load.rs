@@ -40,7 +40,8 @@ const STEP_DURATION: Duration = Duration::from_secs(2);
 /// longer is too high in any case.
 const STEP_PATIENCE: Duration = Duration::from_secs(3);
 /// The arguments that do not go with `--agents`. The parser does not demand a required argument that would be in conflict.
-const NOT_IN_A_JOB: [&str; 8] = ["control", "nodes", "publishers", "find_max", "flat_out", "spin", "loops", "encrypt"];
+const NOT_IN_A_JOB: [&str; 9] =
+    ["unsealed", "control", "nodes", "publishers", "find_max", "flat_out", "spin", "loops", "encrypt"];
 
 /// Publish rumors at a given rate, and measure their age when they are read
 ///
@@ -98,9 +99,12 @@ pub struct Args {
     /// How many event loops work for each node: 1 to 32, or `auto` for one for each core
     #[arg(long, value_name = "N", default_value = "1", conflicts_with_all = ["control", "cluster"])]
     loops: Loops,
-    /// Encrypt the datagrams of the nodes in this process, with a new key
+    /// Encrypt the datagrams of the nodes in this process, with a new key. This is the default
     #[arg(long, conflicts_with_all = ["control", "cluster"])]
     encrypt: bool,
+    /// Run the nodes in this process without a key
+    #[arg(long, conflicts_with_all = ["encrypt", "control", "cluster"])]
+    unsealed: bool,
     /// Find the highest rate that holds, which means that loss and p99 age stay within --max-loss and --max-p99. Starts
     /// at --rate and doubles it until a rate fails twice in a row, then narrows down the range. Finally, doubles the
     /// highest rate that held until hardly more rumors arrive. Exit code 4 if no rate holds
@@ -154,7 +158,7 @@ impl Args {
             patience: if self.find_max { STEP_PATIENCE } else { PATIENCE },
             spin: *self.spin,
             loops: self.loops,
-            encrypt: self.encrypt,
+            encrypt: !self.unsealed,
         };
         self.check(&load).map(|()| load)
     }

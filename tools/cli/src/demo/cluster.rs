@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bruit::net::{Handle, Loops, Member, Options, StartError};
+use bruit::seal::Key;
 use bruit::{Config, Name, Params, Profile};
 use bruit_agent::allocations;
 use bruit_nodes::{Nodes, Setup};
@@ -16,16 +17,18 @@ const LOOK_EVERY: Duration = Duration::from_micros(500);
 /// A label for the demo alone, so that its nodes and those of other clusters never join each other.
 const CLUSTER: &str = "bruit demo";
 
-/// Creates the cluster, which has no nodes yet.
-pub fn empty() -> Nodes {
-    Nodes::new(Setup {
+/// Creates the cluster, which has no nodes yet. Its key exists only in this process.
+pub fn empty() -> Result<Nodes, Failure> {
+    let key = Key::random().map_err(Failure::doing("making a key"))?;
+    let params = Params::try_from(Config::new(Profile::Local)).and_then(|params| params.with_sealing(key.into()));
+    Ok(Nodes::new(Setup {
         cluster: CLUSTER,
         tags: &[("role", "demo")],
-        params: Params::try_from(Config::new(Profile::Local)).expect("the values of a profile are valid"),
+        params: params.expect("the values of a profile are valid"),
         options: Options::default(),
         loops: Loops::ONE,
         run: |looped| drop(allocations::count(|| looped.run())),
-    })
+    }))
 }
 
 /// Returns the failure of a node that cannot start.

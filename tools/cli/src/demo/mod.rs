@@ -43,7 +43,7 @@ const SHOWN: usize = 8;
 pub fn play(nodes: usize, json: bool) -> Result<(), Failure> {
     let mut demo = Demo {
         teller: Teller { start: Instant::now(), silent: json, paint: Paint::stdout() },
-        nodes: cluster::empty(),
+        nodes: cluster::empty()?,
         steps: Vec::new(),
         rumor_age: None,
         gone: Snapshot::default(),

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Delivery, Handle, Loop, Options};
-use bruit::seal::{Key, Keyring, Sealing};
+use bruit::seal::Key;
 use bruit::{Class, Config, Limits, Name, Order, Params, Profile};
 use bruit_agent::allocations;
 use bruit_agent::protocol::load::Figures;
@@ -106,13 +106,12 @@ fn setup(load: &Load) -> Result<Setup, Failure> {
         ..Config::new(Profile::Local)
     };
     let invalid = |error| bruit_config::invalid(&error);
-    let mut params = Params::new(&protocol, &limits).map_err(invalid)?;
-    if load.encrypt {
-        let mut bytes = [0; 32];
-        getrandom::fill(&mut bytes).map_err(Failure::doing("the system has no random bytes"))?;
-        let keys = Keyring::new([Key::from_bytes(&bytes)]).map_err(Failure::because)?;
-        params = params.with_sealing(Sealing::new(keys)).map_err(invalid)?;
-    }
+    let params = Params::new(&protocol, &limits).map_err(invalid)?;
+    let params = if load.encrypt {
+        params.with_sealing(Key::random().map_err(Failure::doing("making a key"))?.into()).map_err(invalid)?
+    } else {
+        params.unsealed()
+    };
     let options = Options { rumors: UNREAD_MAX, publications: UNPUBLISHED_MAX, spin: load.spin, ..Options::default() };
     let run = |looped: Loop| drop(allocations::count(|| looped.run()));
     Ok(Setup { cluster: CLUSTER, tags: &[], params, options, loops: load.loops, run })

@@ -197,8 +197,8 @@ impl Report {
     /// follows.
     pub fn who(&self) -> String {
         match self.agents.as_deref() {
-            None if self.encrypted == Some(true) => {
-                format!("{} encrypted nodes, {} of them", self.nodes, self.publishers)
+            None if self.encrypted == Some(false) => {
+                format!("{} unsealed nodes, {} of them", self.nodes, self.publishers)
             }
             None => format!("{} nodes, {} of them", self.nodes, self.publishers),
             Some([alone]) => format!("agent {alone}"),

@@ -23,7 +23,12 @@ fn loopback() -> SocketAddr {
 }
 
 fn builder(name: &str) -> Builder {
-    Builder::new(name).expect("a name").cluster("test").profile(Profile::Local).bind(loopback())
+    Builder::new(name)
+        .expect("a name")
+        .key(crate::support::key())
+        .cluster("test")
+        .profile(Profile::Local)
+        .bind(loopback())
 }
 
 /// Starts a node called `program`, with a control socket in `dir` and with HTTP.

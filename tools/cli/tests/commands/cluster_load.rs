@@ -96,6 +96,7 @@ fn agents_without_a_report_are_named() {
     let _d = Agent::start(&dir, "d", &[&a.addr]);
     // A program that embeds the library is a member but does not count.
     let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(16)).expect("valid parameters");
+    let params = params.with_sealing(crate::support::key().into()).expect("it fits");
     let addr = "127.0.0.1:0".parse().expect("an address");
     let name = Name::new("plain").expect("a short name");
     let boot = BootId::from_u64(7);

@@ -188,7 +188,7 @@ fn a_full_or_read_only_disk_stops_no_gossip() {
     fs::create_dir(&disk).expect("our own folder");
     let b = start(&dir, "b", &[], &[]);
     // The agent has a small disk in a namespace of its own.
-    let mut own = Command::new("unshare");
+    let mut own = crate::support::command_of("unshare".as_ref(), &[]);
     own.args([
         "--user",
         "--map-root-user",
@@ -255,7 +255,7 @@ fn a_deleted_folder_is_written_again_and_stays_a_warning() {
 fn start_in_namespace(dir: &Path, script: &str) -> Agent {
     let (data, control) = (folder(dir, "a"), folder(dir, "a.sock"));
     fs::create_dir(&data).expect("our own folder");
-    let mut own = Command::new("unshare");
+    let mut own = crate::support::command_of("unshare".as_ref(), &[]);
     own.args(["--user", "--map-root-user", "--mount", "sh", "-c", &format!(r#"{script} && exec "$@""#), &data]);
     own.args([env!("CARGO_BIN_EXE_bruit"), "agent", "--name", "a", "--cluster", "test", "--profile", "local"]);
     own.args(["--bind", "127.0.0.1:0", "--log-format", "json", "--control", &control, "--data-dir", &data]);

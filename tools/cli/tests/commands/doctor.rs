@@ -51,7 +51,8 @@ fn doctor_names_settings_that_differ() {
     let config = file_in(&dir, "b.toml", "[protocol]\nfanout = 2\n[limits]\nstate_keys = 99\noutbox = 99\n");
     let a = Agent::start_with(&dir, "a", &[], &["--voters", "3"]);
     let _b = Agent::start_with(&dir, "b", &[&a.addr], &["--voters", "5", "--config", &config]);
-    let builder = Builder::new("program").expect("a name").cluster("test").profile(Profile::Local);
+    let builder =
+        Builder::new("program").expect("a name").key(crate::support::key()).cluster("test").profile(Profile::Local);
     let bind = "127.0.0.1:0".parse().expect("an address");
     let _program = builder.bind(bind).seed(a.addr.parse().expect("an address")).start().expect("it starts");
     a.wait(&["--members", "3"]);
@@ -72,7 +73,8 @@ fn doctor_names_settings_that_differ() {
 
 /// Starts a node that joins the agent.
 fn asker_at(agent: &Agent) -> Handle {
-    let builder = Builder::new("asker").expect("a name").cluster("test").profile(Profile::Local);
+    let builder =
+        Builder::new("asker").expect("a name").key(crate::support::key()).cluster("test").profile(Profile::Local);
     let bind = "127.0.0.1:0".parse().expect("an address");
     let asker = builder.bind(bind).seed(agent.addr.parse().expect("an address")).start().expect("it starts");
     until("the asker has joined", || asker.phase() == bruit::Phase::Joined);

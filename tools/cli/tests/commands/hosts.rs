@@ -129,7 +129,12 @@ impl Hosts {
 
     /// Sends a request to the HTTP port 9464 of a host. Returns the whole response.
     fn get(&self, host: u8, path: &str) -> String {
-        let script = format!("exec 3<>/dev/tcp/127.0.0.1/9464; printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3");
+        self.get_from(host, "127.0.0.1", path)
+    }
+
+    /// Sends a request from a host to the HTTP port 9464 of an address. Returns the whole response.
+    fn get_from(&self, host: u8, to: &str, path: &str) -> String {
+        let script = format!("exec 3<>/dev/tcp/{to}/9464; printf 'GET {path} HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3");
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.space(&host.to_string()), "bash", "-c", &script]);
         support::run(command, "").stdout
@@ -149,7 +154,7 @@ impl Hosts {
         let space = self.space(&host.to_string());
         let mut command = command_of(Path::new("ip"), &["netns", "exec", &space, program]);
         command.args(["agent", "--name", name, "--control", &control]);
-        command.args(["--log-format", "json"]).args(args);
+        command.args(["--log-format", "json"]).args(args).env("BRUIT_IN_MEMORY", "true");
         let (child, lines) = Running::piped(command.stdin(Stdio::null()));
         Agent { child, control, started: Value::Null, lines }
     }
@@ -402,8 +407,23 @@ fn self_seeded_agents_found_a_cluster() {
     if let Err(why) = hosts.nft(1, rules) {
         return crate::not_run::not_run(&format!("it needs nftables to translate an address ({why})"));
     }
-    let mut first = hosts.start(1, "first", &["--join", "10.96.0.10"]);
+    // An agent with a key does not trust its own hello, since anybody can reflect that. It waits for a second agent.
+    let mut first = hosts.start(1, "first", &["--join", "10.96.0.10", "--unsealed"]);
     assert_eq!(first.log("joined")["members"], json!(1));
+}
+
+#[test]
+fn a_local_page_leaves_other_hosts_only_checks_and_metrics() {
+    let Some(hosts) = Hosts::connected("local-page", 2) else { return };
+    let _a = hosts.start(1, "a", &["--http", "0.0.0.0:9464", "--http-local-page"]);
+    let status = |host, to, path| hosts.get_from(host, to, path).split(' ').nth(1).unwrap_or_default().to_owned();
+    for path in ["/healthz", "/readyz", "/metrics"] {
+        support::until(path, || status(2, "10.77.0.1", path) == "200");
+    }
+    for path in ["/", "/status.json", "/targets.json", "/links.json", "/keys.json", "/members/a.json"] {
+        assert_eq!(status(2, "10.77.0.1", path), "403", "{path}");
+    }
+    assert_eq!([status(1, "127.0.0.1", "/"), status(1, "127.0.0.1", "/status.json")], ["200", "200"]);
 }
 
 #[test]

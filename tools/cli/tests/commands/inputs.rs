@@ -2,13 +2,12 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::process::Command;
 
 use crate::support::{Agent, Outcome, bruit, command, file_in, run, scratch};
 
 /// Runs a line of the shell with little memory. `$0` is the binary under test.
 fn shell(line: &str) -> Outcome {
-    let mut command = Command::new("sh");
+    let mut command = crate::support::command_of("sh".as_ref(), &[]);
     command.args(["-c", &format!("ulimit -v 1000000; {line}"), env!("CARGO_BIN_EXE_bruit")]);
     run(command, "")
 }

@@ -194,8 +194,8 @@ fn programs_and_agents_follow_each_other() {
 fn wrong_keys_are_explained() {
     let dir = scratch("keyring-wrong");
     let [a]: [Agent; 1] = with_key_files(&dir, OLD);
-    let plain = Agent::start(&dir, "plain", &[]);
-    check(&plain.ask(&["keyring", "list"]), 1, "start the agents with --key-file");
+    let plain = Agent::start_with(&dir, "plain", &[], &["--unsealed"]);
+    check(&plain.ask(&["keyring", "list"]), 1, "start the agents without --unsealed");
     check(&a.ask(&["keyring", "use", NEW.trim()]), 2, "two hexadecimal digits");
     check(&a.ask(&["keyring", "use", "00"]), 2, "from 01 to ff");
     let unknown = ["01", "02"].into_iter().find(|id| *id != present_key(&a)).expect("one of them");

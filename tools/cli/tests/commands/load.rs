@@ -6,7 +6,7 @@ use crate::support::{bruit, scratch};
 
 #[test]
 fn loads_can_be_encrypted() {
-    let out = bruit(&["load", "--nodes", "2", "--rate", "100", "--duration", "200ms", "--encrypt", "--json"], "");
+    let out = bruit(&["load", "--nodes", "2", "--rate", "100", "--duration", "200ms", "--json"], "");
     assert_eq!((&out.json()["encrypted"], &out.json()["delivered"]), (&json!(true), &json!(20)), "{out:?}");
     assert_eq!(bruit(&["load", "--cluster", "--encrypt"], "").code, 2);
 }

@@ -28,11 +28,8 @@ fn hosts(test: u8) -> String {
 fn command(program: &str, dir: &Path) -> Command {
     let binary = Path::new(env!("CARGO_BIN_EXE_bruit")).parent().expect("a folder");
     let path = std::env::var("PATH").unwrap_or_default();
-    let mut command = Command::new("timeout");
+    let mut command = crate::support::command_of("timeout".as_ref(), &[]);
     command.args(["50", program]);
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("BRUIT_")) {
-        command.env_remove(name);
-    }
     command.env("PATH", format!("{}:{}:{path}", dir.display(), binary.display()));
     command
 }

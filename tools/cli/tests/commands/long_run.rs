@@ -29,7 +29,7 @@ fn terminal() -> (OwnedFd, OwnedFd) {
 fn agent_in(terminal: OwnedFd, dir: &Path, name: &str, starter: &[&str]) -> Agent {
     let control = dir.join(format!("bruit-{name}.sock")).to_str().expect("a plain path").to_owned();
     // `setsid --ctty` makes the terminal at standard input the controlling terminal.
-    let mut command = Command::new("setsid");
+    let mut command = crate::support::command_of("setsid".as_ref(), &[]);
     // If the tests run under nohup, the agent would otherwise inherit an ignored SIGHUP.
     command.args(["--ctty", "env", "--default-signal=HUP"]).args(starter).arg(env!("CARGO_BIN_EXE_bruit"));
     command.args(["agent", "--name", name, "--bind", "127.0.0.1:0", "--cluster", "test", "--profile", "local"]);
@@ -212,7 +212,7 @@ fn long_requests_are_refused() {
 fn agent_survives_descriptor_exhaustion() {
     let dir = scratch("descriptors");
     let control = dir.join("bruit-a.sock").to_str().expect("a plain path").to_owned();
-    let mut command = Command::new("sh");
+    let mut command = crate::support::command_of("sh".as_ref(), &[]);
     command.args(["-c", "ulimit -n 24; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_bruit"), "agent", "--name", "a"]);
     command.args(["--bind", "127.0.0.1:0", "--profile", "local", "--log-format", "json", "--control", &control]);
     command.stdin(Stdio::null());
@@ -287,7 +287,7 @@ fn sockets_of_other_users_are_refused() {
     let control = dir.join("bruit-a.sock").to_str().expect("a plain path").to_owned();
     let mut strange = command_of(&dir.join("bruit"), &["agent", "--name", "a", "--bind", "127.0.0.1:0"]);
     strange.args(["--profile", "local", "--log-format", "json", "--control", &control]).stdin(Stdio::null());
-    strange.uid(NOBODY).gid(NOBODY);
+    strange.env("XDG_CONFIG_HOME", dir.join("home")).env("BRUIT_IN_MEMORY", "true").uid(NOBODY).gid(NOBODY);
     let agent = Agent::run(strange, control);
 
     let refused = agent.ask(&["info"]);

@@ -47,7 +47,8 @@ fn a_leave_reports_keys_that_nobody_has_confirmed() {
 
 /// Starts two agents that reach each other only through a relay. It drops each datagram that contains `dropped`.
 fn pair_behind_relay(dir: &Path, config: &str, dropped: &'static [u8]) -> [Agent; 2] {
-    let config = file_in(dir, "bruit.toml", config);
+    // The relay reads the datagrams.
+    let config = file_in(dir, "bruit.toml", &format!("unsealed = true\n{config}"));
     let fronts = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").expect("a free port"));
     let [at_a, at_b] = fronts.each_ref().map(|front| front.local_addr().expect("it is bound").to_string());
     let agents = [
@@ -108,7 +109,7 @@ fn the_last_member_is_told_that_no_other_is_up() {
     let dir = scratch("leave-last");
     let folder = dir.join("data");
     let with_folder = ["--data-dir", folder.to_str().expect("a plain path")];
-    for (options, advice) in [(&[][..], "run them with --data-dir"), (&with_folder, "keep the data folder")] {
+    for (options, advice) in [(&[][..], "give them data folders"), (&with_folder, "keep the data folder")] {
         let mut a = Agent::start_with(&dir, "a", &[], options);
         let mut b = Agent::start(&dir, "b", &[&a.addr]);
         b.wait(&["--members", "2"]);

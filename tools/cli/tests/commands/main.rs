@@ -13,6 +13,7 @@ mod containers;
 mod data_folder;
 mod datagrams_of_strangers;
 mod decode;
+mod defaults;
 mod demo;
 mod doctor;
 mod export;

@@ -25,7 +25,12 @@ fn loopback() -> SocketAddr {
 
 /// Starts the node of a program in this process.
 fn program(name: &str, seed: &Agent) -> Handle {
-    let builder = Builder::new(name).expect("a name").cluster("test").profile(Profile::Local).bind(loopback());
+    let builder = Builder::new(name)
+        .expect("a name")
+        .key(crate::support::key())
+        .cluster("test")
+        .profile(Profile::Local)
+        .bind(loopback());
     let node = builder.seeds(seed.addr.parse::<SocketAddr>()).start().expect("it starts");
     assert!(node.wait_ready(PATIENCE));
     node

@@ -51,6 +51,8 @@ impl Drop for Place {
 }
 
 fn as_nobody(mut command: Command) -> Command {
+    // That user cannot read the key of the tests, and has no home.
+    command.env("BRUIT_UNSEALED", "true").env("BRUIT_IN_MEMORY", "true");
     if fs::metadata("/proc/self").expect("this process").uid() == 0 {
         command.uid(NOBODY).gid(NOBODY);
     }

@@ -28,7 +28,7 @@ fn agents_with_a_key_refuse_strangers_and_take_new_keys() {
     let mut a = Agent::start_with(&dir, "a", &[], &["--key-file", path]);
     let b = Agent::start_with(&dir, "b", &[&a.addr], &["--key-file", path]);
     b.wait(&["--members", "2"]);
-    let mut stranger = Agent::start_with(&dir, "c", &[&a.addr], &[]);
+    let mut stranger = Agent::start_with(&dir, "c", &[&a.addr], &["--unsealed"]);
     let id = keys(&a).pop().expect("a key");
     assert_eq!(stranger.log("unknown_key")["key"], id.as_str());
     assert!(made.stdout.contains(&id), "{made:?}");
@@ -110,7 +110,7 @@ fn keygen_adds_keys_until_the_file_is_full() {
 #[test]
 fn agents_without_a_key_warn_on_a_network() {
     let dir = scratch("unsealed");
-    let options = ["--bind", "0.0.0.0:0", "--advertise", "127.0.0.1:0"];
+    let options = ["--unsealed", "--bind", "0.0.0.0:0", "--advertise", "127.0.0.1:0"];
     let mut open = Agent::start_with(&dir, "open", &[], &options);
     let warned = open.log("message");
     assert!(warned["level"] == "warn" && warned["message"].to_string().contains("not encrypted"), "{warned}");
@@ -127,8 +127,8 @@ fn exposed_key_files_are_refused() {
     fs::set_permissions(&file, Permissions::from_mode(0o644)).expect("our own file");
     let refused = check();
     assert!(refused.code == 5 && refused.stderr.contains(&format!("chmod 600 {path}")), "{refused:?}");
-    let without = bruit(&["config", "check", "--accept-unsealed"], "");
-    assert!(without.code == 5 && without.stderr.contains("needs key_file"), "{without:?}");
+    let without = bruit(&["config", "check", "--unsealed", "--accept-unsealed"], "");
+    assert!(without.code == 5 && without.stderr.contains("needs a key"), "{without:?}");
 }
 
 #[test]
@@ -150,6 +150,6 @@ fn a_member_blames_the_key_of_a_newcomer() {
     let seed = log().split([' ', ',']).find(|word| word.starts_with("127.0.0.1:")).expect("an address").to_owned();
     let (_newcomer, its_log) = start("b", &["--key-file", &wrong, "--join", &seed]);
     until("both report it", || [log(), its_log()].iter().all(|log| log.contains("unknown_key") && log.ends_with('\n')));
-    assert!(log().contains("has another key") && log().contains("give that node the same --key-file"), "{}", log());
-    assert!(its_log().contains("add that key to the --key-file of this node"), "{}", its_log());
+    assert!(log().contains("has another key") && log().contains(&format!("needs a copy of {right}")), "{}", log());
+    assert!(its_log().contains("copy the key file of that node to this host"), "{}", its_log());
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
@@ -62,7 +62,7 @@ fn process_one_collects_orphans() {
         "orphan=$(sleep 0.1 >&2 & echo $!); while kill -0 $orphan 2>&-; do sleep 0.05; done; echo >'{}'; exit 7",
         file.display()
     );
-    let mut init = Command::new("unshare");
+    let mut init = crate::support::command_of("unshare".as_ref(), &[]);
     init.args(["--user", "--map-root-user", "--pid", "--fork", "--kill-child", env!("CARGO_BIN_EXE_bruit"), "agent"]);
     init.args(["--bind", "127.0.0.1:0", "--log-format", "json", "--control", &control, "--on-event", &program]);
     init.stdin(Stdio::null());

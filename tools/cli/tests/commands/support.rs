@@ -1,10 +1,12 @@
 //! Runs commands and agents in tests. Each command has a time limit, and each process is ended by its own id.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{LazyLock, mpsc};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -21,6 +23,23 @@ const LOG_WAIT: Duration = Duration::from_secs(280);
 /// A configuration with which an agent sends hardly anything by itself, and declares nobody dead during a test.
 pub const SLOW: &str = "[protocol]\nprobe_interval = \"2m\"\ngossip_interval = \"2m\"\n\
                         pause_to_forgive = \"3m\"\ndown_retention = \"10m\"\nrumor_retention = \"10m\"\n";
+
+/// The default key of all commands.
+const KEY: &str = "5d1f0a9be3c47268b01d94fa7c3e5862d7a40b19ce6f3285a9170dbe4c62f831";
+
+/// The folder that commands have in place of the user's home.
+static HOME: LazyLock<PathBuf> = LazyLock::new(|| {
+    let home = scratch("home");
+    std::fs::create_dir(home.join("bruit")).expect("a folder of our own");
+    let file = file_in(&home, "bruit/cluster.key", KEY);
+    std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).expect("our own file");
+    home
+});
+
+/// Returns the default key of all commands. A node in this process needs it, or it would take that of the user.
+pub fn key() -> bruit::seal::Key {
+    KEY.parse().expect("a key")
+}
 
 /// The exit code and the output of a command.
 #[derive(Debug)]
@@ -46,8 +65,12 @@ pub fn command(args: &[&str]) -> Command {
 }
 
 /// Returns a command that runs `program`, such as a copy of the binary, without the `BRUIT_` variables of this process.
+/// Its default key is [`key`], and it has a state folder that no other command has.
 pub fn command_of(program: &Path, args: &[&str]) -> Command {
+    static COMMANDS: AtomicU32 = AtomicU32::new(0);
     let mut command = Command::new(program);
+    let state = HOME.join(format!("state-{}", COMMANDS.fetch_add(1, Ordering::Relaxed)));
+    command.env("XDG_CONFIG_HOME", &*HOME).env("XDG_STATE_HOME", state).env_remove("STATE_DIRECTORY");
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("BRUIT_") {
             command.env_remove(name);
@@ -196,13 +219,19 @@ impl Agent {
         Self::start_with(dir, name, join, &[])
     }
 
-    /// Starts an agent as [`Agent::start`] does, and passes it the arguments `more` as well.
+    /// Starts an agent as [`Agent::start`] does, and passes it the arguments `more` as well. It has a data folder only
+    /// if they, or their configuration file, name one.
     pub fn start_with(dir: &Path, name: &str, join: &[&str], more: &[&str]) -> Self {
         let control = dir.join(format!("bruit-{name}.sock"));
         let control = control.to_str().expect("a plain path").to_owned();
         let mut args = vec!["agent", "--name", name, "--profile", "local", "--log-format", "json", "--cluster", "test"];
         if !more.contains(&"--bind") {
             args.extend(["--bind", "127.0.0.1:0"]);
+        }
+        let config = more.iter().skip_while(|word| **word != "--config").nth(1);
+        let config = config.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
+        if !more.iter().any(|word| word.starts_with("--data-dir")) && !config.contains("data_dir") {
+            args.push("--in-memory");
         }
         args.extend(["--control", &control]);
         join.iter().for_each(|seed| args.extend(["--join", seed]));

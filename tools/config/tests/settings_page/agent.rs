@@ -15,7 +15,11 @@ pub fn flags() -> BTreeMap<&'static str, String> {
         (key(path.trim()).path, format!("--{}", argument.replace('_', "-")))
     };
     let flags: BTreeMap<_, _> = code.split(" flag!(").skip(1).map(flag).collect();
-    assert_eq!(flags.len() + 2, code.matches("#[arg(").count(), "each flag but --config and --private sets one key");
+    assert_eq!(
+        flags.len() + 2,
+        code.matches("#[arg(long").count(),
+        "each flag but --config and --private sets one key"
+    );
     flags
 }
 
@@ -32,7 +36,7 @@ pub fn reloads() -> BTreeMap<&'static str, &'static str> {
         let applies = match (condition, list) {
             ("", "LABELS") => "yes, unless the change would split the cluster",
             ("", _) => "yes",
-            ("has_keys(old, new)", _) => "yes, if the agent has a `key_file` before and after",
+            ("has_keys(old, new)", _) => "yes, unless the agent is `unsealed` before or after",
             ("has_voters(old, new)", _) => "yes, if the agent has `voters` before and after",
             _ => panic!("describe the condition `{condition}` of a reload here"),
         };

@@ -74,7 +74,7 @@ const WRITTEN: [Written; 10] = [
     },
     Written {
         path: "limits.rumor_payload",
-        text: "0 to `protocol.max_datagram` minus 90, or minus 98 with a `key_file`",
+        text: "0 to `protocol.max_datagram` minus 98, or minus 90 if `unsealed`",
         with: &[],
         accepted: &["0", "1110"],
         refused: &["1111"],

@@ -98,9 +98,11 @@ impl Agents {
     /// If an agent does not start.
     pub fn start_named(mut setup: Setup, locations: Vec<Location>, first_name: usize) -> Result<Self, Failure> {
         let folder = Folder::make("lab")?;
-        if let Some(file) = encryption::key_file(folder.path())? {
-            // A key among the other settings takes precedence.
-            setup.settings.insert(0, ("BRUIT_KEY_FILE", file.display().to_string()));
+        if setup.settings.iter().all(|(variable, _)| *variable != "BRUIT_KEY_FILE") {
+            setup.settings.push(match encryption::key_file(folder.path())? {
+                Some(file) => ("BRUIT_KEY_FILE", file.display().to_string()),
+                None => ("BRUIT_UNSEALED", "true".to_owned()),
+            });
         }
         let (report, reports) = channel();
         let agents = locations.iter().map(|_| None).collect();
@@ -234,7 +236,7 @@ impl Agents {
         }
         command.env("BRUIT_PROTOCOL_KERNEL_EVIDENCE", kernel_evidence.to_string());
         command.envs(settings.iter().map(|(variable, value)| (variable, value)));
-        command.args(["agent", "--log-format", "json", "--cluster", LABEL, "--profile", profile.name()]);
+        command.args(["agent", "--in-memory", "--log-format", "json", "--cluster", LABEL, "--profile", profile.name()]);
         command.args(["--bind", &location.bind.to_string()]);
         for seed in seeds {
             command.args(["--join", seed]);

@@ -81,10 +81,11 @@ impl Command {
         match self {
             Self::Receive(_) if encryption::is_on() => {
                 Err(Failure::because("`receive` writes its datagrams itself, and cannot encrypt them")
-                    .advise("leave out --encrypt, or measure with `bruit load --flat-out --encrypt`"))
+                    .advise("leave out --encrypt, or measure with `bruit load --flat-out`"))
             }
-            Self::Soak(_) if encryption::is_on() => Err(Failure::because("`soak` makes and replaces its own keys")
-                .advise("give `--with encryption` instead of --encrypt")),
+            Self::Soak(_) if !encryption::is_on() => {
+                Err(Failure::because("`soak` always encrypts").advise("leave out --unsealed"))
+            }
             Self::Quiet(args) => quiet::run(&args),
             Self::Storm(args) => storm::run(&args),
             Self::Kill(args) => kill::run(&args),

@@ -10,7 +10,7 @@ use clap::ValueEnum;
 pub enum Feature {
     /// Agents have zones, as --zones says
     Zones,
-    /// Datagrams are encrypted, and the key is replaced again and again
+    /// The encryption key is replaced again and again
     Encryption,
     /// There are three voters or more, and agents have fences
     Fences,

@@ -136,15 +136,13 @@ impl<'a> Fleet<'a> {
         };
         self.names += 1;
         self.agents.insert(seat, agent);
-        if self.plan.features.has(Feature::Encryption) {
-            let file = self.file(seat, "key");
-            let made = if seat == FIRST {
-                output(command(&self.plan.binary).arg("keygen").arg(&file)).map(drop)
-            } else {
-                fs::copy(self.file(FIRST, "key"), &file).map(drop).map_err(|error| error.to_string())
-            };
-            made.map_err(Failure::doing(file.display()))?;
-        }
+        let file = self.file(seat, "key");
+        let made = if seat == FIRST {
+            output(command(&self.plan.binary).arg("keygen").arg(&file)).map(drop)
+        } else {
+            fs::copy(self.file(FIRST, "key"), &file).map(drop).map_err(|error| error.to_string())
+        };
+        made.map_err(Failure::doing(file.display()))?;
         self.launch(seat, record)
     }
 
@@ -160,6 +158,8 @@ impl<'a> Fleet<'a> {
             ("cluster", json!(format!("bruit-soak-{}", std::process::id()))),
             ("bind", json!(agent.addr)),
             ("join", json!(agent.seeds)),
+            ("key_file", json!(self.file(seat, "key").to_string_lossy())),
+            ("in_memory", json!(true)),
             ("loops", json!(agent.loops)),
             ("tags.round", json!(agent.rounds.to_string())),
         ];
@@ -167,9 +167,6 @@ impl<'a> Fleet<'a> {
         // The memory of the first agent must not grow, and an agent with a page keeps the history of all members.
         if features.has(Feature::Rolling) || features.has(Feature::Pages) && seat > 0 {
             settings.push(("http", json!(format!("{}:0", ip(seat)))));
-        }
-        if features.has(Feature::Encryption) {
-            settings.push(("key_file", json!(self.file(seat, "key").to_string_lossy())));
         }
         if features.has(Feature::Realtime) || features.has(Feature::SomeRealtime) && seat.is_multiple_of(2) {
             settings.push(("fast_suspicion", json!(true)));

@@ -20,8 +20,8 @@ fn quiet_clusters_do_not_allocate() {
 }
 
 #[test]
-fn clusters_can_be_encrypted() {
-    let document = lab(&["quiet", "--nodes", "2", "--seconds", "1", "--profile", "local", "--encrypt"]);
+fn clusters_are_encrypted() {
+    let document = lab(&["quiet", "--nodes", "2", "--seconds", "1", "--profile", "local"]);
     assert_eq!((&document["encrypted"], &document["allocations"]), (&true.into(), &0.into()), "{document}");
 }
 

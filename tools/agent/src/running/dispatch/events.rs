@@ -85,10 +85,15 @@ pub fn notices(shared: &Shared, monitor: &Monitor) {
             if let Notice::UnknownKey { at, key } = notice {
                 // The keys of a member that is not locked out work, so the mistake is probably the sender's.
                 if cx.handle.phase() == Phase::Joined && cx.handle.missing_key().is_none() {
+                    let remedy = match shared.following.path() {
+                        Some(path) => format!("its host needs a copy of {}", path.display()),
+                        None => {
+                            "give that node the same key as this one, or --unsealed if this one has none".to_owned()
+                        }
+                    };
                     sentence = format!(
-                        "the node at {at} has another key ({key}) than this member, so its datagrams are dropped; give \
-                         that node the same --key-file as this one, or none if this one has none. Add the key {key} \
-                         here only if the other members use it"
+                        "the node at {at} has another key ({key}) than this member, so its datagrams are dropped; {remedy}. \
+                         Add the key {key} here only if the other members use it"
                     );
                 }
             }

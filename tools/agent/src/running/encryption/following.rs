@@ -53,7 +53,7 @@ impl Following {
                     .advise("let it call `Handle::keyring`, or give the command to another member")
             } else {
                 Failure::new(Code::Failed, format!("{name} has no key file, so it does not encrypt"))
-                    .advise("make a key with `bruit keygen FILE`, and start the agents with --key-file FILE")
+                    .advise("start the agents without --unsealed, and with a --key-file from `bruit keygen FILE`")
             }
         })
     }
@@ -76,6 +76,8 @@ impl Following {
         let Err(failure) = key_edit::edit(&path, "", change.keys.first().copied(), &removed) else { return true };
         let remedy = if key_file::is_in_secret(&path) {
             format!("give the Secret the keys {}, in this order", listed(&change.keys))
+        } else if key_file::is_default(&path) {
+            key_file::OWN_FILE.to_owned()
         } else {
             "run `bruit keyring install` as root on this host".to_owned()
         };

@@ -104,6 +104,7 @@ fn document(following: &Following, report: &KeyReport) -> Keyring {
     let path = following.path().unwrap_or_default().display().to_string();
     let mut doc = Keyring::new(following.cx.handle.name().to_string(), path, &members, texts(&report.removed));
     doc.removed_fingerprints = texts(&report.removed_fingerprints);
+    doc.file_is_default = following.path().is_some_and(|path| key_file::is_default(&path));
     doc.unreachable = texts(&report.unreachable);
     let sealing = following.sealing();
     for key in &mut doc.keys {

@@ -6,6 +6,7 @@ use std::sync::mpsc::Receiver;
 use bruit_config::Settings;
 
 use super::args::Args;
+use super::default_folder::DefaultFolders;
 use super::listening::Listening;
 use crate::running::inbox::Message;
 use crate::running::log::Log;
@@ -17,6 +18,8 @@ use crate::running::system::event_program::EventProgram;
 pub struct Agent {
     pub args: Args,
     pub settings: Settings,
+    /// `None` unless the agent has its default data folder.
+    pub default_folders: Option<DefaultFolders>,
     pub shared: Arc<Shared>,
     pub log: Log,
     pub inbox: Receiver<Message>,

@@ -4,8 +4,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use bruit::net::Loops;
+use bruit::seal::default_key_path;
 use bruit_config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
 use bruit_terminal::failure::Failure;
+
+use super::default_folder::DefaultFolders;
 
 /// Run one node in the foreground
 ///
@@ -52,9 +55,12 @@ pub struct Args {
     #[arg(long, value_name = "PATH")]
     control: Option<PathBuf>,
     /// Keep shared keys, durable attributes, tags and the addresses of members in this folder, which is created if
-    /// necessary. Without it, a restart of all agents loses every key [default: off]
+    /// necessary [default: bruit/LABEL/NAME in $STATE_DIRECTORY, $XDG_STATE_HOME or ~/.local/state]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Do without a data folder. If all agents do, their restart loses every key [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    in_memory: Option<bool>,
     /// Serve a page for people, metrics for Prometheus and health checks over HTTP at this address [default: off]
     #[arg(long, value_name = "IP:PORT", value_parser = <HttpAddr as Setting>::from_text)]
     http: Option<HttpAddr>,
@@ -62,6 +68,10 @@ pub struct Args {
     /// address can then read them [default: false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     http_values: Option<bool>,
+    /// Serve the page and the lists of members only over loopback, and other hosts only health checks and metrics
+    /// [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    http_local_page: Option<bool>,
     /// Run this shell command for each event and notice, one at a time, for 30 s at most. It reads the event as JSON
     /// from its standard input, and `$1` is the name of the event
     #[arg(long, value_name = "COMMAND")]
@@ -106,9 +116,13 @@ pub struct Args {
     fence_ttl: Option<humantime::Duration>,
     /// Encrypt and authenticate all datagrams with the first key of this file, and accept those of agents that have one
     /// of its keys. `bruit keygen` makes the file. Only its owner may be able to read it. The agent notices when
-    /// the file changes [default: off]
+    /// the file changes [default: ~/.config/bruit/cluster.key, which is made if all seeds are on loopback; other hosts
+    /// need a copy]
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
+    /// Run without any key. Anybody who can send UDP to the agent can then join, read and write [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    unsealed: Option<bool>,
     /// Also accept datagrams without encryption, while other agents have no key yet [default: false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     accept_unsealed: Option<bool>,
@@ -131,16 +145,31 @@ pub struct Args {
     /// Live exactly as long as the program that holds the lifeline in this folder. The package for Python uses this
     #[arg(long, value_name = "DIR", hide = true)]
     pub(super) private: Option<PathBuf>,
+    /// Whether the agent runs for one task of a batch job.
+    #[arg(skip)]
+    pub(super) is_task: bool,
 }
 
 impl Args {
     /// Returns the agent's settings, combined from its arguments, the environment, the configuration file and the
-    /// profile.
+    /// profile. They have the default paths of the key file and the data folder, if the user has a home.
     ///
     /// # Errors
     /// If a setting is not valid. The error lists every mistake.
     pub fn resolve(&self) -> Result<Resolved, Failure> {
-        bruit_config::resolve(&self.flags(), &bruit_config::environment(), self.config.as_deref())
+        let mut resolved = bruit_config::resolve(&self.flags(), &bruit_config::environment(), self.config.as_deref())?;
+        let settings = &mut resolved.settings;
+        if settings.key_file.is_none() && !settings.unsealed {
+            settings.key_file = default_key_path();
+        }
+        if settings.data_dir.is_none() {
+            // An agent that is part of a program or a job writes no store unasked.
+            settings.in_memory |= self.private.is_some() || self.is_task;
+            if !settings.in_memory {
+                settings.data_dir = DefaultFolders::of_user().map(|all| all.path(&settings.cluster, &settings.name));
+            }
+        }
+        Ok(resolved)
     }
 
     fn flags(&self) -> Flags {
@@ -166,8 +195,10 @@ impl Args {
         flag!(profile, self.profile);
         flag!(control, self.control.clone().map(Some));
         flag!(data_dir, self.data_dir.clone().map(Some));
+        flag!(in_memory, self.in_memory);
         flag!(http, self.http.map(Some));
         flag!(http_values, self.http_values);
+        flag!(http_local_page, self.http_local_page);
         flag!(on_event, self.on_event.clone().map(Some));
         flag!(log_format, self.log_format);
         flag!(leave_timeout, self.leave_timeout.map(|time| *time));
@@ -180,6 +211,7 @@ impl Args {
         flag!(minority_writes, self.minority_writes);
         flag!(fence_ttl, self.fence_ttl.map(|time| Some(*time)));
         flag!(key_file, self.key_file.clone().map(Some));
+        flag!(unsealed, self.unsealed);
         flag!(accept_unsealed, self.accept_unsealed);
         flag!(send_unsealed, self.send_unsealed);
         flag!(loops, self.loops);

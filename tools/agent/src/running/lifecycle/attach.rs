@@ -226,7 +226,12 @@ mod tests {
 
     #[test]
     fn no_client_has_a_time_limit() {
-        let node = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        let node = Builder::new("a")
+            .expect("a name")
+            .unsealed()
+            .bind(([127, 0, 0, 1], 0).into())
+            .start()
+            .expect("a free port");
         let attached = Attach::new().without_control().to(&node).expect("the first");
         let gate = &attached.listening.gate;
         for cmd in [r#""keys""#, r#""events""#, r#""watch""#, r#""view","follow":true"#, r#""answer","topic":"t""#] {

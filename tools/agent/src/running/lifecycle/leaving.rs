@@ -77,7 +77,7 @@ impl Agent {
              of the shared keys"
         } else {
             "no other member is up to take over the keys and rumors, so they may end with this agent. To keep shared \
-             keys when all agents stop, run them with --data-dir"
+             keys when all agents stop, give them data folders: --data-dir, or no --in-memory"
         }
     }
 

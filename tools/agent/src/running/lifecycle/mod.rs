@@ -4,6 +4,8 @@
 mod agent;
 pub mod args;
 pub mod attach;
+mod default_folder;
+pub mod default_key;
 mod first_lookup;
 mod key_watch;
 mod leaving;

@@ -2,11 +2,13 @@
 
 use std::net::SocketAddr;
 
-use bruit::net::{Loop, Options, StartError, reaches};
+use bruit::net::{DefaultKeyError, Loop, Options, StartError, reaches};
+use bruit::seal::{Key, Sealing};
 use bruit::{BootId, Identity, Instant, Node, Params};
 use bruit_config::Settings;
 use bruit_terminal::failure::{Code, Failure};
 
+use super::default_key;
 use crate::keys::key_file;
 use crate::running::network::address;
 use crate::running::network::interfaces::Interfaces;
@@ -29,7 +31,9 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     }
     let tags = tags(settings);
     let identity = identity(settings, &tags, addr, BootId::from_u64(1))?;
-    Node::new(params(settings)?, &identity, 0, Instant::ZERO).map_err(|error| bruit_config::invalid(&error)).map(drop)
+    Node::new(trial_params(settings)?, &identity, 0, Instant::ZERO)
+        .map_err(|error| bruit_config::invalid(&error))
+        .map(drop)
 }
 
 /// Returns the parameters of the node, with the keys of the key file.
@@ -37,14 +41,30 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
 /// # Errors
 /// [`Code::Invalid`] if a setting or the key file is not valid.
 pub fn params(settings: &Settings) -> Result<Params, Failure> {
+    if settings.key_file.is_none() && !settings.unsealed {
+        return Err(default_key::failure(DefaultKeyError::NoHome));
+    }
+    params_with(settings, key_file::sealing(settings)?)
+}
+
+/// Like [`params`], for a node that never runs. Any key stands for a default key that does not exist yet.
+fn trial_params(settings: &Settings) -> Result<Params, Failure> {
+    let is_missing = settings.key_file.as_deref().is_none_or(|path| key_file::is_default(path) && !path.exists());
+    if is_missing && !settings.unsealed {
+        return params_with(settings, Some(Key::random().map_err(Failure::doing("making a key"))?.into()));
+    }
+    params(settings)
+}
+
+fn params_with(settings: &Settings, sealing: Option<Sealing>) -> Result<Params, Failure> {
     // A burst then needs no second copy in the queue from the event loop, which has room for the longest payloads.
     let mut params = settings.params()?.with_waiting_rumors();
     if let Some(label) = &settings.accept_cluster {
         params = params.with_accepted_cluster(label);
     }
-    match key_file::sealing(settings)? {
+    match sealing {
         Some(sealing) => params.with_sealing(sealing).map_err(|error| bruit_config::invalid(&error)),
-        None => Ok(params),
+        None => Ok(params.unsealed()),
     }
 }
 
@@ -54,7 +74,7 @@ pub fn params(settings: &Settings) -> Result<Params, Failure> {
 /// # Errors
 /// As [`params`], and if the system refuses that memory.
 pub fn memory_bytes(settings: &Settings) -> Result<usize, Failure> {
-    let (params, tags, bind) = (params(settings)?, tags(settings), ([127, 0, 0, 1], 0).into());
+    let (params, tags, bind) = (trial_params(settings)?, tags(settings), ([127, 0, 0, 1], 0).into());
     let (of_node, identity) = (Node::memory_bytes(&params), identity(settings, &tags, bind, BootId::from_u64(1))?);
     let loops = Loop::divided(settings.loops, params, &identity, &[], &Options { bind, ..settings.net.clone() });
     if let Err(StartError::Config(error)) = &loops {

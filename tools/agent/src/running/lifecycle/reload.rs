@@ -2,7 +2,7 @@
 //! determine the identity of the node, or how much memory it allocates at its start. The log names each changed setting
 //! that needs a restart.
 
-use bruit_config::{KEYS, Settings};
+use bruit_config::{KEYS, Origin, Resolved, Settings};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::agent::Agent;
@@ -56,7 +56,7 @@ pub fn reload(agent: &mut Agent) -> Result<Reloaded, Failure> {
 /// # Errors
 /// If the configuration is refused, which changes nothing.
 pub fn reload_seeds(args: &Args, settings: &mut Settings, gate: &Gate, log: &Log) -> Result<Reloaded, Failure> {
-    let new = read(args, log).map_err(|why| not_reloaded(log, why))?;
+    let new = read(args, log).map_err(|why| not_reloaded(log, why))?.settings;
     if has_keys(settings, &new) {
         key_file::sealing(&new).map_err(|why| not_reloaded(log, why))?;
     }
@@ -69,11 +69,11 @@ pub fn reload_seeds(args: &Args, settings: &mut Settings, gate: &Gate, log: &Log
 }
 
 /// Reads the configuration, and logs the same warnings as at the start.
-fn read(args: &Args, log: &Log) -> Result<Settings, Failure> {
+fn read(args: &Args, log: &Log) -> Result<Resolved, Failure> {
     let resolved = args.resolve()?;
     resolved.warnings.iter().for_each(|why| log.say(Level::Warn, why));
     seeds::check(&resolved.settings)?;
-    Ok(resolved.settings)
+    Ok(resolved)
 }
 
 /// Logs why a configuration is refused, and returns that for the client.
@@ -85,8 +85,17 @@ fn not_reloaded(log: &Log, why: Failure) -> Failure {
 
 /// Reads and checks the configuration, and then takes the keys of its key file. Also returns whether those have changed.
 fn accept(agent: &Agent) -> Result<(Settings, bool), Failure> {
-    let new = read(&agent.args, &agent.log)?;
+    let resolved = read(&agent.args, &agent.log)?;
+    let keeps_default_folder = *resolved.origin("data_dir") == Origin::Default && !resolved.settings.in_memory;
+    let mut new = resolved.settings;
     let invalid = |why| Failure::new(Code::Invalid, why);
+    if let Some(folders) = &agent.default_folders {
+        folders.check_label(&agent.settings, &new.cluster).map_err(invalid)?;
+        if keeps_default_folder && new.name == agent.settings.name {
+            // The folder follows a new label by itself, so that needs no restart.
+            new.data_dir.clone_from(&agent.settings.data_dir);
+        }
+    }
     check_labels(agent, &new).map_err(invalid)?;
     let keys_changed = has_keys(&agent.settings, &new) && reload_keys(agent, &new).map_err(invalid)?;
     Ok((new, keys_changed))
@@ -155,6 +164,9 @@ fn check_labels(agent: &Agent, new: &Settings) -> Result<(), String> {
 /// Passes changed labels to the node.
 fn reload_labels(agent: &mut Agent, new: &Settings) -> Result<(), String> {
     let (old, handle) = (&mut agent.settings, &agent.shared.cx.handle);
+    if let Some(folders) = &agent.default_folders {
+        folders.note_label(old, &new.cluster).map_err(|error| format!("the data folder cannot note it: {error}"))?;
+    }
     if (&old.cluster, &old.accept_cluster) == (&new.cluster, &new.accept_cluster) {
         return Ok(());
     }

@@ -8,6 +8,8 @@ use std::path::Path;
 use bruit::net::{Dscp, Handle, Loop, Loops, Options, Scheduling, StartError};
 use bruit::{Identity, Params};
 
+use super::default_folder::ADVICE;
+
 /// Starts a node. `ended` is called on the thread of the node's first event loop when this loop has ended, for whatever
 /// reason. The others end with it.
 ///
@@ -26,6 +28,10 @@ pub fn start(
     all.iter_mut().try_for_each(|event_loop| event_loop.set_dscp(dscp))?;
     if let (Some(dir), Some(first)) = (data_dir, all.first_mut()) {
         first.set_data_dir(dir)?;
+        try_writing(dir).map_err(|error| StartError::Os {
+            doing: "writing the data folder",
+            error: io::Error::new(error.kind(), format!("{dir:?}: {error}; {ADVICE}")),
+        })?;
     }
     let mut ended = Some(ended);
     for event_loop in all {
@@ -43,4 +49,12 @@ pub fn start(
         scheduling.spawn(&identity.name.to_string(), work)?;
     }
     Ok(handle)
+}
+
+/// Fails if the folder is missing, read-only or full. The node would go on without it, and store nothing.
+fn try_writing(dir: &Path) -> io::Result<()> {
+    // The node does not say why it could not create the folder.
+    std::fs::create_dir_all(dir)?;
+    let path = dir.join("trial");
+    std::fs::write(&path, [0]).and(std::fs::remove_file(&path))
 }

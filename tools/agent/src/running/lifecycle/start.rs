@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use bruit::Params;
+use bruit::folder::FolderError;
 use bruit::net::seeds::{Found, Resolver, Seeds};
 use bruit::net::{self, Options, StartError};
 use bruit_config::{Origin, Resolved, Settings};
@@ -16,6 +17,7 @@ use bruit_terminal::output::count;
 
 use super::agent::Agent;
 use super::args::Args;
+use super::default_folder;
 use super::listening::Listening;
 use super::node_settings::{self, identity, params};
 use super::runner;
@@ -74,7 +76,7 @@ impl Agent {
         let advertising = Advertising::new(&settings, &advertised, &found.addrs);
         let shared = Arc::new(assemble(cx, &settings, (seeds, advertising), &listening, main));
         log_start(&log, &shared, &settings);
-        if settings.key_file.is_none() && !settings.bind.ip().is_loopback() {
+        if settings.unsealed && !settings.bind.ip().is_loopback() {
             log.say(Level::Warn, &unsealed(settings.bind));
         }
         if advertised.is_makeshift {
@@ -91,7 +93,17 @@ impl Agent {
         advertising::follow(&shared.advertising, &shared.cx).map_err(no_thread)?;
         // A reload compares with the configured address, not with the chosen one.
         settings.bind = resolved.settings.bind;
-        Ok(Self { args, settings, shared, log, inbox, _responder: responder, _program: program, _listening: listening })
+        Ok(Self {
+            args,
+            settings,
+            default_folders: None,
+            shared,
+            log,
+            inbox,
+            _responder: responder,
+            _program: program,
+            _listening: listening,
+        })
     }
 }
 
@@ -202,6 +214,9 @@ fn start_node(
 }
 
 fn not_started(error: StartError) -> Failure {
+    if matches!(error.folder_error(), Some(FolderError::InUse | FolderError::Io(_))) {
+        return Failure::new(Code::Failed, format_args!("cannot start: {error}")).advise(default_folder::ADVICE);
+    }
     match error {
         StartError::Config(error) => bruit_config::invalid(&error),
         StartError::FamiliesDiffer { .. } => Failure::new(Code::Invalid, error),
@@ -228,7 +243,7 @@ fn without_network(host: &Interfaces, addr: SocketAddr) -> String {
 fn unsealed(bind: SocketAddr) -> String {
     format!(
         "datagrams are not encrypted: whoever can send UDP to {bind} can change the members and the data of this cluster; \
-         on a network that others use too, give all agents a --key-file (`bruit keygen FILE` makes one)"
+         on a network that others use too, run all agents without --unsealed, and with copies of one key file"
     )
 }
 
@@ -252,6 +267,10 @@ fn log_start(log: &Log, shared: &Shared, settings: &Settings) {
     if let Some(http) = shared.http {
         fields.push(("http", http.to_string().into()));
         sentence += &format!(", page http://{http}/");
+    }
+    if let Some(path) = &settings.key_file {
+        fields.push(("key_file", path.display().to_string().into()));
+        sentence += &format!(", key {}", path.display());
     }
     if let Some(storage) = handle.storage() {
         fields.push(("data_dir", storage.dir.display().to_string().into()));

@@ -14,6 +14,7 @@ use bruit_terminal::output;
 
 use super::agent::Agent;
 use super::args::Args;
+use super::default_folder::DefaultFolders;
 use super::first_lookup::{self, join_patience};
 use super::key_watch::KeyWatch;
 use super::listening::{Listening, control_paths};
@@ -45,6 +46,7 @@ pub(super) fn run_with(
 ) -> Result<(), Failure> {
     let mut resolved = args.resolve()?;
     let settings = &resolved.settings;
+    let made_key = super::default_key::prepare(&resolved)?;
     // Read the key file while a signal still ends the process: a pipe may have no writer.
     super::node_settings::params(settings)?;
     let log = start_log(settings).map_err(no_thread)?;
@@ -65,6 +67,7 @@ pub(super) fn run_with(
             return Ok(());
         }
     }
+    let folders = DefaultFolders::prepare(&resolved)?;
     let http = settings.http.map(|addr| http::listen(addr.0)).transpose()?;
     let gate = Gate::new(settings, resolver.clone(), log.recent(), main.clone());
     let mut listening = Listening::new(sockets, http.as_ref(), gate);
@@ -77,7 +80,11 @@ pub(super) fn run_with(
     let Some(found) = first_lookup::until_resolved(&args, &mut resolved.settings, waiting, (&main, &inbox))? else {
         return Ok(());
     };
-    let agent = Agent::start(args, &resolved, (&found, resolver), (listening, children), log, (main, inbox))?;
+    let mut agent = Agent::start(args, &resolved, (&found, resolver), (listening, children), log, (main, inbox))?;
+    agent.default_folders = folders;
+    if let Some(line) = made_key {
+        agent.log.event(Level::Warn, "key_made", vec![("message", line.as_str().into())], &line);
+    }
     for warning in &resolved.warnings {
         agent.log.say(Level::Warn, warning);
     }

@@ -66,5 +66,7 @@ fn args(control: Option<&Path>) -> Result<Args, Failure> {
         words.extend(["--control".as_ref(), path.as_os_str()]);
     }
     let matches = Args::augment_args(Command::new("agent")).try_get_matches_from(words);
-    matches.and_then(|matches| Args::from_arg_matches(&matches)).map_err(Failure::because)
+    let mut args = matches.and_then(|matches| Args::from_arg_matches(&matches)).map_err(Failure::because)?;
+    args.is_task = true;
+    Ok(args)
 }

@@ -199,7 +199,12 @@ mod tests {
 
     #[test]
     fn forgotten_members_are_dropped_after_lost_events() {
-        let handle = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        let handle = Builder::new("a")
+            .expect("a name")
+            .unsealed()
+            .bind(([127, 0, 0, 1], 0).into())
+            .start()
+            .expect("a free port");
         assert!(handle.wait_joined(Duration::from_secs(120)));
         let partitions = Partitions::default();
         let (listed, forgotten) = (member("a", 1), member("forgotten", 1));

@@ -25,8 +25,15 @@ const SLOW_LOOKUP_MS: u64 = 1_000;
 /// in this list counts.
 const OBSTACLES: [(&str, &str); 6] = [
     ("name_conflict", "Another agent has its name. Give this one another --name, or end the other one"),
-    ("unknown_key", "The cluster encrypts with a key that this agent lacks. Give it the cluster's --key-file"),
-    ("unsealed", "This agent has a key, but its seed does not encrypt. Give all agents the same --key-file"),
+    (
+        "unknown_key",
+        "The cluster encrypts with a key that this agent lacks. Copy the key file of a member, by default \
+         ~/.config/bruit/cluster.key",
+    ),
+    (
+        "unsealed",
+        "This agent has a key, but its seed does not encrypt. Run the seed without --unsealed, with a copy of the key file",
+    ),
     ("join_refused", "A member has refused it. The line about the refusal says why"),
     ("other_cluster", "Its seed has another cluster label. Give both the same --cluster"),
     (

@@ -37,6 +37,8 @@ pub struct Gate {
     pub connections: Arc<Connections>,
     /// The data for the status and the metrics.
     pub monitor: Arc<Monitor>,
+    /// Whether other hosts get only the health checks and the metrics.
+    pub has_local_page: bool,
 }
 
 enum Stage {
@@ -108,7 +110,8 @@ impl Gate {
         };
         let monitor = Arc::new(Monitor::new(settings));
         let (changed, is_closed) = (Condvar::new(), AtomicBool::new(false));
-        Self { stage: Mutex::new(stage), changed, is_closed, connections: Arc::default(), monitor }
+        let has_local_page = settings.http_local_page;
+        Self { stage: Mutex::new(stage), changed, is_closed, connections: Arc::default(), monitor, has_local_page }
     }
 
     /// Notes that a reload has changed the seeds, while none of them has an address.

@@ -354,7 +354,12 @@ mod tests {
 
     #[test]
     fn a_watcher_keeps_no_forgotten_owners() {
-        let handle = Builder::new("a").expect("a name").bind(([127, 0, 0, 1], 0).into()).start().expect("a free port");
+        let handle = Builder::new("a")
+            .expect("a name")
+            .unsealed()
+            .bind(([127, 0, 0, 1], 0).into())
+            .start()
+            .expect("a free port");
         assert!(handle.wait_joined(Duration::from_secs(120)));
         let (roster, mut gone) = (Roster::now(&handle), Gone::default());
         let owners = [handle.id(), NodeId::from_name("forgotten"), NodeId::from_name("last")];

@@ -44,7 +44,7 @@ fn start(setup: &Setup) -> Result<Handle> {
     };
     let limits = Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() };
     let mut builder = Builder::new(&setup.own.ip().to_string())?
-        .params(Params::new(&config, &limits)?)
+        .params(Params::new(&config, &limits)?.unsealed())
         .options(Options { bind: setup.own, rumors: BURST as usize, publications: PUBLICATIONS, ..Options::default() })
         .seed(setup.publisher);
     if let Some(folder) = &setup.secrets {

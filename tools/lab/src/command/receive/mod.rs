@@ -181,7 +181,7 @@ fn start(loops: Loops, reads_all: bool) -> Result<Nodes, Failure> {
     let setup = Setup {
         cluster: CLUSTER,
         tags: &[],
-        params: Params::new(&config, &limits).map_err(Failure::because)?,
+        params: Params::new(&config, &limits).map_err(Failure::because)?.unsealed(),
         options: Options { recv_buffer: 64 << 20, rumors, ..Options::default() },
         loops: loops.pinned(),
         run: |event_loop| drop(event_loop.run()),

@@ -166,7 +166,17 @@ fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
     }
     // A forwarded port arrives over loopback, whatever address the agent listens on.
     let is_forwarded = || stream.peer_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
-    if (server.is_local || is_for_page && is_forwarded()) && !request.host.as_deref().is_none_or(is_this_host) {
+    let is_public = ["/healthz", "/readyz", "/metrics"].contains(&request.path.as_str());
+    let is_kept_local = server.gate.has_local_page && !is_public;
+    if is_kept_local && !is_forwarded() {
+        return Response::text(
+            403,
+            "other hosts get only /healthz, /readyz and /metrics; forward the port to see the page",
+        );
+    }
+    if (server.is_local || is_kept_local || is_for_page && is_forwarded())
+        && !request.host.as_deref().is_none_or(is_this_host)
+    {
         let host = request.host.as_deref().unwrap_or_default();
         // Without this check, a web page of another site could read these answers: the name of the site would only have
         // to resolve to the address of this host (DNS rebinding).

@@ -5,8 +5,11 @@
 
 use std::fmt::Write;
 
-use bruit::seal::{Cipher, Key, Keyring, KeyringError};
 use zeroize::Zeroizing;
+
+use super::cipher::Cipher;
+use super::key::Key;
+use super::keyring::{Keyring, KeyringError};
 
 /// Returns the lines of a key file for a key: a comment with its id, and the key, which has these bytes.
 #[must_use]
@@ -53,10 +56,6 @@ pub fn parse(text: &str) -> Result<Keyring, String> {
     }
     ring.map_err(|error| error.to_string())
 }
-
-#[cfg(test)]
-#[path = "../../../../fuzz/src/key_file.rs"]
-mod fuzz;
 
 #[cfg(test)]
 mod tests {
@@ -132,13 +131,5 @@ mod tests {
         for (text, error) in cases {
             assert_eq!(parse(&text).map(drop), Err(error.to_owned()));
         }
-    }
-
-    #[test]
-    fn fuzz_corpus_passes() {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/corpus/key_file");
-        let files = std::fs::read_dir(folder).expect("a corpus").map(|file| file.expect("a file").path());
-        let valid: Vec<bool> = files.map(|file| fuzz::run(&std::fs::read(file).expect("a readable file"))).collect();
-        assert!(valid.contains(&true) && valid.contains(&false), "{valid:?}");
     }
 }

@@ -1,1 +1,0 @@
-../../../../tools/agent/src/keys/key_text.rs
