@@ -72,6 +72,8 @@ pub(super) struct ReceivedWrites {
     complete: Versions,
     /// The generation of each member of the group: the number that counts the starts of its name.
     up: BTreeMap<NodeId, u32>,
+    /// The processes of these members.
+    boots: BTreeSet<BootId>,
     /// The logs that several processes of the same name have written, so that the model does not know which writes
     /// remain.
     ambiguous: BTreeSet<LogId>,
@@ -198,8 +200,12 @@ impl Replicas {
 
     /// Returns the writes that at least one of these members has received, or has read from its data folder.
     fn received_writes(&self, nodes: &[(HostId, &Node)]) -> ReceivedWrites {
-        let mut received =
-            ReceivedWrites { complete: BTreeMap::new(), up: BTreeMap::new(), ambiguous: BTreeSet::new() };
+        let mut received = ReceivedWrites {
+            complete: BTreeMap::new(),
+            up: BTreeMap::new(),
+            boots: BTreeSet::new(),
+            ambiguous: BTreeSet::new(),
+        };
         for (host, node) in nodes {
             for log in self.processes.keys() {
                 let complete = received.complete.entry(*log).or_default();
@@ -208,6 +214,7 @@ impl Replicas {
             }
             let log = present_log(node);
             received.up.insert(log.owner, log.generation);
+            received.boots.insert(node.me().boot);
             received.complete.insert(log, u64::MAX);
         }
         received.ambiguous = self.reused_logs().inserted();

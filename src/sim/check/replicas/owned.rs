@@ -197,17 +197,26 @@ impl OwnKeys {
         let log_of = |generation| LogId { owner: key.owner, generation };
         let mut excuses = Vec::new();
         for (log, all) in self.logs.range(log_of(0)..=log_of(up.unwrap_or(u32::MAX))).rev() {
-            let of_key = || all.iter().rev().filter(|write| write.key == key.key);
+            // An ended process may have had the same generation. The writes of the one that runs come after its.
+            let is_live = |write: &OwnWrite| up == Some(log.generation) && received.boots.contains(&write.by);
+            let last_live = all.iter().rev().find(|write| write.key == key.key && is_live(write));
+            let counts = |write: &&OwnWrite| write.key == key.key && (last_live.is_none() || is_live(write));
+            let of_key = || all.iter().rev().filter(counts);
+            let has_live_value = last_live.is_some_and(|write| write.value.is_some() && !write.has_expired(now));
+            let mut so_far = self.logs.range(log_of(0)..=*log).flat_map(|(_, all)| all);
+            let is_durable_at_risk = received.ambiguous.contains(log)
+                && !has_live_value
+                && so_far.any(|write| write.key == key.key && write.durable && !is_live(write));
             let has_arrived = |write: &&OwnWrite| received.contains(*log, write.version);
             // The last write has replaced the earlier ones at its owner, so these may be missing with it.
             let is_last_lost = of_key().next().is_some_and(|last| !has_arrived(&last));
             excuses.extend(all_of([
-                (Excuse::REUSED_GENERATION, received.ambiguous.contains(log)),
+                (Excuse::REUSED_GENERATION, is_durable_at_risk),
                 (Excuse::LAST_WRITE_DIED_WITH_OWNER, is_last_lost),
                 (Excuse::LAST_WRITE_DIED_IN_CROWDED_STORE, is_last_lost && self.lasting.was_crowded),
             ]));
             let Some(write) = of_key().find(has_arrived) else { continue };
-            let (is_gone, is_removal) = (up != Some(log.generation), write.value.is_none());
+            let (is_gone, is_removal) = (!is_live(write), write.value.is_none());
             // When a write expires, nodes forget that it had replaced earlier ones. So a durable value of an earlier
             // generation can come back from a member that was cut off.
             let was_durable =
