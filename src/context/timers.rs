@@ -187,6 +187,13 @@ impl Context {
         }
     }
 
+    /// Lets a timer fire at once, unless it is armed already.
+    pub(crate) fn start(&mut self, timer: Timer) {
+        if !self.is_armed(timer) {
+            self.arm(timer, self.now());
+        }
+    }
+
     pub(crate) fn is_armed(&self, timer: Timer) -> bool {
         self.timers.has(self.timer_keys.key(timer))
     }

@@ -9,7 +9,6 @@ use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
-use crate::members::suspicion::cut_off::CutOff;
 use crate::members::table::{Introduction, Table};
 use crate::members::zones::contacts::Helpers;
 use crate::members::zones::reach::{Route, Silence};
@@ -215,7 +214,7 @@ impl Members {
         cx.counters.probes_failed += 1;
         // If most helpers were silent too, this node may be cut off.
         if 2 * probe.silent_helpers().count() > probe.helpers().len() {
-            CutOff::begin(cx);
+            cx.start(Timer::CutOff);
         }
         self.health.worsen(health_penalty(cx, &probe));
         self.end_probe(cx, index);

@@ -32,13 +32,6 @@ impl CutOff {
         self.reached
     }
 
-    /// Begins the check, unless it runs.
-    pub(crate) fn begin(cx: &mut Context) {
-        if !cx.is_armed(Timer::CutOff) {
-            cx.arm(Timer::CutOff, cx.now());
-        }
-    }
-
     /// Notes that a member has answered a ping of this node.
     pub(crate) fn note_ack(&mut self, from: Option<MemberSlot>) {
         self.silent.retain(|slot| Some(*slot) != from);

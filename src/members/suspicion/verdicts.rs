@@ -1,6 +1,5 @@
 //! Begins and confirms suspicions, declares suspects dead (the *verdict*), and refutes claims about this node itself.
 
-use super::cut_off::CutOff;
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
 
@@ -413,7 +412,7 @@ impl Members {
             }
             if claim.state != State::Alive && claim.incarnation.generation() == own.generation() {
                 // The refutation may never have left this host.
-                CutOff::begin(cx);
+                cx.start(Timer::CutOff);
             }
             cx.counters.claims_known += 1;
             return;
@@ -428,7 +427,7 @@ impl Members {
                 self.health.worsen(1);
                 if claim.state == State::Dead {
                     self.withdraw_death_claims(cx);
-                    CutOff::begin(cx);
+                    cx.start(Timer::CutOff);
                 }
                 self.raise_incarnation(cx, above, claim.state);
                 cx.emit(Event::SelfRefuted { incarnation: above });
