@@ -38,6 +38,19 @@ fn a_partition_heals() {
 }
 
 #[test]
+fn calls_wait_for_a_founder_and_views_say_whether_it_was_ready() {
+    let network = Network::new();
+    let founder = network.builder("a").start().expect("it starts");
+    assert_eq!(founder.set("color", "red"), Ok(()));
+    assert!(founder.view().is_ready());
+
+    let _never_started = network.builder("absent");
+    let joiner = network.builder("b").seed(network.addr("absent")).start().expect("it starts");
+    assert_eq!(joiner.shared(b"color").err(), Some(CommandError::Refused(bruit::Refusal::NotJoined)));
+    assert!(!joiner.view().is_ready());
+}
+
+#[test]
 fn clusters_founded_during_a_partition_merge() {
     let network = Network::new();
     let builders: Vec<_> = (0..20).map(|nth| network.builder(&format!("n{nth}"))).collect();

@@ -176,6 +176,26 @@ fn a_seed_with_a_new_disk_is_found_however_long_it_was_away() {
 }
 
 #[test]
+fn a_seed_without_its_folder_is_found_by_members_that_have_restarted_without_it() {
+    for seed in 0..6 {
+        let specs = (0..3).map(|nth| Spec::new(&name(nth), params_with(&Config::default(), &limits())));
+        let mut world = World::new(seed);
+        let hosts = start_all(&mut world, Build::default().with_folder(true), specs);
+        run_until_ready(&mut world);
+        write(&mut world, hosts[1], [0], 10);
+        world.run_for(Span::secs(5));
+        let first = world.addr(hosts[0]);
+        hosts.iter().for_each(|host| world.crash(*host, Death::Silent));
+        hosts[1..].iter().for_each(|host| world.restart(*host, None, &[first]).expect("it starts"));
+        world.run_for(Span::secs(60) + Span::millis(330 * seed));
+        world.install(hosts[0], Build::default());
+        world.restart(hosts[0], None, &[]).expect("it starts");
+        until_ready(&mut world, hosts[0], Span::secs(3));
+        assert_eq!(held(&world, hosts[0], 1), 1, "seed {seed}");
+    }
+}
+
+#[test]
 fn members_that_restart_together_are_ready_only_with_the_keys_of_every_folder() {
     for seed in 0..8 {
         let specs = (0..5).map(|nth| Spec::new(&name(nth), params_with(&Config::default(), &limits())));

@@ -127,6 +127,7 @@ impl Members {
             cx.counters.late_answers += u64::from(!is_from_searcher);
             return is_from_searcher;
         };
+        self.greetings.note_answer(addr);
         if is_up {
             self.greetings.end(sender.id, addr);
         }

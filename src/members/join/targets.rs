@@ -114,6 +114,12 @@ impl JoinTarget {
         is_old(self.named_at) && self.answer.is_none_or(|(_, at, _)| is_old(at))
     }
 
+    /// Whether no node of any cluster has answered at the address within the last `patience`.
+    pub(in crate::members) fn is_unanswered(&self, now: Instant, patience: Span) -> bool {
+        let is_old = |at: Instant| now.since(at) > patience;
+        !self.other_cluster && self.unopened_at.is_none_or(is_old) && self.answer.is_none_or(|(_, at, _)| is_old(at))
+    }
+
     /// Whether the address has recently sent an answer that this node could not open.
     pub(super) fn answers_unreadably(&self, cx: &Context) -> bool {
         self.unopened_at.is_some_and(|at| cx.now().since(at) <= cx.params.hello_interval * UNOPENED_COUNTS)

@@ -13,6 +13,9 @@ use crate::members::updates::apply::UpdateSource;
 use crate::types::Phase;
 use crate::wire::{Claim, Listing, RawSums, State};
 
+/// A seed gets greetings if it has not answered for this many revive intervals. One that answers gets a hello at least that often.
+const SILENT_AFTER: u32 = 10;
+
 impl Members {
     /// Handles a peer's bucket sums. Answers with listings of the buckets that differ.
     pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
@@ -132,6 +135,10 @@ impl Members {
                 };
                 if !self.greetings.was_greeted(cx, addr) {
                     self.join.send_hello(cx, addr);
+                }
+                let patience = cx.params.revive_interval * SILENT_AFTER;
+                if self.join.targets.iter().any(|seed| seed.addr == addr && seed.is_unanswered(cx.now(), patience)) {
+                    self.greetings.greet_seed(cx, addr);
                 }
                 true
             }

@@ -23,6 +23,9 @@ const SEED_INTERVAL_MAX: u32 = 2;
 /// About this many members send a hello to an address in each round, so that a large cluster does not flood it.
 const GREETERS: u32 = 3;
 
+/// The id in the greeting of a seed at which no member is known.
+const NO_MEMBER: NodeId = NodeId::from_u64(0);
+
 /// The address of a member that has gone, and the times of the hellos to it.
 #[derive(Clone, Copy, Debug)]
 struct Greeting {
@@ -91,6 +94,22 @@ impl Greetings {
         let due = if is_shared { now + cx.params.hello_interval } else { now };
         self.0.push(Greeting { id, addr, since: Some(now), due, sent_at: None, is_shared });
         cx.arm_earlier(Timer::Greet, due);
+    }
+
+    /// Begins to send hellos to a silent seed that this node has not seen go, if the list has room.
+    pub(super) fn greet_seed(&mut self, cx: &mut Context, addr: SocketAddr) {
+        let now = cx.now();
+        let greeting =
+            Greeting { id: NO_MEMBER, addr, since: Some(now), due: now, sent_at: Some(now), is_shared: true };
+        // It must not take the place of the latest member.
+        if !self.has(addr) && self.0.try_insert(0, greeting).is_ok() {
+            cx.arm_earlier(Timer::Greet, now);
+        }
+    }
+
+    /// Stops the hellos of [`Self::greet_seed`], because some node has answered at the address.
+    pub(in crate::members) fn note_answer(&mut self, addr: SocketAddr) {
+        self.0.retain(|old| old.id != NO_MEMBER || old.addr != addr);
     }
 
     /// Stops the hellos to a member that had gone, and to an address.

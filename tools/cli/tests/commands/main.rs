@@ -39,6 +39,7 @@ mod plan;
 mod power_cuts;
 mod programs;
 mod questions;
+mod readiness;
 mod readme;
 mod realtime;
 mod reload;
