@@ -136,6 +136,12 @@ pub(crate) unsafe fn create(
 }
 
 fn not_created(error: ConfigError) -> bruit_status {
+    if error == ConfigError::NoKey {
+        return fail(
+            BRUIT_INVALID,
+            "the core has no key; set config.default_key = 1, or config.key_file, or config.key",
+        );
+    }
     fail(BRUIT_INVALID, error)
 }
 

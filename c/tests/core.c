@@ -74,6 +74,7 @@ static void refuse_wrong_arguments(void) {
     struct sockaddr_storage other = {.ss_family = AF_UNIX};
     CHECK(bruit_core_new(&config, 1, 2, 3) == NULL && strstr(bruit_error(), "config.advertise is missing"));
     config.advertise = "127.0.0.1:4100";
+    CHECK(bruit_core_new(&config, 1, 2, 3) == NULL && strstr(bruit_error(), "set config.default_key = 1"));
     config.default_key = 1;
     config.seeds = "192.0.2.1:4100";
     CHECK(bruit_core_new(&config, 1, 2, 3) == NULL && strstr(bruit_error(), "scp 192.0.2.1:.config/bruit/cluster.key"));

@@ -124,7 +124,7 @@ def test_calls_connect_again(service: Service) -> None:
 def test_nodes_share_a_default_key_and_store_nothing(a: bruit.Node, b: bruit.Node) -> None:
     assert (Path(os.environ["XDG_CONFIG_HOME"]) / "bruit" / "cluster.key").stat().st_mode & 0o777 == 0o600
     assert os.listdir(os.environ["XDG_STATE_HOME"]) == []
-    with pytest.raises(bruit.StartError, match="cluster.key"):
+    with pytest.raises(bruit.StartError, match=r"cluster\.key"):
         bruit.start("stranger", bind=address(), seeds=[a.addr], unsealed=True, timeout=2)
     assert len(a.members()) == 2
 

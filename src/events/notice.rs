@@ -167,6 +167,14 @@ pub enum Notice {
         /// The id of the key with which the member seals.
         key: KeyId,
     },
+    /// The user had no [default key](crate::seal::default_key_path), so one was made for this node. Other hosts need a
+    /// copy of its file. This notice is not repeated.
+    KeyMade,
+    /// The program has created this node a second ago, and has not called [`Node::join`](crate::Node::join). The node
+    /// drops all datagrams until then. This notice is not repeated.
+    JoinMissing,
+    /// This node has no key, and joins without [`Node::set_secret`](crate::Node::set_secret). This notice is not repeated.
+    SecretMissing,
     /// This node seals its datagrams, and its boot id is unsafe as a nonce. An attacker may be able to read and forge
     /// datagrams. Create each node with [`BootId::random`], and replace the keys.
     UnsafeBootId {
@@ -344,6 +352,9 @@ impl Notice {
             Self::NotPinned { .. } => "not_pinned",
             Self::KeyAdopted { .. } => "key_adopted",
             Self::KeyRefused { .. } => "key_refused",
+            Self::KeyMade => "key_made",
+            Self::JoinMissing => "join_missing",
+            Self::SecretMissing => "secret_missing",
             Self::UnsafeBootId { .. } => "unsafe_boot_id",
             Self::StateIncomplete { .. } => "state_incomplete",
             Self::WriteDropped { .. } => "write_dropped",

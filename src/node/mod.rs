@@ -11,6 +11,7 @@ mod changes;
 pub mod extensions;
 mod lifecycle;
 mod receive;
+mod reminders;
 mod snapshots;
 mod timers;
 mod transmit;
@@ -24,6 +25,7 @@ pub use snapshots::write::SnapshotPart;
 use core::net::SocketAddr;
 use std::sync::Arc;
 
+use self::reminders::Reminders;
 use crate::averaging::rounds::Averaging;
 use crate::bounded::MemberSlot;
 use crate::config::{Identity, Params};
@@ -164,6 +166,7 @@ pub struct Node {
     questions: Questions,
     /// `None` unless [`Node::keep_snapshots`] was called.
     snapshots: Option<Box<Snapshots>>,
+    reminders: Reminders,
 }
 
 impl Node {
@@ -186,7 +189,11 @@ impl Node {
         now: Instant,
     ) -> Result<Self, ConfigError> {
         let params = params.into();
+        if params.lacks_key() {
+            return Err(ConfigError::NoKey);
+        }
         let mut node = Self::create(params, identity, seed, now)?;
+        node.reminders = Reminders::new(now);
         if let Some(sealing) = &node.cx.params.sealing {
             node.set_secret(sealing.keys().first().secret_of(identity.boot.as_u64()));
         }
@@ -237,9 +244,13 @@ impl Node {
             cx,
             access,
             snapshots: None,
+            reminders: Reminders::default(),
         };
         node.members.add_self(&mut node.cx, identity)?;
         node.members.check_boot_id(&mut node.cx);
+        if node.cx.params.has_made_key {
+            node.cx.notify(Notice::KeyMade);
+        }
         node.count_voters();
         Ok(node)
     }
@@ -250,6 +261,7 @@ impl Node {
     /// The secret keys the cookies that validate the addresses of non-members. An eavesdropper who can predict cookies
     /// can direct answers to a forged address. So a node that joins without a secret reports [`Notice::SecretMissing`].
     pub fn set_secret(&mut self, secret: u128) {
+        self.reminders.note_secret();
         let secret = ((secret >> 64) as u64, secret as u64);
         self.members.join.cookies = CookieIssuer::new(secret);
         self.cx.set_secret(secret);
@@ -281,10 +293,14 @@ impl Node {
                 Ok(())
             }
             Input::Tick => {
+                self.reminders.on_tick(&mut self.cx);
                 self.on_tick();
                 Ok(())
             }
-            Input::Join(seeds) => self.on_join(seeds),
+            Input::Join(seeds) => {
+                self.reminders.on_join(&mut self.cx);
+                self.on_join(seeds)
+            }
             Input::Leave => self.on_leave(),
             Input::Remove(id) => self.on_remove_command(id),
             Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, &publication),
@@ -401,7 +417,13 @@ impl Node {
     /// Returns the time at which the next [`Input::Tick`] is due, or `None` if no timer is running.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.cx.next_due()
+        self.cx.next_due().or_else(|| self.reminders.due(&self.cx))
+    }
+
+    /// Makes the node report no missing call, since one of our event loops drives it.
+    #[cfg(feature = "net")]
+    pub(crate) fn drop_reminders(&mut self) {
+        self.reminders = Reminders::default();
     }
 
     /// Sets the current time. Every public call that takes `now` does this first.

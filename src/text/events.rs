@@ -55,6 +55,7 @@ impl Notice {
     pub const fn severity(&self) -> Severity {
         match self {
             Self::TagsChanged
+            | Self::KeyMade
             | Self::Fence { valid: true }
             | Self::Released(_)
             | Self::StoreRecovered { .. }
@@ -66,6 +67,8 @@ impl Notice {
             | Self::UnknownKey { .. }
             | Self::Unsealed { .. }
             | Self::KeyAdopted { .. }
+            | Self::JoinMissing
+            | Self::SecretMissing
             | Self::KeyRefused { .. }
             | Self::Unreachable { .. }
             | Self::AddressChanged { .. }
@@ -189,7 +192,7 @@ impl fmt::Display for Notice {
             Self::NoSeedAnswers { asked, waited } => write!(
                 f,
                 "still joining after {} s: none of {asked} seeds has answered; check that nodes of this cluster run there, \
-                 and that UDP passes",
+                 that they have the same key file, and that UDP passes",
                 waited.as_millis() / 1_000
             ),
             Self::OtherCluster { at } => {
@@ -201,8 +204,9 @@ impl fmt::Display for Notice {
             }
             Self::UnknownKey { at, key } => write!(
                 f,
-                "the node at {at} seals its datagrams with the key {key}, which this node does not have; give the \
-                 cluster's keys to the one of the two that cannot join or is locked out"
+                "the node at {at} seals its datagrams with the key {key}, which this node does not have; copy the \
+                 cluster's key file, by default ~/.config/bruit/cluster.key, to the one of the two that cannot join or \
+                 is locked out"
             ),
             Self::KeyAdopted { at, key } => write!(
                 f,
@@ -214,6 +218,18 @@ impl fmt::Display for Notice {
                 "the member at {at} refuses the datagrams of this node, and seals with the key {key}; the two stay apart, \
                  because one side has missed a change of keys; give both sides the newer key, and make them use it"
             ),
+            Self::KeyMade => write!(
+                f,
+                "made the key {}, which all nodes of this user share; other hosts need a copy of that file",
+                crate::seal::default_key_path().unwrap_or_default().display()
+            ),
+            Self::JoinMissing => f.write_str(
+                "this node is idle, and drops all datagrams; call `Node::join`, without seeds to found a cluster",
+            ),
+            Self::SecretMissing => f.write_str(
+                "this node has neither a key nor a secret, so an eavesdropper can direct its answers to forged addresses; \
+                 call `Node::set_secret` before `Node::join`",
+            ),
             Self::UnsafeBootId { boot, reused } => write!(
                 f,
                 "the boot id {boot} {}, and a repeated one breaks the encryption; draw a new one for each start with \
@@ -222,8 +238,8 @@ impl fmt::Display for Notice {
             ),
             Self::Unsealed { at } => write!(
                 f,
-                "the node at {at} does not seal its datagrams, and this node accepts only sealed ones; give that node the \
-                 keys, or let this one accept unsealed datagrams"
+                "the node at {at} does not seal its datagrams, and this node accepts only sealed ones; give that node a \
+                 copy of the cluster's key file, by default ~/.config/bruit/cluster.key, and restart it without `unsealed`"
             ),
             Self::Unreachable { addr, seen, .. } => {
                 write!(f, "members cannot reach this node at {addr}, the address that it advertises")?;

@@ -312,6 +312,8 @@ pub enum ConfigError {
     /// A name, label, zone or tag is empty, too long, or contains a control character. The value says which of these
     /// texts it is.
     BadText(&'static str),
+    /// The parameters have no key, and do not say [`unsealed`](crate::Params::unsealed).
+    NoKey,
     /// The system refuses the memory that the node needs.
     OutOfMemory {
         /// The memory that the node needs, in bytes.
@@ -346,6 +348,10 @@ impl fmt::Display for ConfigError {
             Self::BadText(what) => {
                 write!(f, "{what} is empty, too long, or contains a control character")
             }
+            Self::NoKey => f.write_str(
+                "the node has no key; call `Params::with_default_key` or `Params::with_sealing`, which need the feature \
+                 `seal`, or let anybody join with `Params::unsealed`",
+            ),
             Self::OutOfMemory { bytes, fields } => {
                 let (megabytes, fields) = (bytes / 1_000_000, fields.join(" or "));
                 write!(

@@ -60,6 +60,11 @@ fn wait_for(node: &Handle, is_it: impl Fn(&Notice) -> bool) -> String {
 fn the_nodes_of_a_user_share_a_key_that_strangers_lack() {
     with_home(|path| {
         let a = joined(builder("a"));
+        let made = wait_for(&a, |notice| *notice == Notice::KeyMade);
+        assert!(
+            made.contains(path.to_str().expect("a plain path")) && made.contains("other hosts need a copy"),
+            "{made}"
+        );
         assert_eq!((mode(&path), mode(path.parent().expect("a folder"))), (0o600, 0o700));
         let b = joined(builder("b").seed_name(&format!("localhost:{}", a.addr().port())));
         let identity = fresh_identity("c", "default", loopback());
@@ -68,7 +73,9 @@ fn the_nodes_of_a_user_share_a_key_that_strangers_lack() {
         assert_eq!((b.sealing(), c.sealing()), (a.sealing(), a.sealing()));
 
         let stranger = builder("stranger").unsealed().seed(a.addr()).start().expect("a free port");
-        wait_for(&stranger, |notice| matches!(notice, Notice::UnknownKey { .. }));
+        let at_member = wait_for(&a, |notice| matches!(notice, Notice::Unsealed { .. }));
+        let at_stranger = wait_for(&stranger, |notice| matches!(notice, Notice::UnknownKey { .. }));
+        assert!(at_member.contains("cluster.key") && at_stranger.contains("cluster.key"));
         assert!(stranger.members().len() == 1 && a.members().iter().all(|member| member.name != "stranger"));
     });
 }

@@ -4,6 +4,7 @@
 mod away;
 mod golden;
 mod long_rumors;
+mod own_loop;
 mod replays;
 mod rollout;
 mod secrets;

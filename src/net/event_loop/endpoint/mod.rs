@@ -193,6 +193,7 @@ fn fixed(
 fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<Node, StartError> {
     let [seed, secret @ ..] = [random()?, random()?, random()?];
     let mut node = Node::new(params, identity, seed, now)?;
+    node.drop_reminders();
     node.events().set_paced();
     node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
     Ok(node)

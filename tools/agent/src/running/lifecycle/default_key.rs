@@ -22,7 +22,7 @@ pub fn prepare(resolved: &Resolved) -> Result<Option<String>, Failure> {
     }
     seeds::check(&resolved.settings)?;
     let key = DefaultKey::open_resolving(&seeds::of(&resolved.settings), &Resolver::of_system()).map_err(failure)?;
-    Ok(key.is_new.then(|| format!("made the key {}; other hosts need a copy of that file", key.path.display())))
+    Ok(key.is_new.then(|| bruit::Notice::KeyMade.to_string()))
 }
 
 /// Returns a warning if the agent takes the default key, and its file is missing. Makes no file.

@@ -83,7 +83,7 @@ pub(super) fn run_with(
     let mut agent = Agent::start(args, &resolved, (&found, resolver), (listening, children), log, (main, inbox))?;
     agent.default_folders = folders;
     if let Some(line) = made_key {
-        agent.log.event(Level::Warn, "key_made", vec![("message", line.as_str().into())], &line);
+        agent.log.event(Level::Warn, bruit::Notice::KeyMade.name(), vec![("message", line.as_str().into())], &line);
     }
     for warning in &resolved.warnings {
         agent.log.say(Level::Warn, warning);
