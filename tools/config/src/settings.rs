@@ -294,6 +294,7 @@ pub(crate) fn described(error: &ConfigError) -> (Vec<String>, String) {
         ConfigError::UnusableAddress(_) => (vec!["advertise".to_owned(), "bind".to_owned()], error.to_string()),
         ConfigError::ProfileTooLong { .. } => (vec!["tags".to_owned()], error.to_string()),
         ConfigError::BadText(_) => (Vec::new(), error.to_string()),
+        ConfigError::NoKey => (vec!["key_file".to_owned()], error.to_string()),
         ConfigError::OutOfMemory { .. } => (Vec::new(), error.to_string().replace("options.", "net.")),
     }
 }
