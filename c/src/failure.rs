@@ -122,6 +122,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
 pub(crate) fn not_done(error: CommandError) -> bruit_status {
     match error {
         CommandError::Refused(refusal) => refused(refusal),
+        CommandError::Stranded => fail(bruit_status::BRUIT_TIMEOUT, error),
         CommandError::QueueFull | CommandError::TooManyRereads | CommandError::SurveyInUse => fail(BRUIT_BUSY, error),
         CommandError::NoAnswer => fail(BRUIT_NO_ANSWER, error),
         CommandError::Stopped => fail(BRUIT_ENDED, error),

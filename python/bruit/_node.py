@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import functools
 import math
 import os
 import time
@@ -246,13 +247,23 @@ class Node:
 
     def unset(self, key: str) -> None:
         """Removes a shared key of any kind, if it exists."""
-        if_key_exists(self._links.request, "unset", self._writable(key))
+        if_key_exists(functools.partial(self._links.request, quick=True), "unset", self._writable(key))
+
+    def wait_kept(self, *, timeout: float = 5.0) -> bool:
+        """Waits until all writes of this node so far would survive a crash of its agent: on its disk or at a member.
+
+        The calls that write return before that. Returns False if the agent has no data folder and is its whole cluster.
+        Raises `Refused` if the time passes. The writes are made even so, and go on spreading.
+        """
+        kept = self._links.request_alone("wait_held", {"wait": 0, "timeout_ms": _millis(timeout)}, timeout + GRACE)
+        return not kept.get("only_in_memory", False)
 
     def wait_held(self, share: float = 1.0, *, stored: bool = False, timeout: float = 5.0) -> None:
         """Waits until a share of the members, from 0 to 1, holds all writes that this node has made so far.
 
-        If voters are declared, only they count. With `stored`, only members count that have the writes in their data
-        folder. Raises `TimeoutError` if too few do. The writes are made even so, and go on spreading.
+        If voters are declared, only they count. A member with a data folder counts when it has stored the writes, and
+        with `stored`, members without one do not count. Raises `TimeoutError` if too few do. The writes are made even
+        so, and go on spreading.
         """
         if timeout is None or timeout == math.inf:
             raise ValueError(f"wait_held needs a finite timeout, not {timeout}; give a long one, such as 3600")
@@ -279,7 +290,7 @@ class Node:
         return None if found is None else value_of(found)
 
     def _write(self, key: str, **fields: Any) -> None:
-        self._links.request("set", key_hex=self._writable(key).hex(), **fields)
+        self._links.request("set", key_hex=self._writable(key).hex(), quick=True, **fields)
 
     @staticmethod
     def _writable(key: str) -> bytes:

@@ -38,6 +38,7 @@ def test_keys_reach_other_members(a: bruit.Node, b: bruit.Node) -> None:
         node.set("top", element, rule="max")
         node.wait_held(timeout=LONG)
     b.remove("who", "x")
+    assert b.wait_kept(timeout=LONG)
     expected = {"größe": "grün".encode(), "\udcff": b"\xff\x00", "empty": b"", "hits": b"4", "top": b"y"}
     assert {key: b.get(key) for key in expected} == expected
     assert (b.view().keys, b.view().sets) == ({**expected, "who": b""}, {"who": frozenset([b"y"])})
@@ -77,6 +78,11 @@ def test_waits_say_what_is_missing(a: bruit.Node) -> None:
     a.set("k", "v")
     with pytest.raises(TimeoutError, match=r"0 of 1 members.*a cannot store them \(no_folder\)"):
         a.wait_held(stored=True, timeout=LONG)
+
+
+def test_a_lone_agent_without_a_folder_keeps_nothing(a: bruit.Node) -> None:
+    a.set("k", "v")
+    assert not a.wait_kept(timeout=LONG)
 
 
 def test_mistakes_are_explained(a: bruit.Node) -> None:

@@ -84,6 +84,8 @@ pub struct Params {
     pub(crate) may_be_unsealed: bool,
     /// Whether the keys are those of a default key file that was made for this node.
     pub(crate) has_made_key: bool,
+    /// See [`Params::with_common_key`].
+    pub(crate) has_common_key: bool,
     /// `None` if the node neither asks nor answers.
     pub(crate) questions: Option<QuestionLimits>,
     /// The second cluster whose label the node accepts from its start on.
@@ -218,6 +220,7 @@ impl Params {
             fence: None,
             fast: None,
             sealing: None,
+            has_common_key: false,
             may_be_unsealed: false,
             has_made_key: false,
             questions: Some(QuestionLimits::default()),
@@ -286,6 +289,13 @@ impl Params {
     /// Whether the parameters have neither keys nor the choice to do without.
     pub(crate) const fn lacks_key(&self) -> bool {
         self.sealing.is_none() && !self.may_be_unsealed
+    }
+
+    /// Says that other clusters have the node's key too, as they have the default key. The key then does not show that a
+    /// [restored](crate::Node::restore) node has found its own cluster.
+    #[must_use]
+    pub fn with_common_key(self) -> Self {
+        Self { has_common_key: true, ..self }
     }
 
     /// Returns the keys of the node, and how it uses them. `None` if it has none.

@@ -8,6 +8,8 @@ pub enum JoinRefusal {
     Full,
     /// A live node has the same name, and keeps it: it is a member already, or has run for longer.
     NameTaken,
+    /// The keys in this node's data folder are of another cluster than the one that it has found. The node leaves.
+    ForeignFolder,
 }
 
 impl JoinRefusal {
@@ -17,6 +19,7 @@ impl JoinRefusal {
         match self {
             Self::Full => "full",
             Self::NameTaken => "name_taken",
+            Self::ForeignFolder => "foreign_folder",
         }
     }
 }

@@ -15,6 +15,7 @@
 //! and carries the decision out. The steps within `Joining` belong to `src/members/join` and `src/state/join`, because a
 //! member takes them too when it unites with another part of its cluster.
 
+pub(crate) mod belonging;
 pub(crate) mod handover;
 pub(crate) mod readiness;
 pub(crate) mod stranding;

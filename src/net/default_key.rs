@@ -76,7 +76,7 @@ impl DefaultKey {
 
     /// Returns the parameters with these keys.
     pub(super) fn add_to(self, params: Params) -> Result<Params, ConfigError> {
-        Ok(Params { has_made_key: self.is_new, ..params.with_sealing(Sealing::new(self.keys))? })
+        Ok(Params { has_made_key: self.is_new, has_common_key: true, ..params.with_sealing(Sealing::new(self.keys))? })
     }
 }
 

@@ -100,6 +100,8 @@ pub enum CommandError {
     /// An agent that is attached to a program has made a call about surveys, and the program has used the node's only
     /// survey in the last two seconds. The program itself never gets this error.
     SurveyInUse,
+    /// A wait for the members that hold a write has ended at a [stranded](crate::Node::stranded) node. The write is made.
+    Stranded,
     /// The event loop has not answered in time: it hangs, or has too little processor time. The command may still be
     /// carried out.
     NoAnswer,
@@ -114,6 +116,10 @@ impl fmt::Display for CommandError {
             Self::QueueFull => f.write_str("too many commands wait for the loop; try again later"),
             Self::TooManyRereads => f.write_str("the rumors of 64 origins are being delivered again; try again later"),
             Self::SurveyInUse => f.write_str("the program uses the node's only survey; try again later"),
+            Self::Stranded => f.write_str(
+                "the write is made, but the node is stranded; if the other members are gone for good, call \
+                 `remove_missing` or run `bruit remove --missing`",
+            ),
             Self::NoAnswer => f.write_str("the loop has not answered in time; the command may still be carried out"),
             Self::Stopped => f.write_str("the node is stopped; start a new one"),
         }

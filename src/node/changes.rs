@@ -20,7 +20,7 @@ impl Node {
     fn report_noted_changes(&mut self) {
         let noted = self.members.changes.noted().len();
         if let Some(snapshots) = &mut self.snapshots {
-            snapshots.changes += 1;
+            snapshots.note_members(self.cx.is_member() && self.members.roster.up_len() > 0);
         }
         self.questions.on_member_change(&mut self.cx);
         for at in 0..noted {

@@ -59,10 +59,12 @@ pub(crate) enum Kind {
     Seating = 161,
     /// The voters that count even if the member table lacks them.
     Voters = 162,
+    /// The fingerprints of the encryption keys, 8 bytes each.
+    KeyFingerprints = 170,
 }
 
 impl Kind {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Begin,
         Self::Member,
         Self::Clock,
@@ -78,6 +80,7 @@ impl Kind {
         Self::Missing,
         Self::Seating,
         Self::Voters,
+        Self::KeyFingerprints,
     ];
 
     /// Whether this is a kind of the node's own records, which are replaced together.

@@ -170,6 +170,9 @@ pub(crate) struct OwnWrites {
     pub count: u64,
 }
 
+/// The shared key that shows that an import has made counters in this cluster. No listing or export has it.
+pub(crate) const IMPORT_KEY: &[u8] = b"bruit.imported";
+
 impl States {
     pub(crate) fn new(limits: &Limits, now: Instant) -> Self {
         Self {

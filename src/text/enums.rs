@@ -61,7 +61,7 @@ named_variants! {
     Profile, "profile", Profile::ALL;
     Mode, "mode", Mode::ALL;
     Phase, "phase", [Phase::Idle, Phase::Joining, Phase::Joined, Phase::Leaving, Phase::Left];
-    JoinRefusal, "reason to refuse a node", [JoinRefusal::Full, JoinRefusal::NameTaken];
+    JoinRefusal, "reason to refuse a node", [JoinRefusal::Full, JoinRefusal::NameTaken, JoinRefusal::ForeignFolder];
     Capacity, "capacity", [Capacity::Members, Capacity::TextBytes, Capacity::Origins];
     Order, "order", [Order::Arrival, Order::Origin];
     RumorStart, "start of rumors", [RumorStart::Now, RumorStart::Retained];

@@ -118,6 +118,12 @@ impl fmt::Display for Event {
             Self::JoinRefused { reason: JoinRefusal::NameTaken, by } => {
                 write!(f, "{by} knows a live node of this name; give one of the two another name")
             }
+            Self::JoinRefused { reason: JoinRefusal::ForeignFolder, by } => write!(
+                f,
+                "the data folder has the keys of another cluster than that of {by}, or of the time before it was \
+                 recovered from an export, so this node stops; to keep them, start it without seeds at another port and \
+                 run `bruit export`; to join, move the folder away"
+            ),
             Self::Up(member) => write!(f, "{member} is up (generation {})", member.incarnation.generation()),
             Self::Suspected(member) => write!(f, "{member} is suspected"),
             Self::Refuted(member) => write!(f, "{member} has proved that it is alive"),

@@ -6,6 +6,7 @@ mod content;
 mod files;
 mod keeping;
 mod large_sets;
+mod moved;
 mod restarts;
 mod sample;
 mod support;

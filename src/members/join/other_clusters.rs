@@ -17,6 +17,7 @@ use core::net::SocketAddr;
 use super::progress::Joining;
 use super::targets::{JoinTarget, TargetKind};
 use crate::context::{Context, Message, Sender};
+use crate::life::belonging::Acquaintance;
 use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table, to_stranger};
 use crate::types::{BootId, DropReason, NodeId, Phase};
 use crate::wire::{Cookie, Held, SeedStatus, State};
@@ -147,6 +148,25 @@ impl Joining {
             Trust::ThisCluster
         } else {
             Trust::OtherCluster(addr)
+        }
+    }
+
+    /// Returns what this restored node and the sender know of each other. `held` is the sender's record of this node's name.
+    pub(crate) fn acquaintance(
+        &self,
+        cx: &Context,
+        (table, forgotten): (&Table, &ForgottenMembers),
+        sender: &Sender,
+        held: Option<Held>,
+    ) -> Acquaintance {
+        let known = self.last_known(table, forgotten, sender.id);
+        let is_this_node = |held: Held| held.boot == cx.me.boot || self.recall.had_instance(held.boot);
+        if known.is_some_and(|known| known.boot == sender.boot) || held.is_some_and(is_this_node) {
+            Acquaintance::Process
+        } else if known.is_some() || held.is_some() {
+            Acquaintance::Name
+        } else {
+            Acquaintance::None
         }
     }
 

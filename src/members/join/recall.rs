@@ -13,6 +13,7 @@ use arrayvec::ArrayVec;
 use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::{Context, Sender};
+use crate::life::belonging::Acquaintance;
 use crate::members::names::predecessors::Predecessors;
 use crate::members::table::{ForgottenMember, ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
@@ -101,8 +102,8 @@ pub(crate) struct Recall {
     awaited: usize,
     /// The addresses of all members of the snapshot, sorted.
     addrs: Vec<(SocketAddr, NodeId)>,
-    /// Whether an instance of a missing member has entered the table.
-    has_met_instance: bool,
+    /// Whether the name or an instance of a missing member has entered the table.
+    met: Acquaintance,
     /// The index in `missing` of the member that gets the next hello.
     next: usize,
     /// The number of rounds since this node began to join, or became a member.
@@ -134,7 +135,19 @@ impl Recall {
 
     /// Notes an instance that has entered the member table.
     pub(crate) fn note_member(&mut self, id: NodeId, boot: BootId) {
-        self.has_met_instance |= self.get(id).is_some_and(|known| known.boot == boot);
+        if let Some(known) = self.get(id) {
+            self.met = self.met.max(if known.boot == boot { Acquaintance::Process } else { Acquaintance::Name });
+        }
+    }
+
+    /// Returns what the member table has had in common with the snapshot.
+    pub(crate) const fn met(&self) -> Acquaintance {
+        self.met
+    }
+
+    /// Whether the snapshot lists an earlier instance of this node with this boot id.
+    pub(super) fn had_instance(&self, boot: BootId) -> bool {
+        self.instances.contains(boot.short())
     }
 
     /// Whether a node that has answered a hello has shown that it belongs to the cluster of the snapshot.
@@ -152,8 +165,8 @@ impl Recall {
 
     /// Whether this node is joining for the first time since it was restored, and neither an answer nor a process in
     /// the table has shown that it is in the cluster of the snapshot.
-    pub(super) const fn is_in_doubt(&self) -> bool {
-        matches!(self.stage, Stage::Joining { .. }) && !self.is_confirmed && !self.has_met_instance
+    pub(super) fn is_in_doubt(&self) -> bool {
+        matches!(self.stage, Stage::Joining { .. }) && !self.is_confirmed && self.met != Acquaintance::Process
     }
 
     /// Forgets the members of the snapshot, and removes its instances of this node from `predecessors`.

@@ -2,7 +2,8 @@
 //!
 //! A host may have been moved to another cluster with the same label. Its former cluster still greets its address, and
 //! its snapshot still lists the former members. So a joining node ignores both while it waits for its seeds. If these
-//! lead to a cluster that has nothing in common with the snapshot, the node forgets the former members.
+//! lead to a cluster that has nothing in common with the snapshot, the node forgets the former members. If it has
+//! stored keys, it joins only if [they belong there](crate::life::belonging).
 
 use super::progress::Joining;
 use super::recall::{Recall, Round};

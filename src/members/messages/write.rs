@@ -86,6 +86,7 @@ impl Members {
         last_logged_generation: impl FnOnce() -> Option<u32>,
         outgoing: &Outgoing,
         (nonce, asker, status): (u64, NodeId, SeedStatus),
+        has_import: bool,
         writer: &mut Writer<'_>,
     ) {
         let now = cx.now();
@@ -109,7 +110,7 @@ impl Members {
             end: MEMBER_LIST_END,
             observed: outgoing.to,
         };
-        cx.put(writer, Kind::Cookie, &RawCookie::new(&cookie));
+        cx.put(writer, Kind::Cookie, &RawCookie::new(&cookie).with_import(has_import));
     }
 
     /// Writes the claims about all members whose ids are in a range. If they have ceased to fit into one datagram

@@ -69,8 +69,8 @@ impl Handle {
     /// choose a `timeout` that ends before the time to live does.
     ///
     /// # Errors
-    /// When the node refuses to ask the members, or the event loop does not accept or answer the request. The writes
-    /// count all the same, so do not repeat them. If the loop hangs, the call can take two seconds more than `timeout`.
+    /// When the node is [stranded](Handle::stranded) at the timeout, refuses to ask the members, or the event loop does
+    /// not accept or answer the request. The writes count all the same, so do not repeat them. If the loop hangs, the call can take two seconds more than `timeout`.
     pub fn wait_held(&self, share: f64, timeout: Duration) -> Result<Surveyed, CommandError> {
         self.wait_for_share(Kind::Held, share, timeout)
     }
@@ -169,7 +169,9 @@ impl Handle {
         let mut best: Option<(u64, Surveyed)> = None;
         loop {
             let step = self.survey_turns().unless_hung_since(began, |turns| self.take_step(turns, waiter, kind))?;
-            if let Some((number, surveyed)) = step {
+            // The members that a stranded node reaches may lose against the others, whatever their share.
+            let is_stranded = self.stranded().is_some();
+            if let Some((number, surveyed)) = step.filter(|_| !is_stranded) {
                 let surveyed = self.among_voters(surveyed);
                 if f64::from(surveyed.coverage.held) >= (share * f64::from(surveyed.coverage.of)).ceil() {
                     self.survey_turns().note_success(Instant::now(), number);
@@ -180,6 +182,9 @@ impl Handle {
                 {
                     best = Some((number, surveyed));
                 }
+            }
+            if began.elapsed() >= timeout && is_stranded {
+                return Err(CommandError::Stranded);
             }
             if began.elapsed() >= timeout {
                 return best.map_or_else(|| self.unconfirmed(), |(_, surveyed)| Ok(surveyed));

@@ -160,13 +160,12 @@ impl Handle {
         self.change_shared(key.as_ref(), SharedOp::Unset, Class::Urgent)
     }
 
-    /// Adds to a shared counter, which begins at 0. The amount may be negative. Additions travel with the next gossip
-    /// round, so many of them share a datagram.
+    /// Adds to a shared counter, which begins at 0. The amount may be negative.
     ///
     /// # Errors
     /// As [`Handle::set`], and when the key is no counter.
     pub fn add(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<(), CommandError> {
-        self.change_shared(key.as_ref(), SharedOp::Add(amount), Class::Normal)
+        self.change_shared(key.as_ref(), SharedOp::Add(amount), Class::Urgent)
     }
 
     /// Inserts an element into a shared set, which begins empty.

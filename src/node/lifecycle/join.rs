@@ -11,7 +11,7 @@ use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE, Supplie
 use crate::node::Node;
 use crate::state::join::bootstrap::Copied;
 use crate::types::{DropReason, Phase, Refusal};
-use crate::wire::{Cookie, Hello, RawCookie, SeedStatus};
+use crate::wire::{Cookie, RawCookie, RawHello, SeedStatus};
 
 impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
@@ -67,7 +67,11 @@ impl Node {
     }
 
     /// Answers a hello (the first message of a join) with a cookie, whose status says whether the sender can join here.
-    pub(in crate::node) fn on_hello(&mut self, sender: Sender, hello: Hello) -> Result<(), DropReason> {
+    pub(in crate::node) fn on_hello(&mut self, sender: Sender, raw: &RawHello) -> Result<(), DropReason> {
+        let hello = raw.get();
+        if let Some(answered) = self.answer_doubtful_hello(sender, hello, raw.has_import()) {
+            return answered;
+        }
         self.note_greeting(sender, &hello);
         let is_stranger = sender.slot.is_none() && sender.id != self.cx.me.id;
         if is_stranger
@@ -118,7 +122,9 @@ impl Node {
         if is_refusal(&cookie) {
             self.cx.notify(Notice::NotAdmitted { by: sender.addr });
         }
+        self.note_memory_of(&sender, cookie.held);
         match cookie.status {
+            SeedStatus::Joined if !self.accept_cookie(&sender, cookie.held, raw.has_import()) => {}
             SeedStatus::Joined => {
                 self.members.send_introduction(&mut self.cx, id, sender.addr);
                 self.begin_walk(sender, &cookie);
@@ -150,6 +156,9 @@ impl Node {
         else {
             return;
         };
+        if !self.accept_member_list() {
+            return;
+        }
         self.members.join.forget_cluster_if_moved(&self.members.table);
         self.members.set_phase(&mut self.cx, Phase::Joined);
         let seed = self.witness_slot();

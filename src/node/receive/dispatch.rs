@@ -103,7 +103,7 @@ impl Node {
                 self.cx.report_other_protocol(sender.addr, version);
                 return Err(DropReason::UnknownVersion);
             }
-            Section::Hello(raw) => return self.on_hello(*sender, raw.get()),
+            Section::Hello(raw) => return self.on_hello(*sender, raw),
             Section::PageRequest(raw) => return self.on_page_request(*sender, raw),
             Section::StateWalk(raw) => {
                 return self.states.on_state_walk(&mut self.cx, &self.members, *sender, raw);

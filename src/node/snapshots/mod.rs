@@ -7,6 +7,7 @@
 //! field to [`Facts`] that changes with it. To learn that it is on disk, take a ticket from `States::request_snapshot`.
 
 mod majority;
+mod moved;
 mod restore;
 pub(crate) mod write;
 
@@ -108,7 +109,7 @@ pub(crate) struct Snapshots {
     /// The encoded records that the driver reads next.
     records: Vec<u8>,
     /// The running count of changes of the membership and of the configured tags.
-    pub changes: u64,
+    changes: u64,
     /// The node's data outside the replicated state, as of the last stored snapshot.
     stored_facts: Option<Facts>,
     /// The earliest time for the next snapshot.
@@ -123,7 +124,19 @@ pub(crate) struct Snapshots {
     configured_tags: ArrayVec<u8, { PROFILE_BYTES_MAX as usize }>,
     /// The id of the encryption key that was configured for sending when the node started.
     configured_key: Option<KeyId>,
+    /// `None` unless the node has restored keys.
+    origin: Option<moved::Origin>,
     status: SnapshotStatus,
+}
+
+impl Snapshots {
+    /// Notes a change of the membership, after which this node is a member together with others, or is not.
+    pub const fn note_members(&mut self, has_others: bool) {
+        self.changes += 1;
+        if let (Some(origin), true) = (&mut self.origin, has_others) {
+            origin.confirm();
+        }
+    }
 }
 
 impl Node {
@@ -182,6 +195,7 @@ impl Node {
             failures: 0,
             configured_tags: self.members.table.texts(LOCAL_SLOT).2.iter().copied().collect(),
             configured_key: self.members.sender_key_id(),
+            origin: None,
             status: SnapshotStatus::default(),
         }));
     }

@@ -3,6 +3,7 @@
 use zerocopy::little_endian::U64;
 
 use super::majority::member_of;
+use super::moved::Origin;
 use crate::members::join::recall::Presence;
 use crate::members::table::encode_tags;
 use crate::members::{LOCAL_SLOT, Tags, TagsError};
@@ -23,6 +24,7 @@ struct Frame<'a> {
     configured_tags: &'a [u8],
     tags: &'a [u8],
     pledges: &'a [u8],
+    key_fingerprints: Option<&'a [u8]>,
     wall_ms: u64,
 }
 
@@ -30,8 +32,10 @@ impl<'a> Frame<'a> {
     fn read(snapshot: &'a [u8]) -> Result<Self, RestoreError> {
         let (mut begin, mut own, mut wall_ms) = (None, None, 0);
         let (mut configured_tags, mut tags, mut pledges): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
+        let mut key_fingerprints = None;
         format::read(snapshot, |record| {
             match record.kind {
+                Kind::KeyFingerprints => key_fingerprints = Some(record.body),
                 Kind::Begin => begin = Some(record.fields()?),
                 Kind::Own => own = Some(record.fields()?),
                 Kind::ConfiguredTags => configured_tags = record.body,
@@ -47,7 +51,7 @@ impl<'a> Frame<'a> {
         let has_next_generation = |own: &RawOwn| own.generation.get() < u32::MAX;
         let (begin, own) =
             begin.zip(own.filter(has_next_generation)).ok_or(RestoreError::Malformed { at: snapshot.len() })?;
-        Ok(Self { begin, own, configured_tags, tags, pledges, wall_ms })
+        Ok(Self { begin, own, configured_tags, tags, pledges, key_fingerprints, wall_ms })
     }
 }
 
@@ -66,6 +70,9 @@ impl Node {
     /// member answers. It fetches only the keys that have changed. Changes of the tags that were made while running are
     /// applied to the tags of its [`Identity`](crate::Identity), except to those that are configured differently now. The
     /// node forgets the encryption keys that the snapshot shows as removed from the cluster.
+    ///
+    /// If the node has restored keys, and finds a cluster that they do not come from, it reports
+    /// [`JoinRefusal::ForeignFolder`](crate::JoinRefusal::ForeignFolder) and leaves.
     ///
     /// # Errors
     /// [`RestoreError`] says what to do. The node may hold a part of the snapshot then, so drop it.
@@ -94,6 +101,8 @@ impl Node {
         self.cx.counters = counters;
         self.members.join.recall.sort(&self.members.table);
         if let Some(snapshots) = &mut self.snapshots {
+            let has_keys = self.states.store.has_durable_entries();
+            snapshots.origin = has_keys.then(|| Origin::new(frame.key_fingerprints, frame.own.key));
             let status = &mut snapshots.status;
             (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
             status.restored_keys = self.states.reader().live_len();
@@ -180,6 +189,7 @@ impl Node {
                 | Kind::ConfiguredTags
                 | Kind::Tags
                 | Kind::Pledges
+                | Kind::KeyFingerprints
                 | Kind::Missing
                 | Kind::Seating
                 | Kind::Voters

@@ -290,5 +290,6 @@ impl Node {
         put(out, Kind::Tags, &[self.members.table.texts(LOCAL_SLOT).2]);
         put(out, Kind::Pledges, &[notes.as_bytes()]);
         self.write_majority(out);
+        self.write_key_fingerprints(snapshots.origin.as_ref(), out);
     }
 }

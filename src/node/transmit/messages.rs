@@ -33,6 +33,7 @@ impl Node {
             Message::Hello { nonce } => {
                 let hello =
                     RawHello::new(&self.members.join.own_hello(&self.cx, &self.members.table, nonce, outgoing.to));
+                let hello = hello.with_import(self.has_import());
                 self.cx.put(writer, Kind::Hello, &hello);
             }
             Message::Challenge { nonce, .. } => {
@@ -40,13 +41,10 @@ impl Node {
                     RawHello::new(&self.members.join.own_hello(&self.cx, &self.members.table, nonce, outgoing.to));
                 self.cx.put(writer, Kind::Hello, &hello);
             }
-            Message::Cookie { nonce, asker, status } => self.members.write_cookie(
-                &mut self.cx,
-                || self.states.store.last_generation_of(asker),
-                outgoing,
-                (nonce, asker, status),
-                writer,
-            ),
+            Message::Cookie { nonce, asker, status } => {
+                let (has_import, logged) = (self.has_import(), || self.states.store.last_generation_of(asker));
+                self.members.write_cookie(&mut self.cx, logged, outgoing, (nonce, asker, status), has_import, writer);
+            }
             Message::PageRequest { nonce, cookie, cursor, pages } => {
                 self.cx.put(writer, Kind::PageRequest, &RawPageRequest::new(nonce, cookie, cursor, pages))
             }

@@ -23,14 +23,18 @@ const INABILITIES: [(&str, &str, &str); 2] = [
 // No doc comment: clap would take it for the description of the command.
 #[derive(Debug, clap::Args)]
 pub struct Holding {
-    /// Wait until this share of the members holds the write, as in 100%. The whole is the number of voters that the
-    /// agent declares (see `bruit agent --voters`), or else the members that are up
+    /// Wait until this share of the members holds the write, as in 100%. A member with a data folder counts when it
+    /// has stored it. The whole is the number of voters that the agent declares (see `bruit agent --voters`), or else
+    /// the members that are up
     #[arg(long, value_name = "SHARE", value_parser = share)]
     wait: Option<f64>,
-    /// With --wait, count only members that have the write on disk (see `bruit agent --data-dir`)
+    /// With --wait, do not count members without a data folder
     #[arg(long, requires = "wait")]
     stored: bool,
-    /// How long to wait with --wait
+    /// Return as soon as the agent holds the write, although a crash of the agent could still lose it
+    #[arg(long, conflicts_with = "wait")]
+    pub quick: bool,
+    /// How long to wait until the write is kept, or with --wait until enough members hold it
     #[arg(long, value_name = "TIME", default_value = "5s")]
     pub timeout: Time,
 }
@@ -45,6 +49,11 @@ impl Holding {
     /// Returns what the agent shall wait for, if anything.
     pub fn waits(&self) -> Option<WaitHeld> {
         self.wait.map(|wait| WaitHeld { wait, stored: self.stored, timeout_ms: Some(millis(*self.timeout)) })
+    }
+
+    /// Returns how long the agent shall wait, in milliseconds.
+    pub fn timeout_ms(&self) -> u64 {
+        millis(*self.timeout)
     }
 
     /// Returns how long the agent may take for its answer.
@@ -70,8 +79,9 @@ impl Holding {
             );
             return Err(Failure::new(Code::NotMet, cause).advise(advice));
         }
+        let have = if held.stored { format!("have {what} on disk") } else { format!("hold {what}") };
         if !held.unable.is_empty() {
-            let mut cause = format!("{so_many} have {what} on disk, and not {percent} %");
+            let mut cause = format!("{so_many} {have}, and not {percent} %");
             let mut advice = format!("{what} is made and continues to spread");
             for (why, words, remedy) in INABILITIES {
                 let unable = held.unable.iter().filter(|unable| unable.why == why);
@@ -83,7 +93,6 @@ impl Holding {
             }
             return Err(Failure::new(Code::NotMet, cause).advise(advice));
         }
-        let have = if held.stored { format!("have {what} on disk") } else { format!("hold {what}") };
         let cause = format!("{so_many} {have} after {timeout}, and not {percent} %");
         let missing = if held.missing.is_empty() {
             "the other voters, or the members that the agent remembers, are not up".to_owned()
@@ -92,6 +101,13 @@ impl Holding {
         };
         Err(Failure::new(Code::NotMet, cause)
             .advise(format!("{what} continues to spread; {missing}; see `{see}`; {TESTS_LINKS}")))
+    }
+}
+
+/// Says so if a confirmed write ends with its agent.
+pub fn note_if_only_in_memory(is_only_in_memory: bool) {
+    if is_only_in_memory {
+        eprintln!("note: this is only in the memory of the agent, which has no data folder and no other member");
     }
 }
 

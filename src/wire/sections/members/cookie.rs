@@ -4,7 +4,7 @@
 //!  0  nonce u64 of the hello     8  cookie u64              16  sender's uptime in milliseconds u64
 //! 24  held incarnation u64      32  held boot id u64        40  members u32         44  end of the member list u32
 //! 48  held address (18 bytes)   66  observed address (18 bytes)
-//! 84  status u8                 85  held state u8 (255: nothing is held)            86  ready u8     87  zero u8
+//! 84  status u8                 85  held state u8 (255: nothing is held)            86  ready u8     87  imported u8
 //! ```
 //! The cookie is a number that the receiver must return when it requests the list of members. This proves that it
 //! receives datagrams at its address. `held` is the last record that the sender has of a member with the receiver's
@@ -96,7 +96,7 @@ pub struct RawCookie {
     status: u8,
     held_state: u8,
     ready: u8,
-    zero: u8,
+    imported: u8,
 }
 
 /// The code in the field `held_state` if the answering node has no record of the asking node's name.
@@ -111,6 +111,18 @@ const _: () = {
 };
 
 impl RawCookie {
+    /// Returns the same cookie of a node in whose cluster an import has made counters, or has not.
+    #[must_use]
+    pub const fn with_import(self, has_import: bool) -> Self {
+        Self { imported: has_import as u8, ..self }
+    }
+
+    /// Whether an import has made counters in the sender's cluster.
+    #[must_use]
+    pub const fn has_import(&self) -> bool {
+        self.imported == 1
+    }
+
     /// Returns the cookie section in its wire form.
     #[must_use]
     pub fn new(cookie: &Cookie) -> Self {
@@ -128,7 +140,7 @@ impl RawCookie {
             status: cookie.status as u8,
             held_state: held.map_or(NOTHING_HELD, |h| h.state as u8),
             ready: u8::from(cookie.is_ready),
-            zero: 0,
+            imported: 0,
         }
     }
 
@@ -162,7 +174,7 @@ impl Record for RawCookie {
     fn check(&self) -> bool {
         let nothing_held =
             (self.held_incarnation, self.held_boot, self.held_addr) == (U64::ZERO, U64::ZERO, RawAddr::NONE);
-        self.zero == 0
+        self.imported <= 1
             && self.ready <= 1
             && self.held_addr.check_optional()
             && (self.held_state != NOTHING_HELD || nothing_held)

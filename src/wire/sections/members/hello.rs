@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  0  nonce u64                             8  incarnation, or protocol version u64  16  uptime in milliseconds u64
-//! 24  phase u8 (0 joining, 1 joined)       25  zero [u8; 63]
+//! 24  phase u8 (0 joining, 1 joined)       25  imported u8    26  zero [u8; 62]
 //! ```
 //! A joining node has no incarnation, and sends its protocol version in that place.
 //!
@@ -48,7 +48,8 @@ pub struct RawHello {
     incarnation: U64,
     uptime_ms: U64,
     phase: u8,
-    zero: [u8; 63],
+    imported: u8,
+    zero: [u8; 62],
 }
 
 const _: () = {
@@ -65,8 +66,21 @@ impl RawHello {
             incarnation: if hello.joined { hello.incarnation.as_u64() } else { PROTOCOL.into() }.into(),
             uptime_ms: hello.uptime_ms.into(),
             phase: u8::from(hello.joined),
-            zero: [0; 63],
+            imported: 0,
+            zero: [0; 62],
         }
+    }
+
+    /// Returns the same hello of a node in whose cluster an import has made counters, or has not.
+    #[must_use]
+    pub const fn with_import(self, has_import: bool) -> Self {
+        Self { imported: has_import as u8, ..self }
+    }
+
+    /// Whether an import has made counters in the sender's cluster.
+    #[must_use]
+    pub const fn has_import(&self) -> bool {
+        self.imported == 1
     }
 
     /// Returns the content of the hello.
@@ -89,6 +103,6 @@ impl RawHello {
 
 impl Record for RawHello {
     fn check(&self) -> bool {
-        self.phase <= 1 && self.zero == [0; 63]
+        self.phase <= 1 && self.imported <= 1 && self.zero == [0; 62]
     }
 }

@@ -115,6 +115,7 @@ const fn reason_name(reason: JoinRefusal) -> &'static str {
     match reason {
         JoinRefusal::Full => "full",
         JoinRefusal::NameTaken => "name_taken",
+        JoinRefusal::ForeignFolder => "foreign_folder",
     }
 }
 

@@ -39,6 +39,7 @@ pub fn refused(error: CommandError) -> Failure {
         CommandError::QueueFull
         | CommandError::TooManyRereads
         | CommandError::SurveyInUse
+        | CommandError::Stranded
         | CommandError::NoAnswer
         | CommandError::Stopped => Code::Unreachable,
     };

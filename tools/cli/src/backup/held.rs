@@ -39,6 +39,9 @@ pub struct HeldKey {
     pub is_own: bool,
 }
 
+/// The shared key that shows that an import has made counters in a cluster.
+pub const IMPORT_MARK: &str = "bruit.imported";
+
 /// Waits until the agent holds the keys of its cluster, and returns its description.
 pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<Info, Failure> {
     let began = Instant::now();
@@ -60,11 +63,16 @@ pub fn ready(client: &mut Client, timeout: Time, progress: &Line) -> Result<Info
 /// Reads the shared keys that `is_wanted` selects.
 pub fn read(client: &mut Client, progress: &Line, is_wanted: impl Fn(&[u8]) -> bool) -> Result<Held, Failure> {
     let mut keys = BTreeMap::new();
-    let size = visit(client, progress, |name, key| {
+    let mut size = visit(client, progress, |name, key| {
         if is_wanted(&name) {
             keys.insert(name, key);
         }
     })?;
+    // No listing shows this key, but it takes room.
+    let mark = Request::Get(asked::Named { key: IMPORT_MARK.to_owned(), ..asked::Named::default() });
+    if client.ask::<serde_json::Value>(&mark).is_ok() {
+        size += Size { keys: 1, entries: 1, bytes: IMPORT_MARK.len() + super::room::HEAD };
+    }
     Ok(Held { keys, size })
 }
 

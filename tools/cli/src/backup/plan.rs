@@ -232,16 +232,12 @@ impl Step<'_> {
         matches!(self.op, Op::Total(_))
     }
 
-    /// Whether the write adds to a counter that the cluster does not have.
-    pub const fn is_new_counter(&self) -> bool {
-        self.is_new_key && self.is_addition()
-    }
-
     /// Returns the request for this write at the time `now`.
     pub fn request(&self, now: u64) -> Set {
         let (key, key_hex) = payload_fields(self.entry.key.clone());
         let mut set = Set { key: key.unwrap_or_default(), key_hex, rule: self.entry.content.rule(), ..Set::default() };
-        set.brief = true;
+        // An import waits once, after its last write. Its keys share datagrams.
+        (set.brief, set.quick, set.class) = (true, true, Some(bruit_config::RumorClass::Normal));
         match self.op {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());

@@ -5,8 +5,8 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bruit_agent::protocol::state::asked::WaitHeld;
-use bruit_agent::protocol::state::documents::{Held, Waited};
+use bruit_agent::protocol::state::asked::{Rule, Set, WaitHeld};
+use bruit_agent::protocol::state::documents::{Held, Waited, Written};
 use bruit_agent::protocol::state::spelling::spelled;
 use bruit_agent::protocol::{self, Client, Control, Refused, Request};
 use bruit_terminal::failure::{Code, Failure};
@@ -27,17 +27,15 @@ const NO_ROOM: &str = "no room for another key";
 /// The pause before such a write is sent again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// The hint for an import that adds to counters which the cluster lacks.
-const NEW_LABEL: &str = "note: if this import recovers a cluster, that cluster needs a new label (--cluster). With the \
-                         former one, any old data folder that returns doubles the counters";
+/// The warning if a store is too full for the mark of an import.
+const NO_MARK: &str = "warning: the store has no room for the key that keeps old data folders out. If this import recovers \
+                       a cluster, that cluster needs a new label (--cluster), or such a folder doubles the counters";
 
 /// Write the shared keys of a file of JSON lines, such as one from `bruit export`
 ///
 /// Each line is a key, such as {"key":"color","value":"red"} or {"key":"hits","rule":"counter","value":36} or
 /// {"key":"who","elements":["a","b"]}. The whole file is checked before anything is written. Only differences are
 /// written, so a second import writes nothing. Other keys stay as they are.
-///
-/// To recover a cluster from an export, give it a new label first. Otherwise an old data folder can double the counters.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("timeout", |arg| arg.default_value("30s").help("How long to wait until the agent is ready, for room, and for the members")))]
 pub struct Args {
@@ -84,6 +82,15 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut held = None;
     if !args.dry_run {
         write(&mut client, &file.name, &plan.steps, *args.holding.timeout, &progress)?;
+        if plan.counts.created > 0 && file.entries.iter().any(|entry| entry.content.rule() == Some(Rule::Counter)) {
+            mark(&mut client)?;
+        }
+        if !args.holding.quick {
+            client.patience(Some(args.holding.patience()))?;
+            let until_kept = WaitHeld { timeout_ms: Some(args.holding.timeout_ms()), ..WaitHeld::default() };
+            let kept: Waited = client.ask(&Request::WaitHeld(until_kept))?;
+            holding::note_if_only_in_memory(kept.only_in_memory);
+        }
         // Another agent would add the same differences again, if it got this file before it holds the additions.
         let for_counters =
             WaitHeld { wait: 1.0, timeout_ms: Some(millis(*args.holding.timeout)), ..WaitHeld::default() };
@@ -103,10 +110,20 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let (dry_run, keys, writes) = (args.dry_run, file.entries.len() + file.expired, plan.steps.len());
     let report = Report { schema: 1, dry_run, keys, counts: plan.counts, writes, held };
     if args.json { output::print_json(&report) } else { output::print(&text(&report)) }?;
-    if plan.steps.iter().any(Step::is_new_counter) {
-        eprintln!("{NEW_LABEL}");
-    }
     args.holding.judge(report.held.as_ref(), "the import", "bruit views")
+}
+
+/// Marks the cluster as one with imported counters. That keeps out the old data folders, which have the additions that the
+/// totals include. It comes last, so that it takes no room that the keys of the file need.
+fn mark(client: &mut Client) -> Result<(), Failure> {
+    let (key, value, rule) = (held::IMPORT_MARK.to_owned(), Some(String::new()), Some(Rule::Latest));
+    match client.ask::<Written>(&Request::Set(Set { key, value, rule, quick: true, ..Set::default() })) {
+        Err(no) if no.cause.contains(NO_ROOM) => {
+            eprintln!("{NO_MARK}");
+            Ok(())
+        }
+        answer => answer.map(drop),
+    }
 }
 
 /// Makes the writes. If the store is full, tries again until no write has succeeded for the time `patience`: replaced

@@ -2,7 +2,7 @@
 
 use bruit_agent::protocol::view::Left;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Next, Request};
-use bruit_terminal::failure::Failure;
+use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
 use crate::time::Time;
@@ -10,8 +10,8 @@ use crate::time::Time;
 /// Make an agent leave the cluster and end
 ///
 /// The agent first hands its keys and rumors over, for at most half of the time limit, and says if that has failed.
-/// Exit code 4 if the time limit or a signal cut the departure short. It is 0 even if no member has answered, so check
-/// `unconfirmed` of --json before you delete the data folder.
+/// Exit code 4 if no member has confirmed them, or if the time limit or a signal cut the departure short. The agent ends
+/// even then. The last member of a cluster only stores its keys, so keep its data folder.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -39,9 +39,15 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     client.patience(args.timeout.zip(args.delay).map(|(timeout, delay)| *timeout + *delay + ANSWER_WITHIN))?;
     let ms = |time: Time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let left: Left = client.ask(&Request::Leave { timeout_ms: args.timeout.map(ms), delay_ms: args.delay.map(ms) })?;
-    if args.json {
-        return output::print_json(&left);
+    if args.json { output::print_json(&left) } else { output::print(&text(&left)) }?;
+    if left.kept {
+        return Ok(());
     }
+    Err(Failure::new(Code::NotMet, "the agent has ended, but its last writes and rumors may have reached nobody")
+        .advise("if it has a data folder, start it on that folder when it can reach the others; its log has the cause"))
+}
+
+fn text(left: &Left) -> String {
     let mut text = format!("left in {} ms; {} acknowledged", left.took_ms, output::count(left.told, "member"));
     if left.unsent > 0 {
         text += &format!("; up to {} not sent in time", output::count(left.unsent, "rumor"));
@@ -49,5 +55,5 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if left.unconfirmed {
         text += "; no member has confirmed that it holds all keys and rumors";
     }
-    output::print(&format!("{text}\n"))
+    text + "\n"
 }

@@ -20,7 +20,10 @@ use bruit_agent::protocol::{Client, Control, Request};
 ///
 /// All members can write a shared key, and it remains when its writers leave. Its merge rule determines the result of
 /// concurrent writes. Only its owner can write an attribute, and the attribute is removed when its owner leaves or
-/// dies, unless it is durable. With --wait, exit code 4 if too few members hold the write in time.
+/// dies, unless it is durable.
+///
+/// The command succeeds when the write would survive a crash of the agent: it is on its disk, or at another member. Exit
+/// code 4 if that, or what --wait asks for, does not happen in time. The write is made even then.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -56,7 +59,7 @@ pub struct Args {
     ttl: Option<Time>,
     /// The class: urgent changes are forwarded at first receipt, normal ones are sent in gossip rounds, and bulk ones
     /// only use room that other messages leave in datagrams
-    #[arg(long, value_enum, default_value_t = RumorClass::Normal)]
+    #[arg(long, value_enum, default_value_t = RumorClass::Urgent)]
     class: RumorClass,
     /// The merge rule for concurrent writes [default: the present rule of the key, or `conflict` for a new key]
     #[arg(long, value_enum, conflicts_with = "mine")]
@@ -97,11 +100,12 @@ pub fn run(args: Args) -> Result<(), Failure> {
         durable: args.durable,
         bound: args.bound,
         ttl_ms: args.ttl.map(|ttl| millis(*ttl).max(1)),
-        class: args.class,
+        class: Some(args.class),
         rule: args.rule,
         wait: waits.map(|waits| waits.wait),
         stored: waits.is_some_and(|waits| waits.stored),
-        timeout_ms: waits.and_then(|waits| waits.timeout_ms),
+        quick: args.holding.quick,
+        timeout_ms: Some(args.holding.timeout_ms()),
         ..asked::Set::default()
     };
     let mut client = Client::connect(&args.control)?;
@@ -113,6 +117,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     if args.mine && !args.durable && waits.is_some_and(|waits| waits.stored) {
         eprintln!("warning: no data folder keeps this attribute; add --durable if it is to survive a restart");
     }
+    holding::note_if_only_in_memory(written.only_in_memory);
     if args.json {
         output::print_json(&written)?;
     } else {

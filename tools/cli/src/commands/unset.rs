@@ -35,11 +35,13 @@ pub fn run(args: Args) -> Result<(), Failure> {
     let mut client = Client::connect(&args.control)?;
     let (key, key_hex) = args.key.fields();
     let waits = args.holding.waits();
-    let (wait, timeout_ms) = (waits.map(|waits| waits.wait), waits.and_then(|waits| waits.timeout_ms));
+    let (wait, timeout_ms) = (waits.map(|waits| waits.wait), Some(args.holding.timeout_ms()));
     client.patience(Some(args.holding.patience()))?;
     let stored = waits.is_some_and(|waits| waits.stored);
-    let request = asked::Unset { key, key_hex, mine: args.mine, of: None, wait, stored, timeout_ms };
+    let request =
+        asked::Unset { key, key_hex, mine: args.mine, of: None, wait, stored, quick: args.holding.quick, timeout_ms };
     let unset: Unset = client.ask_to_write(&Request::Unset(request))?;
+    holding::note_if_only_in_memory(unset.only_in_memory);
     if args.json {
         output::print_json(&unset)?;
     } else {

@@ -72,9 +72,9 @@ fn the_folder_and_the_export_of_aecdbd24_open_whole() {
 
     let empty = Agent::start_with(&dir, "empty", &[], &config);
     let out = import(&empty, &export, &[]);
-    assert!(out.json()["created"] == keys.len() && out.stderr.contains("new label"), "{out:?}");
+    assert!(out.json()["created"] == keys.len(), "{out:?}");
     assert_eq!(exported(&empty), keys);
-    assert_eq!(import(&empty, &export, &[]).stderr, "", "no counter is new");
+    assert_eq!(import(&empty, &export, &[]).json()["writes"], 0, "no counter is new");
 }
 
 #[test]

@@ -9,9 +9,9 @@ fn a_fold_names_the_absent_member_and_a_dropped_write() {
     let dir = scratch("folds");
     let config = file_in(&dir, "small.toml", "[limits]\nstate_keys = 16\n[protocol]\ndown_retention = \"1h\"\n");
     let small = ["--config", &config, "--http", "127.0.0.1:0"];
-    let add_to_all = |agent: &Agent, share| {
+    let add_to_all = |agent: &Agent, wait| {
         for key in 0..7 {
-            let out = agent.ask(&["set", &format!("hits-{key}"), "--add", "1", "--wait", share, "--timeout", TIMEOUT]);
+            let out = agent.ask(&["set", &format!("hits-{key}"), "--add", "1", wait, "--timeout", TIMEOUT]);
             assert_eq!(out.code, 0, "{out:?}");
         }
     };
@@ -23,10 +23,10 @@ fn a_fold_names_the_absent_member_and_a_dropped_write() {
     let mut a = Agent::start_with(&dir, "a", &[], &small);
     let gone = Agent::start_with(&dir, "gone", &[&a.addr], &small);
     a.wait(&["--members", "2"]);
-    add_to_all(&gone, "100%");
+    add_to_all(&gone, "--wait=100%");
     drop(gone);
     a.wait(&["--members", "1", "--state", "dead"]);
-    add_to_all(&a, "0%");
+    add_to_all(&a, "--quick");
     assert_eq!(a.log("fold_waits")["member"], "gone");
     assert!(a.ask(&["info"]).stdout.contains("a fold waits for gone") && has_metric(&a, "bruit_fold_waits 1"));
     assert!(said(&a.ask(&["doctor", "--local", "--json"]), "state").contains("it waits for gone"));

@@ -39,9 +39,9 @@ fn requests_that_are_not_utf8_are_refused() {
 fn a_leave_reports_keys_that_nobody_has_confirmed() {
     let [a, b] = cluster(&scratch("leave-unconfirmed"));
     b.signal("STOP");
-    assert_eq!(a.ask(&["set", "k", "v"]).code, 0);
+    assert_eq!(a.ask(&["set", "k", "v", "--quick"]).code, 0);
     let left = a.ask(&["leave", "--timeout", "20s"]);
-    assert!(left.stdout.contains("no member has confirmed"), "{left:?}");
+    assert!(left.code == 4 && left.stdout.contains("no member has confirmed"), "{left:?}");
     assert_eq!(b.ask(&["leave"]).code, 3, "an agent that hangs is not awaited for ever");
 }
 

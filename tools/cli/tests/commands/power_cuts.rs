@@ -1,6 +1,8 @@
 //! Kills three agents with data folders at once, again and again, while clients write at all of them. The page cache
 //! survives this; the simulator tests disks that lose what was not synced.
 
+mod kept;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

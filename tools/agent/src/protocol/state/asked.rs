@@ -84,7 +84,11 @@ macro_rules! write_request {
                 /// With `wait`: whether only members count that have the write on disk.
                 #[serde(default, skip_serializing_if = "std::ops::Not::not")]
                 pub stored: bool,
-                /// How long to wait until these members hold the write, in milliseconds.
+                /// Whether the agent answers as soon as it holds the write. Otherwise it answers when the write would
+                /// survive its crash.
+                #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+                pub quick: bool,
+                /// How long to wait until the write is kept, or these members hold it, in milliseconds.
                 #[serde(default, skip_serializing_if = "Option::is_none")]
                 pub timeout_ms: Option<u64>,
             }
@@ -153,9 +157,9 @@ write_request! {
         /// The time to live of the value, in milliseconds.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub ttl_ms: Option<u64>,
-        /// The class of the change, which sets its priority.
-        #[serde(default)]
-        pub class: RumorClass,
+        /// The class of the change, which sets its priority. If missing, it is urgent.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub class: Option<RumorClass>,
         /// The merge rule for concurrent writes of a shared key. If missing, the key keeps its present rule.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub rule: Option<Rule>,

@@ -247,6 +247,9 @@ pub struct Written {
     pub rule: Option<String>,
     /// Which members hold the write, if the request waited for that.
     pub held: Option<Held>,
+    /// Whether the write ends with the agent, which has no data folder and is its whole cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_in_memory: bool,
 }
 
 /// The answer to the request `wait_held`.
@@ -256,16 +259,19 @@ pub struct Waited {
     pub schema: u32,
     /// Which members hold all writes of the agent.
     pub held: Held,
+    /// Whether the writes end with the agent, which has no data folder and is its whole cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_in_memory: bool,
 }
 
 /// Which members hold a write.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Held {
     /// Whether as many members hold the write as the request demanded.
     pub met: bool,
     /// Whether the agent was ready. If not, it may not know all members yet, and `met` is false.
     pub ready: bool,
-    /// Whether the agent was stranded, and has no declared voters. If so, `met` is false.
+    /// Whether the agent was stranded. If so, `met` is false.
     pub stranded: bool,
     /// How many members hold the write. If the agent's configuration declares voters, only voters count.
     pub held: u32,
@@ -322,6 +328,9 @@ pub struct Unset {
     /// Which members hold the removal, if the request waited for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<Held>,
+    /// Whether the removal ends with the agent, which has no data folder and is its whole cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_in_memory: bool,
 }
 
 /// The answer to `bruit trace`.

@@ -32,6 +32,9 @@ pub struct Left {
     pub took_ms: u64,
     /// Whether the agent knew other members, but none has confirmed that it holds all keys and rumors.
     pub unconfirmed: bool,
+    /// Whether the keys and rumors are handed over. The last member has nobody for that, so it only stores its keys, if
+    /// it has a data folder.
+    pub kept: bool,
 }
 
 /// The answer to `bruit publish --json`.

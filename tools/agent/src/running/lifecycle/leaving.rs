@@ -14,11 +14,16 @@ use crate::protocol::view::Left;
 use crate::running::convert;
 use crate::running::inbox::{LeaveReply, Message, Signal};
 use crate::running::membership::departures;
+use crate::running::state::keeping::is_whole_cluster;
 use crate::running::system::systemd;
+
+/// The time that the last member gets at least to store its keys, before it answers that it has left.
+const STORED_WITHIN: Duration = Duration::from_millis(500);
 
 /// How a handover has ended.
 struct Handover {
     is_unconfirmed: bool,
+    is_kept: bool,
     is_interrupted: bool,
 }
 
@@ -40,7 +45,7 @@ impl Agent {
         let handle = &self.shared.cx.handle;
         self.shared.replica.is_ending.store(true, Ordering::SeqCst);
         let was_joining = handle.phase() == Phase::Joining;
-        let mut is_interrupted = false;
+        let (began, mut is_interrupted) = (Instant::now(), false);
         let is_done = std::thread::scope(|scope| {
             let work = || handle.hand_over(timeout);
             let Ok(handing) = std::thread::Builder::new().spawn_scoped(scope, work) else { return work() };
@@ -62,7 +67,9 @@ impl Agent {
         if is_unconfirmed && !timeout.is_zero() {
             self.log.say(Level::Warn, self.why_unconfirmed(was_joining));
         }
-        Handover { is_unconfirmed, is_interrupted }
+        let is_stored = || handle.wait_kept(timeout.saturating_sub(began.elapsed()).max(STORED_WITHIN)) == Ok(true);
+        let is_kept = is_done || is_whole_cluster(handle) && (handle.storage().is_none() || leaves && is_stored());
+        Handover { is_unconfirmed, is_kept, is_interrupted }
     }
 
     /// Returns the warning about a handover that no member has confirmed.
@@ -158,7 +165,15 @@ impl Agent {
                 self.stop_node();
             }
             let (unsent, took_ms) = (handle.unsent_rumors(), convert::millis(start.elapsed()));
-            Left { schema: 1, left, told, unsent, took_ms, unconfirmed: handover.is_unconfirmed }
+            Left {
+                schema: 1,
+                left,
+                told,
+                unsent,
+                took_ms,
+                unconfirmed: handover.is_unconfirmed,
+                kept: handover.is_kept,
+            }
         };
         let give_up = |why: &str| {
             self.log.say(Level::Warn, &format!("ending before enough members have acknowledged the departure: {why}"));

@@ -44,7 +44,8 @@ pub fn params(settings: &Settings) -> Result<Params, Failure> {
     if settings.key_file.is_none() && !settings.unsealed {
         return Err(default_key::failure(DefaultKeyError::NoHome));
     }
-    params_with(settings, key_file::sealing(settings)?)
+    let params = params_with(settings, key_file::sealing(settings)?)?;
+    Ok(if settings.key_file.as_deref().is_some_and(key_file::is_default) { params.with_common_key() } else { params })
 }
 
 /// Like [`params`], for a node that never runs. Any key stands for a default key that does not exist yet.

@@ -122,7 +122,9 @@ impl Agent {
                     give_up = None;
                     systemd::joined();
                 }
-                Ok(Message::Event(Event::JoinRefused { reason, by })) if give_up.is_some() => {
+                Ok(Message::Event(Event::JoinRefused { reason, by }))
+                    if give_up.is_some() || reason == JoinRefusal::ForeignFolder =>
+                {
                     break Err(refused(reason, by));
                 }
                 Ok(Message::Event(Event::NameConflict { kept: false, theirs, .. })) if give_up.is_some() => {

@@ -8,6 +8,7 @@ use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::view;
 use crate::running::convert;
+use crate::running::state::keeping::keep;
 use crate::running::threads::locked;
 
 /// The tags of a member, by their keys.
@@ -55,6 +56,12 @@ pub fn change(editor: &Editor, set: &Tags, unset: &[String]) -> Result<view::Tag
         tags.extend(set.clone());
         Ok(())
     })?;
+    // Only the folder brings tags back after a crash. A failing disk must not stop a change of them.
+    if editor.handle.storage().is_some_and(|storage| !storage.is_failing)
+        && editor.handle.phase() == bruit::Phase::Joined
+    {
+        keep(&editor.handle, None)?;
+    }
     Ok(view::Tags { schema: 1, own: editor.handle.name().to_string(), tags })
 }
 

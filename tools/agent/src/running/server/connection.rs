@@ -127,7 +127,7 @@ fn answer_without_node(out: &mut &Stream, line: &str, waiting: &Waiting) -> std:
         Ok(Request::Status {}) => send_document(out, &waiting.status()),
         Ok(Request::Reload {}) => send(out, &document(waiting.reload())),
         Ok(Request::Leave { .. }) => {
-            let left = Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0, unconfirmed: false };
+            let left = Left { schema: 1, left: true, told: 0, unsent: 0, took_ms: 0, unconfirmed: false, kept: true };
             let sent = send_document(out, &left);
             waiting.end();
             sent

@@ -9,10 +9,11 @@ use crate::protocol::sockets::Stream;
 use crate::protocol::state::asked::Set;
 use crate::running::state::{self, replica::Replica};
 
-/// The most requests that are answered together. A client waits for the first answer until all are done.
-const BATCH_MAX: usize = 64;
+/// The most requests that are answered together, and share one sync. A client waits for the first answer until all are
+/// done.
+const BATCH_MAX: usize = 1_024;
 
-/// Whether a request needs nothing but the node: it writes a shared key, binds nothing and waits for no member.
+/// Whether a request needs nothing but the node: it writes a shared key, binds nothing and waits for no share of the members.
 pub const fn is_plain(asked: &Set) -> bool {
     !asked.mine && !asked.bound && !asked.stored && asked.wait.is_none()
 }

@@ -11,16 +11,20 @@ use bruit::wire::Progress;
 use bruit::{Inability, NodeId, Phase};
 use bruit_terminal::failure::{Code, Failure};
 
+use super::keeping::{is_whole_cluster, keep};
 use super::replica::Replica;
 use super::roster::Roster;
 use super::surveys::wait;
 use crate::protocol::state::asked::WaitHeld;
 use crate::protocol::state::documents::{Held, HeldInZone, Unable, Waited};
 use crate::running::clients::asker::Asker;
+use crate::running::convert;
 use crate::running::membership::standing::Electorate;
 
 /// How long to wait for other members to hold a write if the request sets no time limit.
 const WAIT: Duration = Duration::from_secs(5);
+/// The time that the agent gets to keep a write, even if the wait for the members has taken all.
+const KEEP_MIN: Duration = Duration::from_secs(1);
 
 /// The two steps of `--wait`: before the write, wait until the agent is ready; after it, wait for its replication.
 #[derive(Debug)]
@@ -45,14 +49,20 @@ impl<'a> Waiting<'a> {
     }
 
     /// Waits until the requested share of members has the writes. It is a share of the voters if the agent's
-    /// configuration declares any, and otherwise of all members that are up.
+    /// configuration declares any, and otherwise of all members that are up. A member with a data folder counts when it
+    /// has stored them. A small share may be the agent alone, so the writes must also be [kept](keep).
     ///
     /// A failure says that the writes count, so that nobody repeats them.
     pub fn finish(self, replica: &Replica) -> Result<Held, Failure> {
-        self.count_holders(replica).map_err(|failure| {
+        let end = self.end;
+        let held = self.count_holders(replica).map_err(|failure| {
             Failure::new(Code::NotMet, format_args!("the write is made, but not confirmed: {}", failure.cause))
                 .advise("it counts if another member or a data folder has it; see `bruit get` at another agent before you repeat it")
-        })
+        })?;
+        if held.met && held.held < 2 {
+            keep(&replica.handle, Some(convert::millis(end.saturating_duration_since(Instant::now()).max(KEEP_MIN))))?;
+        }
+        Ok(held)
     }
 
     fn count_holders(self, replica: &Replica) -> Result<Held, Failure> {
@@ -76,7 +86,7 @@ impl<'a> Waiting<'a> {
         let (surveyed, unable) = if self.asked.stored {
             (turn.survey_stored(|surveyed| is_met(surveyed) || is_hopeless(surveyed))?, unable())
         } else {
-            (turn.survey(None, is_met)?, Vec::new())
+            (turn.survey(None, is_met)?, unable())
         };
         let voters = voters();
         let (held, of) = counted(&surveyed, voters.as_ref());
@@ -88,8 +98,7 @@ impl<'a> Waiting<'a> {
             *of += 1;
         }
         let missing = surveyed.members.iter().filter(|(_, progress)| !holds(&surveyed, progress));
-        // A share of the declared voters counts those that are missing.
-        let stranded = voters.is_none() && replica.handle.stranded().is_some();
+        let stranded = replica.handle.stranded().is_some();
         Ok(Held {
             met: is_enough((held, of)) && (self.is_ready && !stranded || self.asked.wait == 0.0),
             stranded,
@@ -127,9 +136,21 @@ fn counted(surveyed: &Surveyed, voters: Option<&Electorate>) -> (u32, u32) {
     voters.map_or((surveyed.coverage.held, surveyed.coverage.of), |voters| voters.held(surveyed))
 }
 
-/// Waits until members hold all writes that the agent has made so far.
+/// Waits until members hold all writes that the agent has made so far. With the share 0, waits only until they are
+/// [kept](keep).
 pub fn wait_held(replica: &Replica, asker: Asker<'_>, asked: WaitHeld) -> Result<Waited, Failure> {
-    Ok(Waited { schema: 1, held: Waiting::begin(replica, asker, asked)?.finish(replica)? })
+    let (handle, began) = (&replica.handle, Instant::now());
+    let held = if asked.wait == 0.0 {
+        // No member has to be asked, so this does not wait for the node's survey.
+        keep(handle, asked.timeout_ms)?;
+        let of = handle.members().iter().filter(|member| member.state.is_up()).count() as u32;
+        let (ready, stranded, took_ms) =
+            (handle.is_ready(), handle.stranded().is_some(), began.elapsed().as_secs_f64() * 1e3);
+        Held { met: true, ready, stranded, held: 1, of, stored: asked.stored, took_ms, ..Held::default() }
+    } else {
+        Waiting::begin(replica, asker, asked)?.finish(replica)?
+    };
+    Ok(Waited { schema: 1, held, only_in_memory: handle.storage().is_none() && is_whole_cluster(handle) })
 }
 
 /// Waits until the agent is ready, or until `end`. Returns whether it is.

@@ -6,6 +6,7 @@ pub mod bindings;
 mod comparing;
 pub mod folds;
 mod holding;
+pub mod keeping;
 mod reading;
 pub mod replica;
 mod roster;

@@ -10,6 +10,7 @@ use bruit_terminal::failure::{Code, Failure};
 
 use super::bindings::Change;
 use super::holding::Waiting;
+use super::keeping::{Kept, is_whole_cluster, keep};
 use super::replica::Replica;
 use super::roster::Roster;
 use super::{folds, reading};
@@ -24,7 +25,7 @@ const TTL_ADVICE: &str =
 /// The longest time to live of a shared key, in milliseconds: 49 days.
 const TTL_MAX_MS: u64 = u32::MAX as u64;
 
-/// Writes a key. If the request asks for it, waits until enough members hold the write.
+/// Writes a key, and waits until the write is kept or, if the request asks for it, until enough members hold it.
 pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Written, Failure> {
     let op = operation(asked)?;
     let waits = asked.waits()?;
@@ -32,18 +33,32 @@ pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Wr
     let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
     let ttl = if needs_others { ttl_of_overwrite(replica, asked)? } else { None };
     let began = Instant::now();
+    let outlives_agent = !asked.mine || asked.durable || is_durable(replica, &asked.key()?);
     let written = if asked.mine {
         set_own(replica, asker, asked, &op)
     } else {
-        set_all(replica, std::slice::from_ref(asked)).remove(0)
+        write_all(replica, std::slice::from_ref(asked)).remove(0)
     }?;
+    let must_keep = outlives_agent && !asked.quick && waiting.is_none();
+    let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
     // Members confirm an expired write even if they have never had it, and so still hold the value before it.
     if held.as_ref().is_some_and(|held| held.met) && ttl.is_some_and(|ttl| began.elapsed() >= ttl) {
         let cause = "the write is made, but has expired before it was confirmed; the former value can return if this agent crashes";
         return Err(Failure::new(Code::NotMet, cause).advise("give a longer time to live"));
     }
-    Ok(Written { held, ..written })
+    Ok(Written { only_in_memory: is_only_in_memory(replica, kept, outlives_agent && held.is_some()), held, ..written })
+}
+
+/// Whether this agent has a durable attribute with this key. A crash could bring it back after it was replaced.
+fn is_durable(replica: &Replica, key: &[u8]) -> bool {
+    replica.handle.value(replica.handle.id(), key).is_ok_and(|value| value.is_some_and(|value| value.durable))
+}
+
+/// Whether a write that was kept, or for which members were awaited, ends with this agent all the same.
+fn is_only_in_memory(replica: &Replica, kept: Option<Kept>, has_waited: bool) -> bool {
+    kept == Some(Kept::OnlyInMemory)
+        || has_waited && replica.handle.storage().is_none() && is_whole_cluster(&replica.handle)
 }
 
 /// Returns the time to live of a write, if it replaces a value of a shared key.
@@ -52,8 +67,27 @@ fn ttl_of_overwrite(replica: &Replica, asked: &asked::Set) -> Result<Option<Dura
     Ok(reading::holds_value(&replica.handle, &asked.key()?)?.then(|| Duration::from_millis(ttl_ms)))
 }
 
-/// Writes shared keys in their order, without waiting for other members. Returns the answer to each request.
+/// Writes shared keys in their order, and then waits once until all are kept. Returns the answer to each request.
 pub fn set_all(replica: &Replica, requests: &[asked::Set]) -> Vec<Result<Written, Failure>> {
+    let mut answers = write_all(replica, requests);
+    let waiting = requests.iter().zip(&mut answers).filter(|(asked, answer)| !asked.quick && answer.is_ok());
+    let waiting: Vec<_> = waiting.collect();
+    let Some(timeout_ms) = waiting.iter().map(|(asked, _)| asked.timeout_ms).max() else { return answers };
+    let kept = keep(&replica.handle, timeout_ms);
+    for (_, answer) in waiting {
+        match (&kept, &mut *answer) {
+            (Ok(kept), Ok(written)) => written.only_in_memory = *kept == Kept::OnlyInMemory,
+            (Err(no), _) => {
+                *answer = Err(Failure { code: no.code, cause: no.cause.clone(), advice: no.advice.clone() })
+            }
+            (Ok(_), Err(_)) => {}
+        }
+    }
+    answers
+}
+
+/// Writes shared keys in their order, without waiting. Returns the answer to each request.
+fn write_all(replica: &Replica, requests: &[asked::Set]) -> Vec<Result<Written, Failure>> {
     let mut writes = Vec::with_capacity(requests.len());
     let checks: Vec<_> = requests.iter().map(|asked| checked(replica, asked).map(|write| writes.push(write))).collect();
     let writes = Arc::from(writes);
@@ -113,6 +147,11 @@ fn operation(asked: &asked::Set) -> Result<KeyOp, Failure> {
     Ok(op)
 }
 
+/// Returns the class of a write. Unless the request says otherwise, it leaves at once.
+fn class_of(asked: &asked::Set) -> Class {
+    asked.class.map_or(Class::Urgent, Class::from)
+}
+
 fn from_hex(field: &str, hex: Option<&str>) -> Result<Option<Vec<u8>>, Failure> {
     let no_pairs = || Failure::new(Code::Usage, format!("{field} must consist of pairs of hexadecimal digits"));
     hex.map(|hex| hex::from_hex(hex).ok_or_else(no_pairs)).transpose()
@@ -125,7 +164,7 @@ fn set_own(replica: &Replica, asker: Asker<'_>, asked: &asked::Set, op: &KeyOp) 
             "an attribute takes a value and no merge rule, because only its owner writes it",
         ));
     };
-    let (key, value, class) = (&asked.key()?[..], &value[..], Class::from(asked.class));
+    let (key, value, class) = (&asked.key()?[..], &value[..], class_of(asked));
     let ttl = asked.ttl_ms.map(Span::millis);
     let write =
         |_: &[Change<'_>]| replica.handle.write(&Write { key, value: Some(value), class, durable: asked.durable, ttl });
@@ -176,7 +215,7 @@ fn checked(replica: &Replica, asked: &asked::Set) -> Result<KeyWrite, Failure> {
     let key = asked.key()?;
     refuse_if_ending(replica)?;
     replica.standings.permit_write(&replica.handle)?;
-    Ok(KeyWrite { key, op, rule: asked.rule.map(Into::into), class: asked.class.into(), ttl })
+    Ok(KeyWrite { key, op, rule: asked.rule.map(Into::into), class: class_of(asked), ttl })
 }
 
 /// The handover does not cover the writes that follow its beginning.
@@ -215,12 +254,13 @@ fn written(replica: &Replica, key: &[u8], generation: u32, version: u64) -> Writ
         version,
         rule: None,
         held: None,
+        only_in_memory: false,
     }
 }
 
-/// Removes the value of a key. If the request asks for it, waits until enough members hold the removal.
+/// Removes the value of a key, and waits as [`set`] does.
 pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Result<Unset, Failure> {
-    let (waits, asked) = (asked.waits()?, &asked.named());
+    let (waits, is_quick, asked) = (asked.waits()?, asked.quick, &asked.named());
     if asked.of.is_some() {
         return Err(Failure::new(Code::Usage, "only its owner can remove an attribute")
             .advise("send the request to the agent that owns it"));
@@ -232,8 +272,9 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
         // If the key does not exist, this returns an error that names it.
         reading::get(replica, asked)?;
     }
+    let outlives_agent = !asked.mine || is_durable(replica, &key);
     if asked.mine {
-        let write = Write { key: &key, value: None, class: Class::Normal, durable: false, ttl: None };
+        let write = Write { key: &key, value: None, class: Class::Urgent, durable: false, ttl: None };
         let removed =
             replica.bindings.write(&replica.handle, None, &[(&key, None)], None, |_| replica.handle.write(&write));
         removed.map_err(|error| match error {
@@ -242,10 +283,13 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
         })?;
     } else {
         replica.standings.permit_write(&replica.handle)?;
-        let write = SharedWrite { key: &key, op: SharedOp::Unset, rule: None, class: Class::Normal, wall_ms: 0 };
+        let write = SharedWrite { key: &key, op: SharedOp::Unset, rule: None, class: Class::Urgent, wall_ms: 0 };
         replica.handle.write_shared(&write).map_err(|error| refused(replica, error, false))?;
     }
     let (unset, unset_hex) = spelling::said(&key);
+    let must_keep = outlives_agent && !is_quick && waiting.is_none();
+    let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
-    Ok(Unset { schema: 1, unset, unset_hex, shared: !asked.mine, held })
+    let only_in_memory = is_only_in_memory(replica, kept, outlives_agent && held.is_some());
+    Ok(Unset { schema: 1, unset, unset_hex, shared: !asked.mine, held, only_in_memory })
 }
