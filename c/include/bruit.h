@@ -646,6 +646,14 @@ bruit_status bruit_set_voters(const bruit_node *node, uint32_t voters, const cha
 // Like bruit_set_voters. Allocates memory, and frees it before it returns.
 bruit_status bruit_core_set_voters(bruit_core *core, uint64_t now, uint32_t voters, const char *tag);
 
+// Goes on after the majority of the voters is lost: gives all seats to the voters that this node sees. The caller vouches
+// that the others are gone for good. If they still run behind a partition, both sides hold fences until it ends. Returns
+// BRUIT_REFUSED while the node sees a majority, or no voter at all.
+bruit_status bruit_force_voters_gone(const bruit_node *node);
+
+// Like bruit_force_voters_gone.
+bruit_status bruit_core_force_voters_gone(bruit_core *core, uint64_t now);
+
 #ifdef __cplusplus
 }  // extern "C"
 #endif  // __cplusplus

@@ -101,6 +101,9 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         | Refusal::UnknownMember
         | Refusal::StillAlive
         | Refusal::NotDeadYet
+        | Refusal::NoneMissing
+        | Refusal::SeatsNotLost
+        | Refusal::NoVoterIsUp
         | Refusal::TooManySeeds { .. }
         | Refusal::NotJoined
         | Refusal::NotReady

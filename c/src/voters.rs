@@ -6,7 +6,7 @@ use engine::net::SetVotersError;
 use engine::{NodeId, Voters};
 
 use crate::arguments::{optional_text, text, value};
-use crate::failure::{bruit_status, caught, fail, not_done, status};
+use crate::failure::{bruit_status, caught, fail, not_done, refused, status};
 use crate::node::bruit_node;
 use crate::sans_io::{bruit_core, with};
 use crate::tags::pairs;
@@ -95,4 +95,20 @@ pub unsafe extern "C" fn bruit_core_set_voters(
         let voters = at_least_one(voters, optional_text("the tag of the voters", tag)?)?;
         with(core, now, |node, now, _| node.set_voters(now, &voters).map_err(|error| fail(BRUIT_INVALID, error)))
     })
+}
+
+/// Goes on after the majority of the voters is lost: gives all seats to the voters that this node sees. The caller vouches
+/// that the others are gone for good. If they still run behind a partition, both sides hold fences until it ends. Returns
+/// BRUIT_REFUSED while the node sees a majority, or no voter at all.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_force_voters_gone(node: *const bruit_node) -> bruit_status {
+    // SAFETY: the caller passes null or a node.
+    status(|| unsafe { value("the node", node) }?.handle.force_voters_gone().map(drop).map_err(not_done))
+}
+
+/// Like bruit_force_voters_gone.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_core_force_voters_gone(core: *mut bruit_core, now: u64) -> bruit_status {
+    // SAFETY: the caller passes null or a core.
+    status(|| unsafe { with(core, now, |node, now, _| node.force_voters_gone(now).map(drop).map_err(refused)) })
 }

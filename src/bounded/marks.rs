@@ -52,15 +52,6 @@ impl<S: Slot> Marks<S> {
         &self.0
     }
 
-    pub fn copy_from(&mut self, other: &Self) {
-        self.0.copy_from_slice(&other.0);
-    }
-
-    /// Keeps only the slots that the other set has too.
-    pub fn retain(&mut self, other: &Self) {
-        self.0.iter_mut().zip(&other.0).for_each(|(word, other)| *word &= other);
-    }
-
     /// Replaces the set by the slots for which `rule` returns a bit, if it gets the words of the two other sets.
     pub fn assign(&mut self, a: &Self, b: &Self, rule: impl Fn(u64, u64) -> u64) {
         self.0.iter_mut().zip(a.0.iter().zip(&b.0)).for_each(|(word, (a, b))| *word = rule(*a, *b));

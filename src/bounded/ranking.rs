@@ -36,18 +36,8 @@ impl<K: Copy + Ord, S: Slot> Ranking<K, S> {
         Marks::memory_bytes(slots) + slots * size_of::<K>() + (slots + 1) * size_of::<[u32; 3]>()
     }
 
-    /// Returns the slots that have a key.
-    pub const fn slots(&self) -> &Marks<S> {
-        &self.slots
-    }
-
     pub fn len(&self) -> usize {
         self.size(self.link(ROOT)) as usize
-    }
-
-    pub fn clear(&mut self) {
-        self.slots.clear();
-        self.attach(ROOT, 0);
     }
 
     /// Returns the key of a slot. A slot beyond the capacity has none.
@@ -175,8 +165,8 @@ impl<K: Copy + Ord, S: Slot> Ranking<K, S> {
     }
 
     /// Checks the ranks against a sorted list of the keys.
-    #[cfg(any(test, feature = "sim"))]
-    pub fn check_invariants(&self) {
+    #[cfg(test)]
+    fn check_invariants(&self) {
         let mut sorted: Vec<K> = self.slots.iter().filter_map(|slot| self.get(slot)).collect();
         sorted.sort_unstable();
         assert_eq!(self.len(), sorted.len());
@@ -192,16 +182,12 @@ mod tests {
     #[test]
     fn it_matches_a_sorted_list() {
         let (mut rng, mut ranking, mut model) = (Rng::from_seed(1), Ranking::<u32>::new(100, 0), [None; 100]);
-        for step in 0..5_000 {
+        for _ in 0..5_000 {
             let (slot, key) = (rng.below(100), rng.below(60));
             model[slot as usize] = (rng.below(3) > 0).then_some(key);
             match model[slot as usize] {
                 Some(key) => ranking.set(slot, key),
                 None => ranking.remove(slot),
-            }
-            if step % 1_000 == 999 {
-                ranking.clear();
-                model.fill(None);
             }
             ranking.check_invariants();
             assert!((0..100).map(|slot| ranking.get(slot)).eq(model));

@@ -60,7 +60,8 @@ fn at_least_one<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u32
 pub struct SeenVoters {
     /// The declared number of voters.
     pub declared: u32,
-    /// The number of voters that are up. This includes suspected ones.
+    /// The number of voters that are up. This includes suspected ones. A member that has come back as a new voter counts
+    /// only once it has a seat again.
     pub up: u32,
     /// The number of voters that are up or dead. Members that have left do not count.
     pub known: u32,
@@ -79,9 +80,6 @@ pub enum VotersError {
         /// The value of [`Limits::members`](crate::Limits::members).
         max: u32,
     },
-    /// The tag would change while the voters have no [seats](crate::Node::seated_voters). The voters with the old tag
-    /// and those with the new one could then both give fences.
-    NoSeats,
 }
 
 impl fmt::Display for VotersError {
@@ -91,10 +89,6 @@ impl fmt::Display for VotersError {
             Self::TooMany { got, max } => {
                 write!(f, "voters is {got}, but limits.members permits only {max} members; raise the limit")
             }
-            Self::NoSeats => f.write_str(
-                "the tag of the voters cannot change before they have agreed on their seats; try again when all declared \
-                 voters run this version and have fences, or restart the node with the new tag",
-            ),
         }
     }
 }

@@ -35,6 +35,7 @@ impl Census {
         members * size_of::<NodeId>() + 4 * Marks::memory_bytes(members)
     }
 
+    #[cfg(feature = "sim")]
     pub fn get(&self, slot: MemberSlot) -> Option<Entry> {
         let [is_tagged, is_up, has_left] = [&self.tagged, &self.up, &self.left].map(|marks| marks.contains(slot));
         self.id_at(slot).map(|id| Entry { id, is_tagged, is_up, has_left })
@@ -54,8 +55,8 @@ impl Census {
         }
     }
 
-    /// Returns the members with the tag of the voters that have left, or else those that have not.
-    pub fn voters(&self, have_left: bool) -> impl Iterator<Item = MemberSlot> + '_ {
-        self.tagged.combined(&self.left, move |tagged, left| tagged & if have_left { left } else { !left })
+    /// Returns the members with the tag of the voters that have not left.
+    pub fn voters(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.tagged.combined(&self.left, |tagged, left| tagged & !left)
     }
 }

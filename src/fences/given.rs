@@ -66,9 +66,11 @@ impl GivenVotes {
         now >= self.votes_from
     }
 
-    /// Whether a vote of this node that some member holds no fence may still be valid at its receiver.
-    pub fn is_bound_by_a_release(&self, now: Instant) -> bool {
-        self.last_releases.last().is_some_and(|(_, until)| now < *until)
+    /// Returns until when a vote that some member holds no fence may be valid at its receiver: one of this process or,
+    /// with `has_predecessor`, also of an earlier one.
+    pub fn releases_bind_until(&self, has_predecessor: bool) -> Instant {
+        let earlier = if has_predecessor { self.votes_from } else { Instant::ZERO };
+        self.last_releases.last().map_or(earlier, |(_, until)| *until)
     }
 
     /// Returns the number of votes that some member holds no fence, which still bind this node. It counts at most

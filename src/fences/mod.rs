@@ -6,33 +6,35 @@
 //! safety does not depend on network delays or process pauses. A voter never gives two opposite votes that could count
 //! at the same time. So a member's fence and its release never both have a majority. `docs/protocol.md` has the proof.
 //!
-//! The voters agree by Paxos on the list of those that have a *seat* ([`Seating`]), because a mere count cannot tell a
-//! replaced voter from one that is cut off. A node that declares voters but has no fence takes part only in that.
+//! Only the votes of voters that have a *seat* count. They agree on that list by Paxos ([`Seating`]), because a mere count
+//! cannot tell a replaced voter from one that is cut off. A seat belongs to a data folder or to a process, never to a name.
+//! A node that declares voters but has no fence takes part only in that agreement.
 //!
-//! - `electorate`: finds the voters among the members, and decides what a majority is. `counting` keeps it current.
-//!   `census` has the facts about each member, and `remembered` the voters that count after the table has forgotten them.
+//! - `voter`: the id of this node as a voter.
+//! - `electorate`: finds the voters among the members. `counting` keeps it current, and `census` has the facts about each member.
 //! - `seats`: the seats and the agreement on them. `reseating` connects it, and `candidates` judges the members for it.
 //! - `voting` gives votes to others, and `given` remembers them.
 //! - `requests` asks for votes, and `poll` holds those that have arrived.
 //! - `releases`: asks for the release of members that are down. `inquiry` has the questions of the program.
-//! - `stored`: the seats in a snapshot.
+//! - `stored`: the seats in a snapshot. `format_1` reads those that are names.
 
 mod candidates;
 mod census;
 mod counting;
 mod declaration;
 mod electorate;
+mod format_1;
 mod given;
 mod inquiry;
 mod lost_holders;
 pub(crate) mod messages;
 mod poll;
 mod releases;
-mod remembered;
 mod requests;
 mod reseating;
 mod seats;
 pub(crate) mod stored;
+mod voter;
 mod voting;
 
 use crate::bounded::{MemberSlot, SetQueue};
@@ -40,7 +42,7 @@ use crate::config::{Params, SeenVoters, Standing};
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::MembershipChange;
-use crate::types::{Instant, NodeId, Phase, Span};
+use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use electorate::Electorate;
 use given::GivenVotes;
 use inquiry::Inquiry;
@@ -49,6 +51,7 @@ use poll::Poll;
 use seats::agreement::Agreement;
 use seats::pacing::Pacing;
 use seats::seating::Seating;
+use voter::Voter;
 
 /// A vote names the voter's list of voters by a hash. This many recent hashes are accepted, since one change of the
 /// list takes three steps.
@@ -68,10 +71,17 @@ pub(crate) struct Fences {
     ttl: Option<Span>,
     /// The hashes of the present [`Seating`] and of those before it, the newest first.
     digests: [u32; DIGESTS_KEPT],
+    voter: Voter,
     agreement: Agreement,
     pacing: Pacing,
+    /// The leader of a ballot whose last answer from this node was not binding.
+    waiting_leader: Option<NodeId>,
+    /// From this time on, no vote of a voter that has resigned counts any more.
+    resignations_from: Instant,
     /// Whether members have changed since the voters were last counted.
     is_outdated: bool,
+    /// Whether a voter has restarted or sent its id since then.
+    has_new_voters: bool,
     /// When the next voters are asked to renew this node's fence.
     poll_at: Instant,
     /// Whether a vote was ignored because it named a list of voters that this node does not know.
@@ -108,13 +118,17 @@ enum Purpose {
 
 impl Fences {
     /// Returns `None` if no voters are declared.
-    pub(crate) fn new(params: &Params, now: Instant) -> Option<Box<Self>> {
+    pub(crate) fn new(params: &Params, (id, boot): (NodeId, BootId), now: Instant) -> Option<Box<Self>> {
         let (voters, ttl) = (params.voters.as_ref()?, params.fence.as_ref().map(|fence| fence.ttl));
         let members = Self::members_with_votes(params);
         Some(Box::new(Self {
             ttl,
-            digests: [Seating::none().digest(); DIGESTS_KEPT],
-            agreement: Agreement::new(),
+            digests: [Seating::default().digest(); DIGESTS_KEPT],
+            voter: Voter::new(id, boot),
+            agreement: Agreement::default(),
+            waiting_leader: None,
+            resignations_from: Instant::ZERO,
+            has_new_voters: false,
             pacing: Pacing::default(),
             is_outdated: true,
             poll_at: Instant::ZERO,
@@ -170,10 +184,10 @@ impl Fences {
     /// vote that it holds no fence any more.
     pub(crate) fn on_change(&mut self, cx: &mut Context, members: &Members, change: MembershipChange) {
         let now = cx.now();
-        self.is_outdated = true;
-        cx.arm_earlier(Timer::Fence, now + COUNT_DELAY * members.table.len());
+        self.schedule_count(cx, members);
         if let MembershipChange::Up { slot, .. } | MembershipChange::Forgotten(_, slot) = change {
             self.note_member(members, slot);
+            self.has_new_voters |= self.electorate.up().contains(slot);
         }
         // A forgotten member may be back in another slot already.
         if let MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) = change
@@ -197,11 +211,6 @@ impl Fences {
     #[cfg(feature = "sim")]
     pub(crate) fn check_invariants(&self, members: &Members) {
         self.electorate.check_invariants(members);
-        for poll in [&self.own_poll, &self.release_poll, &self.inquiry.poll] {
-            poll.check_invariants(|slot| {
-                self.electorate.is_reading() || self.electorate.may_count(self.seating(), slot)
-            });
-        }
     }
 
     /// Recounts the voters, reports a change of this node's fence, requests the next votes, and drives the agreement on
@@ -221,12 +230,12 @@ impl Fences {
         }
         let polls = self.ttl.is_some() && now >= self.poll_at;
         if polls {
-            self.give_up_lost_proposal(cx, members);
             self.poll_at = now + self.request_votes(cx, members, Purpose::OwnFence, me);
         }
         if polls || self.pacing.retry_at().is_some_and(|at| at <= now) {
             self.tend_seats(cx, members);
         }
+        self.continue_ballots(cx, members);
         if let Some(at) = self.ttl.map(|_| self.poll_at).into_iter().chain(self.pacing.retry_at()).min() {
             cx.arm_earlier(Timer::Fence, at);
         }

@@ -1,7 +1,6 @@
 //! Asks the voters to confirm that a member holds no fence: when it has gone down, and when the program wants to know.
 
-use super::poll::Poll;
-use super::seats::majority::ReceivedVote;
+use super::poll::{Poll, ReceivedVote};
 use super::{Fences, Purpose};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
@@ -114,7 +113,7 @@ impl Fences {
 
     /// Returns until when the votes of a poll show that its member holds no fence. `None` if they do not show that now.
     fn released_until(&self, now: Instant, members: &Members, poll: &Poll) -> Option<Instant> {
-        let until = self.electorate.majority_until(members, self.seating(), poll);
+        let until = self.quorum_until(members, poll);
         (self.releases_from <= now && now < until).then_some(until)
     }
 }

@@ -6,15 +6,14 @@ use super::given::Vote;
 use super::messages::seating::OwnSeating;
 use super::messages::vote::RawVote;
 use super::messages::vote_request::RawVoteRequest;
-use super::poll::AT_ONCE;
-use super::seats::majority::ReceivedVote;
+use super::poll::{AT_ONCE, Poll, ReceivedVote};
 use super::seats::seating::SEATS_MAX;
 use super::{Fences, Purpose};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::types::{NodeId, Phase, Span};
+use crate::types::{Instant, NodeId, Phase, Span};
 
 /// The time between two requests to the same voter, in thousandths of a vote's lifetime. If two requests in a row are
 /// lost, the third one still renews the vote before it expires.
@@ -34,7 +33,7 @@ impl Fences {
         subject: NodeId,
     ) -> Span {
         let vote = if purpose == Purpose::OwnFence { Vote::Fence } else { Vote::Release };
-        let (now, me, ttl) = (cx.now(), cx.me.id, self.ttl.unwrap_or_default());
+        let (now, ttl) = (cx.now(), self.ttl.unwrap_or_default());
         let may_vote = self.may_give(now, vote) && self.has_room_for(now, members, subject);
         let up = self.electorate.up_len();
         let turn = match purpose {
@@ -52,19 +51,18 @@ impl Fences {
                 votes_itself = may_vote && self.given_votes.give(now, subject, vote, ttl);
                 continue;
             }
-            // Expired votes would hide the others from the search for new holders of seats.
             if !self.own_poll.has_vote(slot, now) {
+                // Expired votes would hide the others from the search for new holders of seats.
                 self.own_poll.remove(slot);
-            }
-            // A voter that has just started may have no other way to learn the agreed list of voters.
-            let may_lack_seats = !self.own_poll.has_informed_vote(slot, now);
-            if vote == Vote::Fence && !self.seating().is_void && may_lack_seats {
-                cx.push(members.table.outgoing(slot, OwnSeating { asks: false }.into()));
+                // A voter that has just started may have no other way to learn the agreed list of voters.
+                if vote == Vote::Fence && self.seating().has_seats() {
+                    cx.push(members.table.outgoing(slot, OwnSeating { asks: false }.into()));
+                }
             }
             cx.push(members.table.outgoing(slot, RawVoteRequest::new(subject, now).into()));
         }
         if votes_itself {
-            let vote = ReceivedVote { voter: me, until: now + ttl, is_informed: self.agreement.is_informed() };
+            let vote = ReceivedVote { voter: self.voter.seat().voter, until: now + ttl };
             self.count_vote(cx, members, subject, (LOCAL_SLOT, vote));
         }
         wait
@@ -78,32 +76,24 @@ impl Fences {
         }
     }
 
-    /// Counts a received vote. Its lifetime began when this node sent the request. `digest` is the hash of the voter's
-    /// [`Seating`], if the vote has one.
-    pub(crate) fn on_vote(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        (vote, digest): (&RawVote, Option<u32>),
-    ) {
+    /// Counts a received vote. Its lifetime began when this node sent the request.
+    pub(crate) fn on_vote(&mut self, cx: &mut Context, members: &Members, sender: Sender, vote: &RawVote) {
         let (Some(ttl), Some(slot)) = (self.ttl, sender.slot) else { return };
         self.refresh(cx, members);
-        // While a new tag is read, the last count is out of date.
-        let counts = self.electorate.up().contains(slot) && self.electorate.may_count(self.seating(), slot);
-        if !counts || vote.sent() > cx.now() {
+        if !self.electorate.up().contains(slot) || vote.sent() > cx.now() {
             return;
         }
-        if let Some(digest) = digest.filter(|digest| *digest != self.digests[0]) {
+        if vote.digest() != self.digests[0] {
             cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
             // The voter may know a list of voters among which this node has no majority.
-            if !self.digests.contains(&digest) || self.electorate.is_proposal_lost(self.seating()) {
+            if !self.digests.contains(&vote.digest()) {
                 self.has_missed_a_vote = true;
                 return;
             }
         }
+        self.introduce(cx, members, slot, vote.voter(), false);
         let until = vote.sent() + vote.span().min(ttl);
-        let received = ReceivedVote { voter: sender.id, until, is_informed: digest.is_some() };
+        let received = ReceivedVote { voter: vote.voter(), until };
         self.count_vote(cx, members, vote.subject(), (slot, received));
     }
 
@@ -131,15 +121,13 @@ impl Fences {
 
     /// Extends the fence of this node as far as its votes allow.
     pub(super) fn extend_fence(&mut self, cx: &mut Context, members: &Members) {
-        let until = self.electorate.majority_until(members, self.seating(), &self.own_poll);
-        self.valid_until = self.valid_until.max(until);
-        // Until the wait after the start is over, a ballot may still count an answer of the former process. Votes
-        // that were requested before then need not show its result.
-        let requested_at = self.valid_until - self.ttl.unwrap_or_default();
-        if self.is_valid(cx) && self.given_votes.may_vote(requested_at) {
-            self.agreement.note_fence();
-        }
+        self.valid_until = self.valid_until.max(self.quorum_until(members, &self.own_poll));
         self.notify_if_changed(cx);
+    }
+
+    /// Returns the time until which a poll has unexpired votes of a quorum, or zero if it has no quorum.
+    pub(super) fn quorum_until(&self, members: &Members, poll: &Poll) -> Instant {
+        if self.electorate.is_outnumbered() { Instant::ZERO } else { poll.quorum_until(&members.table, self.seating()) }
     }
 
     /// Whether the fence of this node is valid now.

@@ -1,15 +1,16 @@
 //! Connects the state machines of the [seats](super::seats) with the members, the timer and the outbox.
 
 use super::Fences;
-use super::candidates::{Candidates, TOLD_MAX};
-use super::messages::seating::{OwnSeating, SeatingSection};
-use super::seats::agreement::{Received, Voting};
+use super::candidates::Candidates;
+use super::messages::seating::{ASKS, BINDING, LEADS, OwnSeating, RESIGNS, SeatingSection};
+use super::seats::agreement::{Received, Restraints};
 use super::seats::pacing::Intervals;
-use super::seats::seating::SEATS_MAX;
+use super::seats::seating::Seat;
+use crate::bounded::MemberSlot;
 use crate::config::Standing;
 use crate::context::{Context, Sender, Timer};
-use crate::members::{LOCAL_SLOT, Members};
-use crate::types::{Instant, Phase};
+use crate::members::Members;
+use crate::types::{Instant, Phase, Refusal};
 
 impl Fences {
     /// Schedules [`Fences::tend_seats`] at once.
@@ -18,26 +19,17 @@ impl Fences {
         cx.arm_earlier(Timer::Fence, cx.now());
     }
 
-    /// Starts a Paxos ballot if the list of voters should change and this node may lead. Otherwise requests the list
-    /// from a voter if the local copy may be stale.
+    /// Leads a Paxos ballot if the list of voters should change and it is this node's turn. Otherwise asks for the seats and
+    /// the voter ids that it may lack.
     pub(super) fn tend_seats(&mut self, cx: &mut Context, members: &Members) {
-        let (now, intervals) = (cx.now(), self.intervals(cx));
-        self.agreement.end_lost_ballot(now);
         let is_unsettled = self.lead_if_needed(cx, members);
-
-        // With fences, each vote shows whether the list of voters has changed.
-        let is_minority = self.electorate.seen().standing() == Standing::Minority;
-        let is_new_here = self.pacing.has_questions_left() && self.seating().is_void;
-        let may_have_seats = !self.seating().is_void || self.electorate.declared().count <= SEATS_MAX;
-        let asks = may_have_seats && (is_new_here || self.ttl.is_none() && (is_unsettled || is_minority));
         let leads = self.agreement.is_leading();
         if leads {
             self.tell_voters(cx, members, true);
-        } else if asks {
-            self.pacing.note_question();
-            self.ask_a_voter(cx, members);
         }
-        self.pacing.schedule(now, intervals, leads || asks);
+        let has_sent = leads || self.ask_for_seats(cx, members, is_unsettled);
+        self.pacing.schedule(cx.now(), self.intervals(cx), has_sent);
+        self.pacing.retry_by(cx.now(), self.resignations_from);
         self.advance_ballot(cx, members);
     }
 
@@ -49,21 +41,44 @@ impl Fences {
         let wanted = if self.pacing.may_shrink(now) { shortest } else { longest };
         let is_unsettled = wanted.is_some() || self.seating().has_proposal();
         let is_overdue = self.pacing.note_unsettled(now, intervals, is_unsettled);
-        if !is_unsettled || self.agreement.is_leading() {
+        let candidates = self.candidates(now, members);
+        if !is_unsettled || !candidates.can_lead(self.restraints(now).heeds_resignations) {
+            self.agreement.end_ballot();
             return is_unsettled;
         }
-        let candidates = self.candidates(now, members);
-        let is_able = self.ttl.is_none() || self.is_valid(cx) && self.given_votes.may_vote(now);
         let has_turn = is_overdue && candidates.is_urgent(wanted.as_ref()) || candidates.is_preferred_leader(cx.me.id);
-        if is_able
-            && has_turn
-            && candidates.is_decider(LOCAL_SLOT)
-            && let Some(until) = self.pacing.begin_ballot(now, intervals)
-        {
-            let replaced = self.agreement.lead(cx.rng.next_u32(), until);
+        if has_turn && !self.agreement.is_leading() && self.pacing.begin_ballot(now, intervals) {
+            let replaced = self.agreement.lead(cx.rng.next_u32());
             self.note_seating(cx, members, replaced);
         }
         true
+    }
+
+    /// Asks the voters whose ids are unknown, and one member if the own seating may be stale. Returns whether to ask again.
+    fn ask_for_seats(&mut self, cx: &mut Context, members: &Members, is_unsettled: bool) -> bool {
+        let mut has_asked = false;
+        for slot in self.candidates(cx.now(), members).strangers() {
+            has_asked = true;
+            cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
+        }
+        if !self.seating().has_seats() && self.pacing.begin_question(cx.now(), self.intervals(cx)) {
+            // The seats may be known only to members that do not vote.
+            let mut any = [MemberSlot::NONE];
+            if members.roster.sample_all(&mut cx.rng, &mut any, |slot| members.is_reachable(slot)) == 1 {
+                cx.push(members.table.outgoing(any[0], OwnSeating { asks: true }.into()));
+            }
+            return true;
+        }
+        // With fences, the next vote shows whether the seating has changed. That is too late while voters leave in turn.
+        let is_minority = self.electorate.seen().standing() == Standing::Minority;
+        let may_be_stale = is_unsettled || self.ttl.is_none() && (is_minority || !self.seating().has_seats());
+        if may_be_stale && !has_asked {
+            let nth = cx.rng.below(self.electorate.peers().count().max(1) as u32);
+            if let Some(slot) = self.electorate.peers().nth(nth as usize) {
+                cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
+            }
+        }
+        has_asked || may_be_stale
     }
 
     /// Passes another member's seating to the agreement, and carries out the reaction.
@@ -79,54 +94,96 @@ impl Fences {
             return;
         }
         self.refresh(cx, members);
-        let received = Received {
-            from: sender.id,
-            is_voter: self.electorate.counts_by_number(members, slot),
-            is_binding: section.is_binding(),
-            asks: section.asks(),
-            seating: &section.seating(),
-        };
-        let reaction = self.agreement.on_seating(cx.now(), received);
-        self.note_seating(cx, members, reaction.replaced);
-        self.learn_departures(members, section);
-        if reaction.answers
-            && let Err(reason) = cx.answer(sender, OwnSeating { asks: false }.into())
-        {
-            cx.counters.count_drop(reason);
+        let (from, seating) = (Seat { member: sender.id, voter: section.voter() }, &section.seating());
+        let received = Received { from, is_binding: section.has(BINDING), resigns: section.has(RESIGNS), seating };
+        let reaction = self.agreement.on_seating(received);
+        let is_leader = section.has(LEADS) && seating.rank() == self.seating().rank();
+        if is_leader && reaction.replaced.is_some() {
+            self.pacing.note_other_leader();
         }
-        self.repeat_missed_poll(cx);
+        self.note_seating(cx, members, reaction.replaced);
+        self.introduce(cx, members, slot, from.voter, self.seating().is_foreign_to(seating));
+        if section.has(ASKS) {
+            if let Err(reason) = cx.answer(sender, OwnSeating { asks: false }.into()) {
+                cx.counters.count_drop(reason);
+            }
+            if is_leader && !self.agreement.is_binding(self.restraints(cx.now())) {
+                self.waiting_leader = Some(sender.id);
+                self.continue_ballots(cx, members);
+            }
+        }
+        if !self.electorate.is_foreign(slot) {
+            self.repeat_missed_poll(cx);
+        }
         if reaction.has_agreed {
             self.advance_ballot(cx, members);
         }
     }
 
-    /// Takes the next steps of this node's ballot, as far as a majority has agreed.
+    /// Gives the answers that have waited for the disk or for the end of votes: to another leader, and to this node's own
+    /// ballot. If they must wait for votes still, sets the timer.
+    pub(super) fn continue_ballots(&mut self, cx: &mut Context, members: &Members) {
+        let now = cx.now();
+        if self.agreement.is_binding(self.restraints(now))
+            && let Some(slot) = self.waiting_leader.take().and_then(|id| members.table.find(id))
+        {
+            cx.push(members.table.outgoing(slot, OwnSeating { asks: false }.into()));
+        }
+        self.advance_ballot(cx, members);
+        if (self.waiting_leader.is_some() || self.agreement.is_leading()) && now < self.bound_until() {
+            cx.arm_earlier(Timer::Fence, self.bound_until());
+        }
+    }
+
+    /// Takes the next steps of this node's ballot, as far as a quorum has agreed.
     fn advance_ballot(&mut self, cx: &mut Context, members: &Members) {
         if !self.agreement.is_leading() || self.electorate.is_reading() {
             return;
         }
-        let (now, counted) = (cx.now(), self.electorate.counted());
+        let now = cx.now();
         let wanted = self.candidates(now, members).wanted(self.pacing.may_shrink(now));
-        while let Some(progress) = self.agreement.advance(cx.me.id, self.voting(now), counted, wanted.as_ref()) {
+        while let Some(progress) = self.agreement.advance(self.restraints(now), wanted.as_ref()) {
             self.note_seating(cx, members, progress.replaced);
             self.tell_voters(cx, members, progress.asks);
         }
     }
 
-    /// Sends this node's list of voters and its Paxos state to the voters, first to those in the list.
-    fn tell_voters(&self, cx: &mut Context, members: &Members, asks: bool) {
-        let candidates = self.candidates(cx.now(), members);
-        let deciders = candidates.other_deciders();
-        let others = self.electorate.peers().filter(|slot| !deciders.contains(slot));
-        for slot in deciders.iter().copied().chain(others).take(TOLD_MAX) {
-            cx.push(members.table.outgoing(slot, OwnSeating { asks }.into()));
+    /// Tells the voters that this one ends for good, if it has no data folder. The node is about to leave.
+    pub(crate) fn resign(&mut self, cx: &mut Context, members: &Members) {
+        self.agreement.end_ballot();
+        let me = self.voter.seat();
+        let is_listed = self.seating().has(me) || self.seating().proposal.contains(&me);
+        if cx.phase() == Phase::Joined && is_listed && self.voter.resign() {
+            self.tell_voters(cx, members, false);
         }
     }
 
-    fn ask_a_voter(&self, cx: &mut Context, members: &Members) {
-        let nth = cx.rng.below(self.electorate.peers().count().max(1) as u32);
-        if let Some(slot) = self.electorate.peers().nth(nth as usize) {
-            cx.push(members.table.outgoing(slot, OwnSeating { asks: true }.into()));
+    /// Gives the seats to the voters that are up, without the majority of the present ones. Returns their number.
+    pub(crate) fn force_voters_gone(&mut self, cx: &mut Context, members: &Members) -> Result<u32, Refusal> {
+        self.recount(cx, members);
+        let (seating, candidates) = (self.seating(), self.candidates(cx.now(), members));
+        let is_stuck = match seating.has_seats() {
+            true => self.electorate.seen().standing() == Standing::Minority,
+            // A node that has just started may not have heard of the seats yet.
+            false => candidates.may_choose && (seating.has_proposal() || candidates.wanted(false).is_none()),
+        };
+        if !is_stuck {
+            return Err(Refusal::SeatsNotLost);
+        }
+        let seats = candidates.survivors();
+        if seats.is_empty() {
+            return Err(Refusal::NoVoterIsUp);
+        }
+        let replaced = self.agreement.force(seats);
+        self.note_seating(cx, members, replaced);
+        self.tell_voters(cx, members, false);
+        Ok(self.seated().len() as u32)
+    }
+
+    /// Sends this node's list of voters and its Paxos state to the voters, first to those in the list.
+    fn tell_voters(&self, cx: &mut Context, members: &Members, asks: bool) {
+        for slot in self.candidates(cx.now(), members).told() {
+            cx.push(members.table.outgoing(slot, OwnSeating { asks }.into()));
         }
     }
 
@@ -134,15 +191,34 @@ impl Fences {
         Intervals { probe: cx.params.probe_interval, gossip: cx.params.gossip_interval, ttl: self.ttl }
     }
 
-    pub(super) fn voting(&self, now: Instant) -> Option<Voting> {
-        self.ttl.is_some().then(|| Voting {
-            may_vote: self.given_votes.may_vote(now),
-            is_bound_by_a_release: self.given_votes.is_bound_by_a_release(now),
-        })
+    /// Returns the time until which a vote of this voter that some member holds no fence may count.
+    fn bound_until(&self) -> Instant {
+        self.given_votes.releases_bind_until(self.voter.has_predecessor())
+    }
+
+    pub(super) fn restraints(&self, now: Instant) -> Restraints {
+        Restraints {
+            me: self.voter.seat(),
+            is_stored: self.voter.is_stored(),
+            is_bound_by_a_release: now < self.bound_until(),
+            heeds_resignations: now >= self.resignations_from,
+        }
     }
 
     fn candidates<'a>(&'a self, now: Instant, members: &'a Members) -> Candidates<'a> {
-        let (votes, may_retire) = (self.ttl.is_some().then_some(&self.own_poll), self.pacing.may_retire(now));
-        Candidates { now, members, electorate: &self.electorate, seating: self.seating(), votes, may_retire }
+        let seating = self.seating();
+        let has_heard_others = match seating.has_seats() {
+            true => self.ttl.is_none() || now < self.valid_until || seating.resigned != 0,
+            false => !self.pacing.is_new(now),
+        };
+        Candidates {
+            now,
+            members,
+            electorate: &self.electorate,
+            seating,
+            votes: self.ttl.is_some().then_some(&self.own_poll),
+            may_retire: self.pacing.may_retire(now),
+            may_choose: has_heard_others && self.given_votes.may_vote(now),
+        }
     }
 }

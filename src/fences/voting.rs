@@ -1,7 +1,7 @@
 //! Answers the vote requests of other members.
 
 use super::given::Vote;
-use super::messages::seating_vote::RawSeatingVote;
+use super::messages::vote::OwnVote;
 use super::messages::vote_request::RawVoteRequest;
 use super::{Fences, UNKNOWN_RELEASES_MAX, releases};
 use crate::bounded::MemberSlot;
@@ -25,34 +25,21 @@ impl Fences {
         // other holds none.
         let vote = if subject == sender.id { Vote::Fence } else { Vote::Release };
         let is_up = releases::is_up(members, subject);
-        // Without seats, the requester may not know the voters across a partition, and mistake its side for a majority.
-        let misleads = self.seating().is_void && self.electorate.is_outnumbered();
         let may_vote = sender.slot.is_some() && cx.phase() == Phase::Joined && is_up == (vote == Vote::Fence);
         let newcomer = sender.slot.filter(|slot| !self.given_votes.knows(sender.id, members.table.get(*slot).boot));
         let waits = vote == Vote::Fence && newcomer.is_some_and(|slot| self.has_missed_a_holder(cx, members, slot));
         let may_give = self.may_give(now, vote) && self.has_room_for(now, members, subject);
-        if may_vote && !misleads && !waits && may_give && self.given_votes.give(now, subject, vote, ttl) {
+        if may_vote && !waits && may_give && self.given_votes.give(now, subject, vote, ttl) {
             if let (Vote::Fence, Some(slot)) = (vote, newcomer) {
                 self.given_votes.note_instance(subject, members.table.get(slot).boot);
             }
             cx.counters.votes_given += 1;
-            let answer = if self.agreement.is_informed() {
-                RawSeatingVote::new(request.answer(ttl), self.digests[0]).into()
-            } else {
-                request.answer(ttl).into()
-            };
-            if let Err(reason) = cx.answer(sender, answer) {
+            if let Err(reason) = cx.answer(sender, OwnVote(*request).into()) {
                 cx.counters.count_drop(reason);
             }
         } else {
             cx.counters.votes_refused += 1;
         }
-    }
-
-    /// Whether this voter sends the whole list of voters with each vote. It does so while it knows a valid list, but
-    /// may not yet name it by its hash in votes (see `is_informed`).
-    pub(super) const fn sends_seating_with_votes(&self) -> bool {
-        !self.agreement.is_informed() && !self.seating().is_void
     }
 
     /// Whether this kind of vote may be given now. Votes that release a dead member are withheld while a change of the

@@ -8,6 +8,8 @@
 //! The snapshot has the number 0, and each addition the next one. An addition begins only when the one before it is
 //! synced. So a block that is not valid is a torn end, unless a block with a higher number follows it: then it is damage.
 //!
+//! The upper half of the sequence counts the files. The lower half is the [birth](super::Disk::birth) of the file.
+//!
 //! In format 1, the header is followed by a snapshot, and by the XXH3-64 of all bytes before.
 
 use std::io;
@@ -104,6 +106,10 @@ impl Appender {
         Ok(Self { sequence, len: HEADER_LEN as u64, number: 0 })
     }
 
+    pub const fn sequence(&self) -> u64 {
+        self.sequence
+    }
+
     /// Writes a block. After the last one of a snapshot or an addition, the caller must sync the file.
     pub fn append(
         &mut self,
@@ -125,10 +131,17 @@ impl Appender {
 #[derive(Debug)]
 pub(super) struct Content {
     pub sequence: u64,
+    /// The birth of the file into which the content was written. `None` in format 1.
+    pub birth: Option<u32>,
     /// The records of the snapshot, and those of its additions up to the first one that is torn or damaged.
     pub records: Vec<u8>,
     /// Whether an addition that had been synced is damaged.
     pub lacks_additions: bool,
+}
+
+/// Returns the sequence of a new file with this birth.
+pub(super) const fn sequence_after(former: u64, birth: u32) -> u64 {
+    (former | u32::MAX as u64).saturating_add(1) | birth as u64
 }
 
 /// Returns the content of a file, or `None` if its snapshot is damaged. The error is the version of a newer format.
@@ -152,7 +165,7 @@ fn read_format_1(mut file: Vec<u8>, sequence: u64) -> Option<Content> {
     let len = checked(&file)?.get(HEADER_LEN..)?.len();
     file.copy_within(HEADER_LEN..HEADER_LEN + len, 0);
     file.truncate(len);
-    Some(Content { sequence, records: file, lacks_additions: false })
+    Some(Content { sequence, birth: None, records: file, lacks_additions: false })
 }
 
 /// Moves the data of the valid blocks to the beginning of the file's own memory.
@@ -172,5 +185,5 @@ fn read_blocks(mut file: Vec<u8>, sequence: u64) -> Option<Content> {
     let lacks_additions =
         (offset..file.len()).any(|at| Head::at(&file, sequence, at).is_some_and(|it| it.number > number));
     file.truncate(complete_len);
-    Some(Content { sequence, records: file, lacks_additions })
+    Some(Content { sequence, birth: Some(sequence as u32), records: file, lacks_additions })
 }

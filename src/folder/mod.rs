@@ -37,6 +37,13 @@ pub trait Disk {
     fn read(&mut self, name: &'static str) -> io::Result<Option<Vec<u8>>>;
     /// Creates or truncates a file, and makes it the open file.
     fn create(&mut self, name: &'static str) -> io::Result<()>;
+    /// Returns a number that a file keeps through renames and restarts, and that a copy of it does not have, such as a hash
+    /// of the time of its creation. A node that starts from a copy is [a new voter](Node::note_restored_copy).
+    ///
+    /// By default, no copy is recognized. Then never start a voter from a copy of its folder.
+    fn birth(&mut self, _name: &'static str) -> io::Result<u32> {
+        Ok(0)
+    }
     /// Whether this disk has [`Disk::reopen`]. If not, each change writes a whole snapshot.
     fn can_reopen(&self) -> bool {
         false
@@ -182,6 +189,14 @@ impl<D: Disk> Folder<D> {
             None if has_damage => return Err(FolderError::Damaged),
             None => {}
         }
+        let is_copy = match files[newer].as_ref().and_then(|content| content.birth) {
+            Some(birth) => disk.birth(FILES[newer]).map_err(FolderError::Io)? != birth,
+            None => false,
+        };
+        // A damaged file may have had the last changes.
+        if is_copy || has_damage {
+            node.note_restored_copy();
+        }
         node.keep_snapshots();
         if disk.can_reopen() {
             node.append_changes();
@@ -212,10 +227,10 @@ impl<D: Disk> Folder<D> {
     }
 
     fn try_write(&mut self, part: SnapshotPart, bytes: &[u8]) -> io::Result<()> {
-        let sequence = self.sequence.saturating_add(1);
         let mut file = match core::mem::replace(&mut self.written, Written::Nothing) {
             _ if part.is_first => {
                 self.disk.create(NEW)?;
+                let sequence = file::sequence_after(self.sequence, self.disk.birth(NEW)?);
                 Appender::begin(sequence, |bytes| self.disk.append(bytes))?
             }
             Written::Open(file) => file,
@@ -236,7 +251,7 @@ impl<D: Disk> Folder<D> {
             self.disk.rename(NEW, FILES[self.older])?;
             // If this fails, the other file is still the only one that is known to be on the disk, and must stay.
             self.disk.sync_folder()?;
-            (self.sequence, self.older) = (sequence, 1 - self.older);
+            (self.sequence, self.older) = (file.sequence(), 1 - self.older);
             // If the disk refuses this, the next snapshot tries again.
             let _is_kept = self.keep_damaged();
         }

@@ -5,7 +5,7 @@
 //! short example for records of fixed length, `src/state/messages/state_piece.rs` for content of any length. Later
 //! versions may add variants to [`ExtensionKind`], so programs that match on it need a wildcard arm.
 
-pub use crate::fences::messages::{seating, seating_vote, vote, vote_request};
+pub use crate::fences::messages::{seating, vote, vote_request};
 pub use crate::members::messages::{keys_kept, padding};
 pub use crate::questions::messages::{question_offer, question_piece, question_status};
 pub use crate::rumors::messages::{loops, rumor_ends, rumor_start};
@@ -92,8 +92,8 @@ extensions! {
         vote_request::RawVoteRequest => write_record(writer, code, content);
     /// The vote of a voter, in answer to a vote request.
     Vote(&'a vote::RawVote) = (vote::CODE, "vote")
-        => node.with_fences(|fences, cx, members| fences.on_vote(cx, members, sender, (body, None))),
-        vote::RawVote => node.with_fences(|fences, cx, _| fences.write_vote(cx.now(), content, writer));
+        => node.with_fences(|fences, cx, members| fences.on_vote(cx, members, sender, body)),
+        vote::OwnVote => node.with_fences(|fences, _, _| fences.write_vote(content, writer));
     /// The number of event loops of the sender. The receiver can send rumors straight to the one that handles them.
     Loops(&'a loops::RawLoops) = (loops::CODE, "loops")
         => node.rumors.on_loops(sender, *body),
@@ -102,12 +102,6 @@ extensions! {
     Seating(seating::SeatingSection<'a>) = (seating::CODE, "seating")
         => node.with_fences(|fences, cx, members| fences.on_seating(cx, members, sender, &body)),
         seating::OwnSeating => node.with_fences(|fences, cx, _| fences.write_seating(cx.now(), content.asks, writer));
-    /// A vote with a hash of the list of voters that the voter holds.
-    SeatingVote(&'a seating_vote::RawSeatingVote) = (seating_vote::CODE, "seating_vote")
-        => node.with_fences(|fences, cx, members| {
-            fences.on_vote(cx, members, sender, (&body.vote(), Some(body.digest())));
-        }),
-        seating_vote::RawSeatingVote => write_record(writer, code, content);
     /// Asks how many rumors an origin had published when the sender joined.
     RumorStartRequest(&'a rumor_start::RawRumorStartRequest) = (rumor_start::REQUEST_CODE, "rumor_start_request")
         => node.rumors.on_start_request(&mut node.cx, sender, body),

@@ -24,6 +24,8 @@ struct File {
     bytes: Arc<Vec<u8>>,
     /// This many bytes are on the disk, and the others only in the cache.
     synced_len: usize,
+    /// Whether the file was made by copying another one.
+    is_copy: bool,
 }
 
 /// A change of the folder, which happens whole or not at all: a name may go, and a name may get a file.
@@ -72,7 +74,10 @@ pub(super) struct SimDisk {
 impl SimDisk {
     /// Returns a disk with a copy of all files, which is synced.
     pub fn copy(&self) -> Self {
-        let files = self.files.iter().map(|(id, file)| (*id, File { synced_len: file.bytes.len(), ..file.clone() }));
+        let files = self
+            .files
+            .iter()
+            .map(|(id, file)| (*id, File { synced_len: file.bytes.len(), is_copy: true, ..file.clone() }));
         let mut copy = Self { names: self.names.clone(), synced_names: self.names.clone(), ..Self::default() };
         copy.files.extend(files);
         copy
@@ -160,6 +165,10 @@ impl Disk for SimDisk {
         self.change(Change { removed: None, linked: Some((name, id)) });
         self.open = Some(id);
         Ok(())
+    }
+
+    fn birth(&mut self, name: &'static str) -> io::Result<u32> {
+        Ok(self.files[self.names.get(name).ok_or(io::ErrorKind::NotFound)?].is_copy.into())
     }
 
     fn can_reopen(&self) -> bool {

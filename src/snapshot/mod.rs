@@ -55,10 +55,10 @@ pub(crate) enum Kind {
     NewMembers = 20,
     /// The number of missing members, and the members that are missing or gone, as in the section `departures`.
     Missing = 160,
-    /// The seats of the voters, as in the section `seating`.
-    Seating = 161,
-    /// The voters that count even if the member table lacks them.
-    Voters = 162,
+    /// The seats of the voters in format 1, where they are names.
+    NamedSeats = 161,
+    /// The node's voter id and the seats, as in the section `seating`.
+    Seating = 163,
     /// The fingerprints of the encryption keys, 8 bytes each.
     KeyFingerprints = 170,
 }
@@ -78,8 +78,8 @@ impl Kind {
         Self::End,
         Self::NewMembers,
         Self::Missing,
+        Self::NamedSeats,
         Self::Seating,
-        Self::Voters,
         Self::KeyFingerprints,
     ];
 

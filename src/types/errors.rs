@@ -80,6 +80,12 @@ pub enum Refusal {
     StillAlive,
     /// Some members do not answer, but have not been declared dead yet. Removing the missing members would leave them out.
     NotDeadYet,
+    /// All members count as up, so there are no missing ones to remove. A failure takes some seconds to be noticed.
+    NoneMissing,
+    /// New seats need not be forced: the node sees a majority of the voters, or they are agreeing on their first seats.
+    SeatsNotLost,
+    /// New seats cannot be forced, because the node sees no voter, or declares none.
+    NoVoterIsUp,
     /// The list of addresses to join through is full, and none of them can be replaced yet. If several addresses were
     /// passed, those before the first one without room were added.
     TooManySeeds {
@@ -181,6 +187,16 @@ impl fmt::Display for Refusal {
             Self::UnknownMember => f.write_str("no member has this id; list the members to see their ids"),
             Self::NotDeadYet => {
                 f.write_str("some members do not answer, but are not declared dead yet; try again when they are")
+            }
+            Self::NoneMissing => f.write_str(
+                "no member is missing, so none was removed; if some have just failed, try again when they are declared dead",
+            ),
+            Self::SeatsNotLost => f.write_str(
+                "the node sees a majority of the voters, or they are still agreeing on their first seats; if some have just \
+                 failed, try again when it is in the minority",
+            ),
+            Self::NoVoterIsUp => {
+                f.write_str("the node sees no voter that could take a seat; declare the voters, and start one of them")
             }
             Self::StillAlive => f.write_str(
                 "the member is not dead, and only dead members can be removed; let it leave, or stop it first",

@@ -8,7 +8,7 @@ use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
 use bruit::{NodeId, Phase, Rng, Span, Voters};
 
 use super::checker::{Answers, Checker, Cluster};
-use super::{TTL, all_valid, params, restart, resume, slew_clocks};
+use super::{TTL, all_valid, force_if_lost, params, restart, resume, slew_clocks};
 use crate::rules::graphs::{Graph, NODES, shapes};
 
 const TAG: (&str, &str) = ("votes", "yes");
@@ -56,9 +56,9 @@ impl History {
         self.world.running().filter(|(_, node)| node.phase() == Phase::Joined).map(|(host, _)| host).collect()
     }
 
-    /// Gives a host the tag of the voters, or takes it away. A node that has not learned the seats yet refuses.
+    /// Gives a host the tag of the voters, or takes it away.
     fn tag(&mut self, host: HostId, votes: bool) {
-        let _ = self.world.set_tags(host, if votes { &[TAG] } else { &[] });
+        self.world.set_tags(host, if votes { &[TAG] } else { &[] }).expect("there is room");
     }
 
     /// Makes random changes, with some time between them.
@@ -100,7 +100,10 @@ impl History {
         self.world.network.heal();
         self.hosts.iter().for_each(|host| resume(&mut self.world, &mut self.checker, *host));
         self.gone = None;
-        for _ in 0..120 {
+        for nth in 0..120 {
+            if nth == 60 {
+                force_if_lost(&mut self.world);
+            }
             self.run(Span::millis(500));
             for host in self.members().into_iter().filter(|host| host.index() < 3) {
                 self.tag(host, true);

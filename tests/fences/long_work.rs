@@ -12,6 +12,8 @@ mod puppets;
 
 use std::ops::Range;
 
+use bruit::extensions::seating::{Seat, Seating, SeatingSection, VoterId};
+use bruit::extensions::vote::RawVote;
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::State;
 use bruit::{Config, Incarnation, Instant, Limits, Node, NodeId, Params, Span, Stamp, Voters};
@@ -61,10 +63,32 @@ fn now(network: &mut Network<'_>) -> Instant {
     network.command(0, "nothing", |_, now| now)
 }
 
+fn voter(number: usize) -> VoterId {
+    VoterId(2 * number as u64)
+}
+
+/// Returns the seats of the puppets 2 to 33.
+fn seating() -> Seating {
+    let mut seating = Seating { epoch: 1, ..Seating::default() };
+    seating.seats.extend((2..34).map(|number| Seat { member: id(number), voter: voter(number) }));
+    seating.seats.sort_unstable();
+    seating
+}
+
+/// Returns a node to which all members are voters, and that knows [`seating`].
+fn seated(meter: &mut Reads) -> Network<'_> {
+    let mut network = cluster(meter, Voters::new(MEMBERS as u32 / 2).expect("not 0"));
+    network
+        .send_as_puppet(MESSENGER, 0, |writer| assert!(SeatingSection::write(writer, &seating(), voter(MESSENGER), 0)));
+    network.run(1);
+    network
+}
+
 /// Lets these puppets vote for the fence of the node. Returns whether the fence is valid then.
 fn vote(network: &mut Network<'_>, numbers: Range<usize>) -> bool {
-    let vote = RawVoteRequest::new(id(0), now(network)).answer(TTL);
-    numbers.for_each(|number| network.send_as_puppet(number, 0, |writer| assert!(vote.write(writer))));
+    let (request, digest) = (RawVoteRequest::new(id(0), now(network)), seating().digest());
+    let vote = |number| RawVote::new(request, TTL, voter(number), digest);
+    numbers.for_each(|number| network.send_as_puppet(number, 0, |writer| assert!(vote(number).write(writer))));
     network.run(1);
     has_fence(network)
 }
@@ -100,44 +124,26 @@ fn assert_bounded(network: &Network<'_>) {
 #[test]
 fn all_members_vote() {
     let mut meter = Reads;
-    let network = &mut cluster(&mut meter, Voters::new(MEMBERS as u32 / 2).expect("not 0"));
+    let network = &mut seated(&mut meter);
     network.phase = "votes";
-    assert!(!vote(network, 1..MEMBERS / 2), "with the node's own vote, that is only half");
-    assert!(vote(network, MEMBERS / 2..MEMBERS / 2 + 1));
+    assert!(!vote(network, 18..MEMBERS), "only half of the seats are among them");
+    assert!(vote(network, 17..18));
 
     network.phase = "voters leave";
-    set_state(network, 2..2_002, State::Left, 1);
+    set_state(network, 30..2_002, State::Left, 1);
     network.run(11_000);
-    assert_eq!(seen(network), (MEMBERS - 2_000, MEMBERS - 2_000));
-    assert!(!vote(network, 2_002..6_001) && vote(network, 6_001..6_002));
+    assert_eq!(seen(network), (28, 28));
 
-    network.phase = "voters die";
-    set_state(network, 2_002..7_002, State::Dead, 1);
-    network.run(11_000);
-    assert_eq!(seen(network), (MEMBERS - 7_000, MEMBERS - 2_000));
-    assert!(!vote(network, 7_002..MEMBERS));
-    assert_bounded(network);
-}
-
-#[test]
-fn forgotten_voters_count_until_they_return_or_are_removed() {
-    let mut meter = Reads;
-    let network = &mut cluster(&mut meter, Voters::new(100).expect("not 0"));
     network.phase = "voters die, and are forgotten";
-    set_state(network, 2..6_002, State::Dead, 1);
+    set_state(network, 18..30, State::Dead, 1);
+    set_state(network, 2_002..7_002, State::Dead, 1);
     network.run(40_000);
-    assert_eq!(network.node(0).members().count(), MEMBERS - 6_000);
-    assert_eq!(seen(network), (MEMBERS - 6_000, MEMBERS));
-
-    network.phase = "some return, and leave";
-    set_state(network, 2..1_002, State::Alive, 2);
-    set_state(network, 2..502, State::Left, 2);
-    network.run(1_000);
-    assert_eq!(seen(network), (MEMBERS - 5_500, MEMBERS - 500));
+    assert_eq!(seen(network), (16, 28));
+    assert!(!vote(network, 2..18) && !vote(network, 7_002..MEMBERS));
     assert_bounded(network);
 
     network.command(0, "remove_missing", Node::remove_missing).expect("it is a member");
-    assert_eq!(seen(network), (MEMBERS - 5_500, MEMBERS - 5_500));
+    assert_eq!(network.node(0).seated_voters().len(), 32);
 }
 
 #[test]
@@ -147,24 +153,11 @@ fn another_tag_is_read_in_steps() {
     assert_eq!(network.node(0).seated_voters(), [id(0)]);
     for (phase, role) in [("thousands of silent voters", "worker"), ("one voter again", "voter")] {
         network.phase = phase;
-        network.command(0, "set_voters", |node, now| node.set_voters(now, &tagged(role))).expect("there are seats");
+        network.command(0, "set_voters", |node, now| node.set_voters(now, &tagged(role))).expect("there is room");
         network.run(4_000);
         assert!(has_fence(network), "{phase}");
     }
     assert_bounded(network);
-}
-
-#[test]
-fn half_a_count_extends_no_fence() {
-    let mut meter = Reads;
-    let network = &mut cluster(&mut meter, tagged("voter"));
-    let deadline = network.node(0).fence_deadline();
-    // Without a member that has the tag, the vote of the former voter does not count.
-    network.command(0, "set_voters", |node, now| {
-        node.set_voters(now, &tagged("nobody")).expect("there are seats");
-        (1..100).for_each(|secs| node.tick(now + Span::secs(secs)));
-    });
-    assert_eq!(network.node(0).fence_deadline(), deadline);
 }
 
 #[test]

@@ -4,14 +4,14 @@
 //! the time nodes are paused, leave or are started again, datagrams are delayed, and the clocks are as fast or
 //! as slow as Linux permits. These are 9,364 histories in a release build, and every 47th of them in a debug build.
 //!
-//! - `ballots`: a restart of a voter in the middle of a ballot.
 //! - `changes`: the same graphs while the voters change.
+//! - `identity`: a seat belongs to a folder or a process, and only a majority or an operator gives it to another.
 //! - `long_work`: no call passes over the voters.
 //! - `resizing`: the procedures of the manual, in which nobody may lose a fence.
 
-mod ballots;
 mod changes;
 mod checker;
+mod identity;
 #[cfg(debug_assertions)]
 mod long_work;
 mod resizing;
@@ -98,8 +98,15 @@ fn resume(world: &mut Cluster, checker: &mut Checker, host: HostId) {
     }
 }
 
-/// Plays the history of one graph, and returns the number of releases.
-fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> u32 {
+/// Forces new seats if a node lacks a majority although all nodes see each other. No node has a folder, so each restart ends
+/// a voter. Returns whether that was needed.
+fn force_if_lost(world: &mut Cluster) -> bool {
+    let are_together = world.running().all(|(_, node)| node.members_up() as usize == NODES);
+    are_together && world.hosts().collect::<Vec<_>>().into_iter().any(|host| world.force_voters_gone(host).is_ok())
+}
+
+/// Plays the history of one graph. Returns the number of releases, and whether the majority was lost.
+fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> (u32, bool) {
     let (mut world, hosts) = tagged_nodes(seed, |_| Arc::clone(params));
     slew_clocks(&mut world, &hosts);
     let mut checker = Checker::default();
@@ -124,7 +131,9 @@ fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> u32 {
     world.network.heal();
     world.meddle(None);
     hosts.iter().for_each(|host| resume(&mut world, &mut checker, *host));
-    for _ in 0..60 {
+    let mut was_lost = false;
+    for nth in 0..90 {
+        was_lost |= nth == 60 && force_if_lost(&mut world);
         checker.run(&mut world, TTL, Span::millis(500));
         if all_valid(&world) {
             break;
@@ -133,7 +142,7 @@ fn play(seed: u64, graph: Graph, params: &Arc<Params>) -> u32 {
     let Checker { releases, lonely, split, early, .. } = checker;
     assert_eq!((lonely, split, early), (None, None, None), "seed {seed}, graph {:#b}", graph.0);
     assert!(all_valid(&world), "seed {seed}, graph {:#b}: not all nodes have fences again", graph.0);
-    releases
+    (releases, was_lost)
 }
 
 #[test]
@@ -141,9 +150,10 @@ fn one_side_holds_fences() {
     let step = if cfg!(debug_assertions) { 47 } else { 1 };
     let params = params(all_vote(), TTL);
     let shapes = shapes().into_iter().enumerate().step_by(step);
-    let releases: u32 = shapes.map(|(nth, graph)| play(nth as u64, graph, &params)).sum();
-    println!("{releases} releases");
-    assert!(releases > 0);
+    let played: Vec<_> = shapes.map(|(nth, graph)| play(nth as u64, graph, &params)).collect();
+    let (releases, lost) = played.iter().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + usize::from(one.1)));
+    println!("{} histories, {releases} releases, {lost} lost majorities", played.len());
+    assert!(releases > 0 && lost < played.len() / 2);
 }
 
 /// Isolates the first of five nodes after some time, and returns what the checker has found in the next 20 s. The
@@ -175,6 +185,6 @@ fn the_checker_finds_planted_bugs() {
 
     // The isolated node takes itself for the only voter, and never hears of the seats of the others.
     let alone = || Voters::new(1).expect("not 0").with_tag("n", "0");
-    let wrong = |n| params(if n == 0 { alone() } else { all_vote() }, TTL);
+    let wrong = |n| params(if n == 0 { alone() } else { Voters::new(NODES as u32 - 1).expect("not 0") }, TTL);
     assert_eq!(finds_all(isolate(wrong, 0, Span::secs(1))), [true; 3]);
 }

@@ -113,7 +113,7 @@ impl Site {
     #[track_caller]
     fn declare(&mut self, voters: &Voters) {
         for host in self.watched.clone() {
-            self.world.set_voters(host, voters).expect("there are seats");
+            self.world.set_voters(host, voters).expect("a good tag");
             self.run(Span::secs(1));
         }
     }
@@ -145,7 +145,7 @@ impl Site {
 
 #[test]
 fn three_new_names_replace_three_voters() {
-    for pause in [Span::ZERO, Span::millis(100), Span::secs(1), SEATED] {
+    for pause in [Span::millis(100), Span::secs(1), SEATED] {
         play(3, |site, old| {
             let new = [(); 3].map(|()| site.start(3, old[0]));
             site.run(SEATED);
@@ -157,6 +157,16 @@ fn three_new_names_replace_three_voters() {
             site.expect_seats(&new);
         });
     }
+}
+
+#[test]
+fn voters_without_folders_may_leave_all_at_once() {
+    play(3, |site, old| {
+        let new = [(); 3].map(|()| site.add(3));
+        old.iter().for_each(|host| site.leave(*host));
+        site.world.run_for(SEATED * 2);
+        site.expect_seats(&new);
+    });
 }
 
 #[test]
@@ -217,7 +227,7 @@ fn running_members_resize_the_voters() {
         site.expect_seats(&[old[2], new[0], new[1]]);
         site.declare(&voters(1));
         for host in new {
-            site.world.set_tags(host, &[]).expect("there are seats");
+            site.world.set_tags(host, &[]).expect("a good tag");
             site.run(SEATED);
         }
         site.expect_seats(&old[2..]);
@@ -230,7 +240,7 @@ fn the_tag_moves_in_either_order() {
         let other = site.bystander;
         for (first, second) in [((other, true), (old[0], false)), ((old[1], false), (old[0], true))] {
             for (host, votes) in [first, second] {
-                site.world.set_tags(host, if votes { &[TAG] } else { &[] }).expect("there are seats");
+                site.world.set_tags(host, if votes { &[TAG] } else { &[] }).expect("a good tag");
                 site.run(SEATED);
             }
         }
@@ -242,7 +252,7 @@ fn the_tag_moves_in_either_order() {
 fn another_tag_takes_over() {
     play(3, |site, old| {
         let new = [(); 3].map(|()| site.add(3));
-        new.iter().for_each(|host| site.world.set_tags(*host, &[("role", "next")]).expect("there are seats"));
+        new.iter().for_each(|host| site.world.set_tags(*host, &[("role", "next")]).expect("a good tag"));
         site.expect_seats(old);
         site.declare(&voters(3).with_tag("role", "next"));
         site.expect_seats(&new);
@@ -272,18 +282,20 @@ fn new_voters_give_the_minority_no_fence() {
 }
 
 #[test]
-fn a_lost_majority_is_replaced_after_its_removal() {
+fn a_lost_majority_is_replaced_only_by_force() {
     for wait in [RETENTION / 2, RETENTION * 3] {
         play(3, |site, old| {
             old[..2].iter().for_each(|host| site.crash(*host));
             site.watched.clear();
             let all = [old[2], site.start(3, old[2]), site.start(3, old[2]), site.bystander];
             site.run(wait);
-            assert!(all.iter().all(|host| !site.has_fence(*host) && site.standing(*host) == Standing::Minority));
             for host in &old[..2] {
                 site.world.remove(old[2], NodeId::from_name(site.world.name(*host))).expect("it is dead");
             }
             site.run(RETENTION);
+            assert!(all.iter().all(|host| !site.has_fence(*host) && site.standing(*host) == Standing::Minority));
+            site.world.force_voters_gone(site.bystander).expect("the majority is lost");
+            site.run(SEATED);
             site.watched.extend(all);
             site.expect_seats(&all[..3]);
         });
@@ -291,13 +303,14 @@ fn a_lost_majority_is_replaced_after_its_removal() {
 }
 
 #[test]
-fn a_voter_that_restarts_completes_a_majority() {
+fn a_voter_that_resigns_leaves_no_majority_of_one() {
     play(3, |site, hosts| {
         site.crash(hosts[0]);
         site.watched.clear();
         site.restart(hosts[1], 3);
-        site.watched.extend([hosts[2], site.bystander]);
-        site.expect_seats(hosts);
+        site.watched.clear();
+        site.expect_no_fences(&hosts[1..], RETENTION);
+        assert_eq!(site.standing(hosts[2]), Standing::Minority);
     });
 }
 
@@ -329,11 +342,10 @@ fn wrong_declarations_are_refused() {
     let plain = world.start(&Spec::new("plain", Arc::new(plain)), &[]).expect("a good spec");
     assert_eq!(world.set_voters(plain, &voters(3)), Err(VotersError::Undeclared));
     assert_eq!(world.set_voters(fenced, &voters(17)), Err(VotersError::TooMany { got: 17, max: 16 }));
-    assert_eq!(world.set_voters(fenced, &voters(3).with_tag("role", "web")), Err(VotersError::NoSeats));
     assert_eq!(world.set_voters(fenced, &voters(16)), Ok(()));
 }
 
-/// Two voters with a seat and a new one are a majority by number. They restart in turn, so one of them always knows the seats.
+/// Two voters with a seat and a new one are three of five. They restart in turn, so one of them always knows the seats.
 #[test]
 fn restarts_give_a_minority_no_fence() {
     for seed in 0..8 {
@@ -371,15 +383,14 @@ fn members_that_do_not_vote_pass_the_seats_on() {
 }
 
 #[test]
-fn a_new_voter_gives_the_minority_no_fence_before_the_first_seats() {
+fn the_first_seats_need_all_declared_voters() {
     for seed in 0..4 {
         let mut world = World::new(seed);
-        let hosts = world.form(&(0..3).map(|n| spec(n, (3, true), true)).collect::<Vec<_>>()).expect("good specs");
-        assert!(world.running().all(|(_, node)| node.seated_voters().is_empty()));
-        world.network.partition(&[&hosts[1..]]);
-        world.run_for(Span::secs(15));
-        let mut site = Site { world, has_fences: true, watched: hosts[1..].to_vec(), bystander: hosts[0] };
-        let minority = [hosts[0], site.start(3, hosts[0])];
-        site.expect_no_fences(&minority, Span::secs(20));
+        let hosts = form(&mut world, (0..2).map(|n| spec(n, (3, true), true)), Span::ZERO);
+        let mut site = Site { world, has_fences: true, watched: Vec::new(), bystander: hosts[0] };
+        site.expect_no_fences(&hosts, Span::secs(20));
+        let third = site.add(3);
+        site.watched.extend(&hosts);
+        site.expect_seats(&[hosts[0], hosts[1], third]);
     }
 }

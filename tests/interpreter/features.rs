@@ -82,6 +82,10 @@ impl Interpreter {
                 let refusal = self.world().remove_missing(host).err();
                 return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
             }
+            ("force-voters-gone", []) => {
+                let refusal = self.world().force_voters_gone(host).err();
+                return Ok(refusal.map(|refusal| format!("refused: {refusal}")).into_iter().collect());
+            }
             ("drift", [ppm]) => self.world().set_clock_rate(host, ppm.parse().map_err(|_| "how many millionths?")?),
             ("traffic", ["questions", every, count]) => {
                 self.stage().add_traffic(host, Load::Questions, span(every)?, number(count)?);

@@ -2,11 +2,11 @@
 
 use bruit::sim::{Fate, HostId, Passing, World};
 use bruit::wire::Kind;
-use bruit::{Class, Config, Event, Identity, Instant, Limits, Node, Profile, Span, TagsError, Voters, Write};
+use bruit::{Class, Config, Event, Limits, Profile, Span, TagsError, Write};
 
 use super::support::{events, failures, own_incarnation};
 use crate::common::clusters::{join_one, joined};
-use crate::common::params::{identity, params, params_with};
+use crate::common::params::{params, params_with};
 
 /// Whether every running node knows these tags of the node on `host`.
 fn all_know(world: &World, host: HostId, tags: &[(&str, &str)]) -> bool {
@@ -70,21 +70,6 @@ fn refused_tags_leave_the_former_ones() {
     assert!(all_know(&world, second, &[]) && all_know(&world, first, &[("t", &long)]));
     world.set_tags(second, &[("t", &long[..98])]).expect("the last bytes are free");
     assert!(world.run_until(Span::secs(5), |world| all_know(world, second, &[("t", &long[..98])])).is_some());
-}
-
-#[test]
-fn voters_without_seats_change_only_with_a_restart() {
-    let voters = Voters::new(1).expect("not 0").with_tag("role", "db");
-    let params = params(Profile::Lan, 8).with_fence(voters, core::time::Duration::from_secs(5)).expect("long enough");
-    let addr = "10.0.0.1:4100".parse().expect("an address");
-    let identity = Identity { tags: &[("role", "web")], ..identity("a", "test", addr, bruit::BootId::from_u64(1)) };
-    let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
-    let set = |node: &mut Node, role| node.set_tags(Instant::ZERO, [("role", role)]).map_err(|e| e.to_string());
-    assert_eq!((set(&mut node, "db"), set(&mut node, "web")), (Ok(()), Ok(())), "it has not begun to vote");
-    node.join(Instant::ZERO, &[]).expect("it has not begun to join yet");
-    assert_eq!(set(&mut node, "cache"), Ok(()), "neither of them votes");
-    let refused = set(&mut node, "db").expect_err("it would become a voter");
-    assert!(refused.starts_with("the tag \"role\" decides whether this node votes for fences"), "{refused}");
 }
 
 /// A quiet node hears little else than its two neighbours in the ring. It must notice that it differs from one of them,

@@ -92,8 +92,8 @@ fn exceeded_send_budget_is_detected() {
     assert_eq!(send(claims, 24_000), []);
     assert_eq!(send(claims, 24_001), [Check::Budget]);
     assert_eq!([send(ping, 2_900), send(ping, 3_000)], [vec![], vec![Check::Budget]]);
-    let (seating, seating_vote): (&[u8], &[u8]) = (&[58, 1, 0, 0], &[59, 1, 0, 0]);
-    assert_eq!([send(seating, 30_000), send(seating_vote, 30_000)], [[], []], "fences do not wait for the budget");
+    let (seating, vote): (&[u8], &[u8]) = (&[58, 1, 0, 0], &[48, 1, 0, 0]);
+    assert_eq!([send(seating, 30_000), send(vote, 30_000)], [[], []], "fences do not wait for the budget");
 }
 
 /// Lets a node join a member with encryption, and replaces their key. Then calls `repeat` with the checks and with all

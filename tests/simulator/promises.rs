@@ -122,16 +122,17 @@ fn fences_that_outlast_a_partition_are_detected() {
 }
 
 #[test]
-fn fences_are_judged_again_after_a_side_like_a_new_cluster() {
+fn fences_are_judged_again_after_forced_seats() {
     // One voter is declared, and each of two founders has a fence.
     let mut stage = stage();
     let [a, b] = ["a", "b"].map(|name| stage.world.start(&Spec::new(name, params(1)), &[]).expect("a good name"));
     stage.world.network.partition(&[&[a]]);
     stage.run_for(Span::secs(20));
     stage.world.network.heal();
-    let seeds = [stage.world.addr(a)];
-    stage.world.join(b, &seeds);
-    stage.world.start(&Spec::new("c", params(1)), &seeds).expect("a good name");
+    stage.world.join(b, &[stage.world.addr(a)]);
+    stage.run_for(Span::secs(20));
+    stage.world.force_voters_gone(b).expect("each outnumbers the other");
+    stage.world.start(&Spec::new("c", params(1)), &[stage.world.addr(a)]).expect("a good name");
     stage.run_for(Span::secs(40));
     assert!(stage.world.observer.0.found().iter().all(|found| found.promise() != Some(Promise::OneFence)));
     stage.world.set_clock_rate(a, STANDING);

@@ -221,8 +221,8 @@ fn of_two_rival_checkpoints_one_wins_whole() {
 
 #[test]
 fn a_minority_of_the_voters_does_not_fold() {
-    let params = small().with_voters(Voters::new(5).expect("not 0"));
-    let (mut world, hosts) = with_spare_hosts(8, &numbered(5, params.clone()));
+    let params = small().with_voters(Voters::new(7).expect("not 0"));
+    let (mut world, hosts) = with_spare_hosts(8, &numbered(7, params.clone()));
     world.network.partition(&[&hosts[..2], &hosts[2..]]);
     world.run_for(RETENTION * 2);
     add_and_restart(&mut world, hosts[1], hosts[0], 16);

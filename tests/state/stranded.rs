@@ -246,6 +246,8 @@ fn declared_voters_decide_who_is_stranded() {
     world.remove_missing(hosts[0]).expect("it is a member");
     assert_eq!(stranded(&world, hosts[0]), Some((1, 3)));
     world.set_voters(hosts[0], &Voters::new(1).expect("not 0")).expect("it has voters");
+    assert_eq!(stranded(&world, hosts[0]), Some((1, 3)), "only a majority gives up seats");
+    world.force_voters_gone(hosts[0]).expect("the majority is lost");
     assert_eq!(stranded(&world, hosts[0]), None);
 }
 
@@ -272,11 +274,19 @@ fn the_seats_of_voters_survive_a_restart() {
         .expect("a power cut ends no cluster");
 }
 
+/// Lets a further member join and crash, so that there is one to remove.
+fn lose_a_member(world: &mut Cluster, seed: HostId) {
+    let lost = join(world, "lost", seed);
+    world.crash(lost, Death::Refusing);
+    world.run_for(Span::secs(10));
+}
+
 #[test]
 fn an_earlier_removal_spares_those_that_a_new_process_misses() {
     let fenced = small().with_fence(Voters::new(5).expect("not 0"), Duration::from_secs(2)).expect("a good time");
     for (params, seats) in [(small(), 0), (fenced, 5)] {
         let (mut world, hosts) = with_folders(14, 5, &params);
+        lose_a_member(&mut world, hosts[0]);
         world.remove_missing(hosts[0]).expect("it is a member");
         world.run_for(Span::secs(1));
         world.network.partition(&[&hosts[..2]]);
@@ -293,6 +303,7 @@ fn an_earlier_removal_spares_those_that_a_new_process_misses() {
 #[test]
 fn a_removal_that_arrives_late_spares_those_that_have_failed_since() {
     let (mut world, hosts) = small_stores(15, 7);
+    lose_a_member(&mut world, hosts[0]);
     world.network.partition(&[&hosts[1..3]]);
     world.remove_missing(hosts[0]).expect("it is a member");
     world.run_until(Span::secs(25), |world| stranded(world, hosts[1]).is_some()).expect("it notices");
@@ -304,6 +315,7 @@ fn a_removal_that_arrives_late_spares_those_that_have_failed_since() {
 #[test]
 fn a_new_generation_repeats_no_command() {
     let (mut world, hosts) = small_stores(16, 5);
+    lose_a_member(&mut world, hosts[0]);
     world.remove_missing(hosts[0]).expect("it is a member");
     world.reset_state(hosts[0]).expect("it is a member");
     world.run_for(Span::secs(1));

@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 
 use bruit::extensions::rumor_ends::RawRumorEnd;
 use bruit::extensions::rumor_start::RawRumorStartRequest;
-use bruit::extensions::seating::{Seating, SeatingSection, Seats};
-use bruit::extensions::seating_vote::RawSeatingVote;
+use bruit::extensions::seating::{ASKS, BINDING, Seat, Seating, SeatingSection, Seats, VoterId};
 use bruit::extensions::survey_of_logs::{RawLogsSurveyed, Status, SurveyOfLogs};
+use bruit::extensions::vote::RawVote;
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::{
     Binding, Claim, Cookie, Digest, Draft, Header, Held, Hello, Kind, LogDigest, MAX_MAX_DATAGRAM, NackReason, Nature,
@@ -120,16 +120,17 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
     if dice.below(8) == 0 {
         let subject = parties[dice.below(parties.len() as u32) as usize].id;
         let request = RawVoteRequest::new(subject, Instant::from_nanos(dice.next_u64() >> dice.below(64)));
-        let vote = request.answer(Span::millis(dice.next_u32().into()));
+        let voter = VoterId(dice.next_u64());
+        let vote = RawVote::new(request, Span::millis(dice.next_u32().into()), voter, dice.next_u32());
         // If there is no room, the datagram is sent without the section.
         let _ = match dice.below(4) {
             0 => request.write(&mut writer),
-            1 => vote.write(&mut writer),
-            2 => RawSeatingVote::new(vote, dice.next_u32()).write(&mut writer),
+            1 | 2 => vote.write(&mut writer),
             _ => {
-                let (epoch, promised, seats) = (dice.below(4).into(), dice.next_u64(), Seats::from_iter([subject]));
-                let seating = Seating { epoch, is_void: true, seats, promised, proposed: 0, proposal: Seats::new() };
-                SeatingSection::write(&mut writer, &seating, &seating.proposal, true, true)
+                let (epoch, promised) = (dice.below(4).into(), dice.next_u64());
+                let seats = Seats::from_iter([Seat { member: subject, voter }]);
+                let seating = Seating { epoch, seats, promised, ..Seating::default() };
+                SeatingSection::write(&mut writer, &seating, voter, ASKS | BINDING)
             }
         };
     }

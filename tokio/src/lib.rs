@@ -213,6 +213,15 @@ impl Node {
         self.call(move |node| node.may_hold_fence(&name)).await
     }
 
+    /// Goes on after a lost majority. The caller vouches that the voters that are not up are gone for good; see
+    /// [`Handle::force_voters_gone`].
+    ///
+    /// # Errors
+    /// As [`Handle::force_voters_gone`].
+    pub async fn force_voters_gone(&self) -> Result<u32, CommandError> {
+        self.call(Handle::force_voters_gone).await
+    }
+
     /// Returns all members that the node knows, itself included. Takes no lock and does not wait.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::extensions::seating::{Seating, SeatingSection, Seats};
-use bruit::extensions::seating_vote::RawSeatingVote;
+use bruit::extensions::seating::{Lineage, Seat, Seating, SeatingSection, Seats, VoterId};
+use bruit::extensions::vote::RawVote;
 use bruit::extensions::vote_request::RawVoteRequest;
 use bruit::wire::{self, Claim, MIN_MAX_DATAGRAM, State, Writer};
 use bruit::{Config, Identity, Incarnation, Input, Instant, Limits, Name, Node, Params, Profile, Span, Voters};
@@ -34,7 +34,8 @@ pub fn script(u: &mut Unstructured<'_>) -> Result<()> {
         match u.int_in_range(0..=7)? {
             0 => node.set_voters(now, &voters(u)?).expect("the same tag, and room for all"),
             1 => {
-                // Only dead members can be removed, so a refusal is no failure.
+                // Only dead members can be removed, and only lost seats forced, so a refusal is no failure.
+                let _ = u.ratio(1, 4)?.then(|| node.force_voters_gone(now));
                 let _ = node.handle_input(now, Input::Remove(u.choose(&CAST)?.id()));
             }
             2 | 3 => now += Span::millis(u.int_in_range(0..=1_500)?),
@@ -42,7 +43,7 @@ pub fn script(u: &mut Unstructured<'_>) -> Result<()> {
                 let from = *u.choose(&CAST[1..])?;
                 let envelope = Envelope { from, to: Some(boot), introduces: true, counter, membership: 0, state: 0 };
                 let mut writer = Writer::new(&mut buf, MIN_MAX_DATAGRAM, &envelope.header()).expect("room");
-                assert!(profile(u, from)?.write(&mut writer) && section(u, now, &mut writer)?, "there is room");
+                assert!(profile(u, from)?.write(&mut writer) && section(u, from, now, &mut writer)?, "there is room");
                 let len = writer.finish(&envelope.binding());
                 node.handle_input(now, Input::Datagram { from: from.addr, bytes: &buf[..len] }).expect("no command");
             }
@@ -63,26 +64,27 @@ pub fn profile(u: &mut Unstructured<'_>, actor: Actor) -> Result<wire::Profile<'
     Ok(wire::Profile { claim, boot, addr, protocol, name, zone: "", tags: &[] })
 }
 
-fn section(u: &mut Unstructured<'_>, now: Instant, writer: &mut Writer<'_>) -> Result<bool> {
+fn section(u: &mut Unstructured<'_>, from: Actor, now: Instant, writer: &mut Writer<'_>) -> Result<bool> {
     let number = |u: &mut Unstructured<'_>| u.choose(&[0, 1, 2, 1 << 32, u64::MAX]).copied();
+    // The node derives its voter id in this way.
+    let voter_of = |actor: &Actor| VoterId(actor.boot.as_u64() << 2 | 2);
     let seats = |bits: u8| {
-        let mut seats: Seats = (0..CAST.len()).filter(|n| bits & (1 << n) != 0).map(|n| CAST[n].id()).collect();
+        let actors = (0..CAST.len()).filter(|n| bits & (1 << n) != 0).map(|n| &CAST[n]);
+        let mut seats: Seats = actors.map(|actor| Seat { member: actor.id(), voter: voter_of(actor) }).collect();
         seats.sort_unstable();
         seats
     };
     let (epoch, promised, proposed) = (number(u)?, number(u)?, number(u)?);
     let proposal = seats(if proposed == 0 { 0 } else { u.arbitrary()? });
-    let seating =
-        Seating { epoch, is_void: u.ratio(1, 4)?, seats: seats(u.arbitrary()?), promised, proposed, proposal };
+    let lineage = Lineage { forced: *u.choose(&[0, 0, 1, u32::MAX])?, origin: u.int_in_range(0..=1)? };
+    let (seats, resigned) = (seats(u.arbitrary()?), *u.choose(&[0, 0, 1, 3, 1 << 32])?);
+    let seating = Seating { lineage, epoch, seats, promised, proposed, proposal, resigned };
+    let voter = if u.ratio(1, 8)? { VoterId(number(u)?) } else { voter_of(&from) };
     let request = RawVoteRequest::new(u.choose(&CAST)?.id(), now);
-    let vote = request.answer(Span::millis(u.arbitrary::<u32>()?.into()));
+    let vote = RawVote::new(request, Span::millis(u.arbitrary::<u32>()?.into()), voter, seating.digest());
     Ok(match u.int_in_range(0..=3)? {
         0 => request.write(writer),
         1 => vote.write(writer),
-        _ => {
-            let left = &seating.proposal[u.int_in_range(0..=seating.proposal.len())?..];
-            SeatingSection::write(writer, &seating, left, u.arbitrary()?, u.arbitrary()?)
-                && RawSeatingVote::new(vote, seating.digest()).write(writer)
-        }
+        _ => SeatingSection::write(writer, &seating, voter, u.int_in_range(0..=15)?) && vote.write(writer),
     })
 }

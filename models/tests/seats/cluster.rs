@@ -1,38 +1,38 @@
-//! The world around the real [`Agreement`]: hosts, a network, restarts, and the votes that inform a process.
+//! The world around the real [`Agreement`]: hosts, their disks, a network, restarts and resignations.
+//!
+//! A voter without a folder never restarts: its next process is another voter, as on the host [`NAMESAKE`](crate::network::NAMESAKE).
 
 use arrayvec::ArrayVec;
 use stateright::{Model, Property};
 
-use crate::network::{Hosts, Message, Packed, id};
+use crate::network::{Hosts, Message, Packed, seat};
 use crate::promises;
-use crate::seats::agreement::{Agreement, Received, Voting};
-use crate::seats::majority::{ReceivedVote, quorum_until, until};
-use crate::seats::seating::{Seating, majority_of};
+use crate::seats::agreement::{Agreement, Received, Restraints};
+use crate::seats::majority::quorum_until;
+use crate::seats::seating::{Seat, Seating};
 use crate::types::Instant;
 
-/// The clock stands still at `NOW`, and shows `LATER` only to a ballot that is to end.
-const NOW: Instant = Instant::ZERO;
+/// The expiry of all votes. The clock stands still before it.
 const LATER: Instant = Instant::from_nanos(1);
 /// The random half of the first ballot number. Later ones lie above or below all earlier ones.
-pub const FIRST_DRAW: u8 = 8;
+const FIRST_DRAW: u8 = 8;
 /// The sender of a seating whose real sender is forgotten.
-const NOBODY: u8 = u8::MAX;
+const NOBODY: u8 = 7;
 
 /// The bounds and the assumptions of one search.
 #[derive(Clone, Copy, Debug)]
 pub struct Design {
-    pub hosts: u8,
-    /// Whether all hosts begin informed and with a seat. Otherwise they are a new cluster.
-    pub is_seated: bool,
+    pub hosts: Hosts,
+    /// The hosts that have seats at the start, which all hosts know. Without any, they are a new cluster.
+    pub seated: Hosts,
+    pub with_folders: Hosts,
     /// The least and the most seats that a leader may propose.
     pub sizes: [usize; 2],
     pub ballots: u8,
+    /// How often hosts with folders restart, and how many of the others resign.
     pub restarts: u8,
-    /// Whether a host may restart with any seating that it has held. It may always restart without one.
-    pub has_folders: bool,
+    pub resignations: usize,
     pub has_releases: bool,
-    /// Whether votes of processes that are not informed count, as in the engine. The proof by seats assumes that they do not.
-    pub has_plain_votes: bool,
     /// Whether the network forgets who has sent a seating, unless it names an open ballot. That merges many states. The
     /// searches without it check that such a seating is never counted.
     pub forgets_senders: bool,
@@ -44,21 +44,23 @@ pub struct Design {
 pub enum Flaw {
     /// All leaders draw the same random number.
     SameDraws,
-    /// A restarted process is informed at once.
-    InformedAtStart,
-    /// A process is informed by votes from before the end of its wait.
-    InformedDuringWait,
-    /// Each host takes itself for the only voter.
-    CountsOneVoter,
     /// A vote counts whichever seating it names.
     AnyVoteCounts,
     /// A voter does not tell the agreement of its votes for releases.
     HidesReleases,
+    /// An answer does not wait for the disk.
+    AnswersBeforeStoring,
+    /// A voter restarts from a backup of its first folder, under the same id.
+    KeepsIdOfBackup,
+    /// A vote counts for the seat of its sender's name.
+    VotesCountByName,
+    /// A leader does not wait until the votes of a voter that has resigned have expired.
+    HeedsResignationsAtOnce,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The host begins a ballot, after its last one has ended.
+    /// The host begins a ballot, and gives up its last one.
     Lead {
         draw: u8,
         wanted: Option<Hosts>,
@@ -71,39 +73,32 @@ pub enum Step {
         message: Message,
         wanted: Option<Hosts>,
     },
-    Restart {
-        folder: Option<Packed>,
-    },
-    /// The wait after the start ends. The ballots and votes from before the start have ended by then.
-    EndWait,
-    /// A process that is not informed gets a vote for its fence.
-    CountVote {
-        voter: u8,
-    },
+    /// The present seating reaches the disk.
+    Store,
+    Restart,
+    Resign,
     VoteForRelease,
     EndRelease,
 }
 
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Host {
+    number: u8,
     pub agreement: Agreement,
-    /// During the wait after a start: the hosts that still lead a ballot from before it.
-    waits_for: Option<Hosts>,
-    /// The voters whose votes this process has counted on its way to being informed, and the informed ones among them.
-    voters: Hosts,
-    informed_voters: Hosts,
-    /// The epoch in which the host has voted for a release, while that vote counts.
+    /// The seating in the folder, if there is one.
+    stored: Option<Packed>,
+    pub has_resigned: bool,
+    /// The epoch in which the host has voted for a release, while that vote counts. A later process waits as long.
     pub release: Option<u8>,
 }
 
 impl Host {
-    fn new(waits_for: Option<Hosts>) -> Self {
-        let none = Hosts::default();
-        Self { agreement: Agreement::new(), waits_for, voters: none, informed_voters: none, release: None }
+    fn seating(&self) -> Packed {
+        Packed::new(self.agreement.seating())
     }
 
-    pub const fn may_vote(&self) -> bool {
-        self.waits_for.is_none()
+    fn is_stored(&self) -> bool {
+        self.stored.is_none_or(|stored| stored == self.seating())
     }
 }
 
@@ -118,121 +113,127 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn those(&self, is_in: impl Fn(&Host) -> bool) -> Hosts {
-        (0..).zip(&self.hosts).filter(|(_, host)| is_in(host)).map(|(me, _)| me).collect()
+        self.hosts.iter().filter(|host| is_in(host)).map(|host| host.number).collect()
     }
 
     fn forget_senders(&mut self) {
-        let leaders = self.hosts.iter().map(|host| &host.agreement).filter(|agreement| agreement.is_leading());
-        let open: ArrayVec<u8, 8> = leaders.map(|leader| Packed::new(leader.seating()).promised).collect();
-        for message in self.network.iter_mut().filter(|message| !open.contains(&message.seating.promised)) {
+        let leaders = self.hosts.iter().filter(|host| host.agreement.is_leading());
+        let open: ArrayVec<u8, 8> = leaders.map(|leader| leader.seating().promised).collect();
+        for message in self.network.iter_mut().filter(|it| !it.resigns && !open.contains(&it.seating.promised)) {
             (message.from, message.is_binding) = (NOBODY, false);
         }
+        self.network.sort_unstable();
         self.network.dedup();
     }
 }
 
 impl Design {
-    fn all(&self) -> Hosts {
-        (0..self.hosts).collect()
+    fn has(&self, flaw: Flaw) -> bool {
+        self.flaw == Some(flaw)
     }
 
-    /// Returns the number of voters. All hosts know each other.
-    fn counted(&self) -> usize {
-        if self.flaw == Some(Flaw::CountsOneVoter) { 1 } else { self.hosts.into() }
+    fn restraints(&self, cluster: &Cluster, host: &Host) -> Restraints {
+        let releasing = cluster.those(|other| other.release.is_some());
+        Restraints {
+            me: seat(host.number),
+            is_stored: host.is_stored() || self.has(Flaw::AnswersBeforeStoring),
+            is_bound_by_a_release: host.release.is_some() && !self.has(Flaw::HidesReleases),
+            heeds_resignations: host.seating().resigned.0 & releasing.0 == 0 || self.has(Flaw::HeedsResignationsAtOnce),
+        }
     }
 
-    fn voting(&self, host: &Host) -> Option<Voting> {
-        let is_bound_by_a_release = host.release.is_some() && self.flaw != Some(Flaw::HidesReleases);
-        Some(Voting { may_vote: host.may_vote(), is_bound_by_a_release })
-    }
-
-    /// Whether a vote that `voter` gives now counts for a member that holds `seating`. An informed vote names a seating
-    /// that the member must have held. A plain vote brings its seating along, unless that is void.
+    /// Whether a vote that `voter` gives now counts for a member that holds `seating`. It names a seating that the member
+    /// must have held.
     pub fn vote_counts(&self, voter: &Host, seating: &Seating) -> bool {
         let theirs = voter.agreement.seating();
-        let is_known = || seating.merged(theirs) == *seating || self.flaw == Some(Flaw::AnyVoteCounts);
-        let is_informed = voter.agreement.is_informed();
-        voter.may_vote()
-            && if is_informed { is_known() } else { self.has_plain_votes && (theirs.is_void || is_known()) }
+        let is_known = !seating.is_foreign_to(theirs) && seating.merged(theirs) == *seating;
+        !voter.has_resigned && (is_known || self.has(Flaw::AnyVoteCounts))
     }
 
     /// Whether the votes of `voters` give a fence to a member that holds `seating`.
-    pub fn is_quorum(&self, seating: &Seating, voters: Hosts, informed: Hosts) -> bool {
-        let vote = |voter| ReceivedVote { voter: id(voter), until: LATER, is_informed: informed.has(voter) };
-        let votes: ArrayVec<_, 8> = voters.iter().map(vote).collect();
-        NOW < quorum_until(seating, &votes, until(votes.iter(), majority_of(self.counted())))
+    pub fn is_quorum(&self, seating: &Seating, voters: Hosts) -> bool {
+        let counts = |asked: Seat, voter: Seat| {
+            asked.is_held_by(voter) || self.has(Flaw::VotesCountByName) && asked.member == voter.member
+        };
+        quorum_until(seating, |asked| voters.iter().any(|voter| counts(asked, seat(voter))).then_some(LATER)) == LATER
     }
 
     /// Returns the section `seating` that a host would send now.
-    pub fn message(&self, from: u8, host: &Host) -> Message {
-        let is_binding = host.agreement.is_binding(self.voting(host));
-        Message { seating: Packed::new(host.agreement.seating()), from, is_binding }
+    fn message(&self, cluster: &Cluster, host: &Host) -> Message {
+        let is_binding = host.agreement.is_binding(self.restraints(cluster, host));
+        Message { seating: host.seating(), from: host.number, is_binding, resigns: host.has_resigned }
     }
 
-    pub fn start(&self) -> Cluster {
-        let mut host = Host::new(None);
-        if self.is_seated {
-            host.agreement.restore(&Seating::new(1, false, self.all().seats()));
-            host.agreement.note_fence();
-        }
-        let network = (0..self.hosts).map(|me| self.message(me, &host)).collect();
-        Cluster { hosts: vec![host; self.hosts.into()], network, ballots: 0, restarts: 0 }
+    fn first_seating(&self) -> Seating {
+        if self.seated.len() > 0 { Seating::first(0, self.seated.seats()) } else { Seating::default() }
+    }
+
+    fn start(&self) -> Cluster {
+        let mut agreement = Agreement::default();
+        agreement.restore(&self.first_seating());
+        let seating = Packed::new(agreement.seating());
+        let host = |number| {
+            let stored = self.with_folders.has(number).then_some(seating);
+            Host { number, agreement: agreement.clone(), stored, has_resigned: false, release: None }
+        };
+        let network = vec![Message { seating, from: NOBODY, is_binding: false, resigns: false }];
+        Cluster { hosts: self.hosts.iter().map(host).collect(), network, ballots: 0, restarts: 0 }
     }
 
     /// Returns the lists that a host may want in its next step. They matter only if it may come to propose one.
     fn wishes(&self, host: &Host, is_leading: bool) -> Vec<Option<Hosts>> {
-        let seating = host.agreement.seating();
-        if !is_leading || seating.has_proposal() {
+        if !is_leading || host.agreement.seating().has_proposal() {
             return vec![None];
         }
-        let is_wanted = |list: &Hosts| (self.sizes[0]..=self.sizes[1]).contains(&list.len());
-        self.all().subsets().filter(is_wanted).map(Some).collect()
+        let is_wanted = |list: &Hosts| {
+            (self.sizes[0]..=self.sizes[1]).contains(&list.len())
+                && list.seats().is_sorted_by(|a, b| a.member < b.member)
+        };
+        self.hosts.subsets().filter(is_wanted).map(Some).collect()
     }
 
-    fn steps(&self, cluster: &Cluster, me: u8, mut add: impl FnMut(Step)) {
-        let host = &cluster.hosts[usize::from(me)];
+    fn steps(&self, cluster: &Cluster, host: &Host, mut add: impl FnMut(Step)) {
         let (agreement, seating) = (&host.agreement, host.agreement.seating());
+        if host.release.is_some() {
+            add(Step::EndRelease);
+        }
+        if host.has_resigned {
+            return;
+        }
         for wanted in self.wishes(host, agreement.is_leading()) {
-            let others = cluster.network.iter().filter(|message| message.from != me);
+            let others = cluster.network.iter().filter(|message| message.from != host.number);
             others.for_each(|&message| add(Step::Receive { message, wanted }));
             if agreement.is_leading() {
                 add(Step::Retry { wanted });
             }
         }
-        // All hosts are alike until the first ballot, so the first host leads it.
-        let has_turn = cluster.ballots < self.ballots && (cluster.ballots > 0 || me == 0);
-        let is_able = agreement.is_informed() && host.may_vote();
-        if has_turn && is_able && seating.is_decider(id(me), true) {
+        // Unless the hosts differ, it does not matter which one leads the first ballot.
+        let are_alike = self.with_folders.len() == 0 || self.with_folders == self.hosts;
+        let has_turn = cluster.ballots < self.ballots && (cluster.ballots > 0 || host.number == 0 || !are_alike);
+        if has_turn && (seating.has(seat(host.number)) || !seating.has_seats()) {
             self.ballots_to_lead(cluster, host, &mut add);
         }
-        if cluster.restarts < self.restarts {
-            add(Step::Restart { folder: None });
-            let stored =
-                cluster.network.iter().filter(|message| self.has_folders && [me, NOBODY].contains(&message.from));
-            stored.for_each(|message| add(Step::Restart { folder: Some(message.seating) }));
+        if !host.is_stored() {
+            add(Step::Store);
         }
-        if !agreement.is_informed() && (host.may_vote() || self.flaw == Some(Flaw::InformedDuringWait)) {
-            cluster
-                .those(|voter| self.vote_counts(voter, seating))
-                .iter()
-                .for_each(|voter| add(Step::CountVote { voter }));
+        if host.stored.is_some() && cluster.restarts < self.restarts {
+            add(Step::Restart);
         }
-        if !host.may_vote() {
-            add(Step::EndWait);
-        } else if host.release.is_some() {
-            add(Step::EndRelease);
-        } else if self.has_releases && is_able && agreement.may_release() {
+        if host.stored.is_none() && cluster.those(|other| other.has_resigned).len() < self.resignations {
+            add(Step::Resign);
+        }
+        if self.has_releases && host.release.is_none() && agreement.may_release() {
             add(Step::VoteForRelease);
         }
     }
 
     fn ballots_to_lead(&self, cluster: &Cluster, host: &Host, add: &mut impl FnMut(Step)) {
-        let own = Packed::new(host.agreement.seating());
+        let own = host.seating();
         let has_rival = cluster
             .network
             .iter()
             .any(|other| other.seating.epoch == own.epoch && other.seating.promised > own.promised);
-        let step = if self.flaw == Some(Flaw::SameDraws) { 0 } else { cluster.ballots };
+        let step = if self.has(Flaw::SameDraws) { 0 } else { cluster.ballots };
         for wanted in self.wishes(host, true) {
             add(Step::Lead { draw: FIRST_DRAW + step, wanted });
             // The draw matters only beside a ballot that the leader has not heard of.
@@ -243,80 +244,58 @@ impl Design {
     }
 
     /// Calls the machine of one host, in the order of `src/fences/reseating.rs`.
-    fn run(&self, cluster: &Cluster, me: u8, step: Step) -> Host {
-        let mut host = cluster.hosts[usize::from(me)].clone();
+    fn run(&self, cluster: &Cluster, mut host: Host, step: Step) -> Host {
         match step {
             Step::Lead { draw, wanted } => {
-                host.agreement.end_lost_ballot(LATER);
-                host.agreement.lead(draw.into(), LATER);
-                self.advance(me, &mut host, wanted);
+                host.agreement.lead(draw.into());
+                self.advance(cluster, &mut host, wanted);
             }
-            Step::Retry { wanted } => self.advance(me, &mut host, wanted),
-            Step::Receive { message: Message { seating, from, is_binding }, wanted } => {
-                let seating = &seating.unpack();
-                let received = Received { from: id(from), is_voter: true, is_binding, asks: false, seating };
-                if host.agreement.on_seating(NOW, received).has_agreed {
-                    self.advance(me, &mut host, wanted);
+            Step::Retry { wanted } => self.advance(cluster, &mut host, wanted),
+            Step::Receive { message: Message { seating, from, is_binding, resigns }, wanted } => {
+                let received = Received { from: seat(from), is_binding, resigns, seating: &seating.unpack() };
+                if host.agreement.on_seating(received).has_agreed {
+                    self.advance(cluster, &mut host, wanted);
                 }
             }
-            Step::Restart { folder } => {
-                host = Host {
-                    release: host.release,
-                    ..Host::new(Some(cluster.those(|host| host.agreement.is_leading())))
-                };
-                if let Some(stored) = folder {
-                    host.agreement.restore(&stored.unpack());
-                }
-                if self.flaw == Some(Flaw::InformedAtStart) {
-                    host.agreement.note_fence();
-                }
+            Step::Store => host.stored = Some(host.seating()),
+            Step::Restart => {
+                let stored = host.stored.filter(|_| !self.has(Flaw::KeepsIdOfBackup));
+                host.agreement = Agreement::default();
+                host.agreement.restore(&stored.map_or_else(|| self.first_seating(), Packed::unpack));
+                host.stored = Some(host.seating());
             }
-            Step::EndWait => (host.waits_for, host.release) = (None, None),
-            Step::CountVote { voter } => {
-                host.voters.set(voter, true);
-                host.informed_voters.set(voter, cluster.hosts[usize::from(voter)].agreement.is_informed());
-                if self.is_quorum(host.agreement.seating(), host.voters, host.informed_voters) {
-                    host.agreement.note_fence();
-                    (host.voters, host.informed_voters) = Default::default();
-                }
+            Step::Resign => {
+                host.agreement.end_ballot();
+                host.has_resigned = true;
             }
-            Step::VoteForRelease => host.release = Some(host.agreement.seating().epoch as u8),
+            Step::VoteForRelease => host.release = Some(host.seating().epoch),
             Step::EndRelease => host.release = None,
         }
         host
     }
 
-    fn advance(&self, me: u8, host: &mut Host, wanted: Option<Hosts>) {
-        let (voting, wanted) = (self.voting(host), wanted.map(Hosts::seats));
-        while host.agreement.advance(id(me), voting, self.counted(), wanted.as_ref()).is_some() {}
+    fn advance(&self, cluster: &Cluster, host: &mut Host, wanted: Option<Hosts>) {
+        let wanted = wanted.map(Hosts::seats);
+        while host.agreement.is_leading()
+            && host.agreement.advance(self.restraints(cluster, host), wanted.as_ref()).is_some()
+        {}
     }
 
     /// Returns the cluster after a step of the host `me`, or `None` if the step changes nothing.
-    pub fn after(&self, cluster: &Cluster, me: u8, step: Step) -> Option<Cluster> {
-        let (former, host) = (&cluster.hosts[usize::from(me)], self.run(cluster, me, step));
-        if host == *former {
+    fn after(&self, cluster: &Cluster, me: u8, step: Step) -> Option<Cluster> {
+        let at = cluster.hosts.iter().position(|host| host.number == me)?;
+        let host = self.run(cluster, cluster.hosts[at].clone(), step);
+        if host == cluster.hosts[at] {
             return None;
         }
-        let (mut next, message) = (cluster.clone(), self.message(me, &host));
-        next.hosts[usize::from(me)] = host;
-        if let Err(at) = next.network.binary_search(&message) {
+        let (mut next, message) = (cluster.clone(), self.message(cluster, &host));
+        let has_ended = cluster.hosts[at].has_resigned;
+        next.hosts[at] = host;
+        if let (Err(at), false) = (next.network.binary_search(&message), has_ended) {
             next.network.insert(at, message);
         }
-        if step == Step::EndWait {
-            for leader in former.waits_for.unwrap_or_default().iter() {
-                next.hosts[usize::from(leader)].agreement.end_lost_ballot(LATER);
-            }
-        }
-        let is_new_ballot = matches!(step, Step::Lead { .. });
-        next.ballots += u8::from(is_new_ballot);
-        next.restarts += u8::from(matches!(step, Step::Restart { .. }));
-        let mut still_leading = next.those(|host| host.agreement.is_leading());
-        if is_new_ballot {
-            still_leading.set(me, false);
-        }
-        for leaders in next.hosts.iter_mut().filter_map(|host| host.waits_for.as_mut()) {
-            leaders.0 &= still_leading.0;
-        }
+        next.ballots += u8::from(matches!(step, Step::Lead { .. }));
+        next.restarts += u8::from(step == Step::Restart);
         if self.forgets_senders {
             next.forget_senders();
         }
@@ -324,11 +303,8 @@ impl Design {
     }
 }
 
-/// A design, and the state from which it is searched.
-pub struct Search {
-    pub design: Design,
-    pub start: Cluster,
-}
+/// All histories of a design.
+pub struct Search(pub Design);
 
 impl Model for Search {
     type State = Cluster;
@@ -336,17 +312,17 @@ impl Model for Search {
     type Action = (u8, Step);
 
     fn init_states(&self) -> Vec<Cluster> {
-        vec![self.start.clone()]
+        vec![self.0.start()]
     }
 
     fn actions(&self, cluster: &Cluster, actions: &mut Vec<Self::Action>) {
-        for me in 0..self.design.hosts {
-            self.design.steps(cluster, me, |step| actions.push((me, step)));
+        for host in &cluster.hosts {
+            self.0.steps(cluster, host, |step| actions.push((host.number, step)));
         }
     }
 
     fn next_state(&self, cluster: &Cluster, (me, step): Self::Action) -> Option<Cluster> {
-        self.design.after(cluster, me, step)
+        self.0.after(cluster, me, step)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

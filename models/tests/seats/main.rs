@@ -19,53 +19,40 @@ mod xxh3 {
     }
 }
 
-use cluster::{Design, FIRST_DRAW, Flaw, Search, Step};
+use cluster::{Design, Flaw, Search};
+use network::{Hosts, NAMESAKE};
 use promises::{DECISION, ONE_LIST, QUORUMS_MEET, RELEASES_END};
 use stateright::{Checker, HasDiscoveries, Model};
 
-/// The assumptions of the proof by seats: any list may be proposed, and only informed voters vote.
-const BY_SEATS: Design = Design {
-    hosts: 3,
-    is_seated: true,
+const ABC: Hosts = Hosts(0b111);
+const AB: Hosts = Hosts(0b011);
+const B: Hosts = Hosts(0b010);
+
+/// Three voters without folders, which may propose any list.
+const SEATED: Design = Design {
+    hosts: ABC,
+    seated: ABC,
+    with_folders: Hosts(0),
     sizes: [1, 3],
     ballots: 2,
     restarts: 0,
-    has_folders: false,
+    resignations: 0,
     has_releases: false,
-    has_plain_votes: false,
     forgets_senders: true,
     flaw: None,
 };
-const RESTART: Design = Design { restarts: 1, has_folders: true, ..BY_SEATS };
-/// The first agreement, for which a majority by number decides.
-const NEW_CLUSTER: Design = Design { is_seated: false, has_plain_votes: true, ..BY_SEATS };
-/// The assumptions of the proof by number: all votes count, and the seats are no fewer than the voters that run.
-const BY_NUMBER: Design = Design { sizes: [3, 3], restarts: 1, has_folders: true, ..NEW_CLUSTER };
-
-const A: u8 = 0;
-const B: u8 = 1;
-const C: u8 = 2;
-
-fn search(design: Design) -> Search {
-    Search { design, start: design.start() }
-}
-
-/// Begins a search later: A has led a ballot for `wanted`, and has exchanged seatings with each of `peers` in turn. Then B
-/// has restarted without a folder.
-fn search_after_restart(design: Design, wanted: &[u8], peers: &[u8]) -> Search {
-    let wanted = Some(wanted.iter().copied().collect());
-    let mut start = design.after(&design.start(), A, Step::Lead { draw: FIRST_DRAW, wanted }).expect("a new ballot");
-    for (from, to) in peers.iter().flat_map(|peer| [(A, *peer), (*peer, A)]) {
-        let message = design.message(from, &start.hosts[usize::from(from)]);
-        start = design.after(&start, to, Step::Receive { message, wanted }).expect("news");
-    }
-    Search { design, start: design.after(&start, B, Step::Restart { folder: None }).expect("a new process") }
-}
+/// The first agreement. Any two lists have a voter in common.
+const NEW_CLUSTER: Design = Design { seated: Hosts(0), sizes: [2, 3], ..SEATED };
+/// B restarts from its folder.
+const RESTART: Design = Design { with_folders: B, restarts: 1, ballots: 1, ..SEATED };
+/// A second process has the name of B.
+const NAME_TWICE: Design = Design { hosts: Hosts(ABC.0 | 1 << NAMESAKE), sizes: [3, 3], ..SEATED };
+/// One of two voters leaves, and the other goes on.
+const RESIGNATION: Design = Design { seated: AB, sizes: [1, 2], resignations: 1, ballots: 1, ..SEATED };
 
 /// Visits every state of a search. Fails with the steps that break a promise, or if no decision can be reached.
-fn prove(search: Search) {
-    let design = search.design;
-    let checker = search.checker().finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
+fn explore(design: Design) {
+    let checker = Search(design).checker().finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
     let mut discoveries = checker.discoveries();
     let decision = discoveries.remove(DECISION);
     if let Some((promise, path)) = discoveries.into_iter().next() {
@@ -75,14 +62,10 @@ fn prove(search: Search) {
     println!("{} states with {design:?}", checker.unique_state_count());
 }
 
-fn explore(design: Design) {
-    prove(search(design));
-}
-
 /// Demands a history that breaks the promise, and prints it.
-fn refute(search: Search, promise: &'static str) {
-    let design = search.design;
-    let checker = search.checker().finish_when(HasDiscoveries::AnyOf([promise].into())).spawn_bfs().join();
+fn refute(flaw: Flaw, design: Design, promise: &'static str) {
+    let design = Design { flaw: Some(flaw), ..design };
+    let checker = Search(design).checker().finish_when(HasDiscoveries::AnyOf([promise].into())).spawn_bfs().join();
     let path = checker.discovery(promise).unwrap_or_else(|| panic!("\"{promise}\" holds in {design:?}"));
     println!("these steps break \"{promise}\" in {design:?}:");
     for (host, step) in path.into_actions() {
@@ -92,51 +75,47 @@ fn refute(search: Search, promise: &'static str) {
 
 #[test]
 fn promises_hold_with_two_leaders() {
-    explore(Design { forgets_senders: false, ..BY_SEATS });
+    explore(Design { forgets_senders: false, ..SEATED });
     explore(NEW_CLUSTER);
 }
 
 #[test]
 fn promises_hold_through_restarts() {
-    explore(Design { ballots: 1, forgets_senders: false, ..RESTART });
-    explore(Design { ballots: 1, has_releases: true, ..RESTART });
-    explore(Design { ballots: 1, ..BY_NUMBER });
-    prove(search_after_restart(RESTART, &[A, C], &[B, B]));
+    explore(Design { forgets_senders: false, ..RESTART });
+    explore(Design { has_releases: true, ..RESTART });
+    explore(Design { with_folders: ABC, sizes: [2, 2], ..RESTART });
+    explore(Design { seated: Hosts(0), sizes: [2, 3], ..RESTART });
+}
+
+#[test]
+fn promises_hold_while_a_name_runs_twice() {
+    explore(NAME_TWICE);
+}
+
+#[test]
+fn promises_hold_through_resignations() {
+    explore(Design { has_releases: true, ..RESIGNATION });
+    explore(Design { seated: ABC, resignations: 2, has_releases: true, ..RESIGNATION });
+    explore(Design { hosts: AB, ballots: 2, ..RESIGNATION });
 }
 
 #[test]
 #[ignore = "takes minutes; `.ci/slow models` runs it"]
 fn promises_hold_within_wider_bounds() {
-    explore(Design { ballots: 3, sizes: [2, 3], ..BY_SEATS });
-    explore(Design { ballots: 1, restarts: 2, ..RESTART });
-    explore(Design { has_releases: true, ..BY_SEATS });
-    explore(RESTART);
-    explore(BY_NUMBER);
+    explore(Design { ballots: 3, sizes: [2, 3], ..SEATED });
+    explore(Design { has_releases: true, ..SEATED });
+    explore(Design { ballots: 2, sizes: [2, 2], ..RESTART });
+    explore(Design { seated: ABC, sizes: [2, 2], ballots: 2, ..RESIGNATION });
 }
 
 #[test]
 fn each_flaw_is_found() {
-    let with = |flaw, design| Design { flaw: Some(flaw), ..design };
-    refute(search(with(Flaw::SameDraws, BY_SEATS)), ONE_LIST);
-    refute(search(with(Flaw::CountsOneVoter, NEW_CLUSTER)), ONE_LIST);
-    refute(search(with(Flaw::AnyVoteCounts, BY_SEATS)), QUORUMS_MEET);
-    refute(search(with(Flaw::HidesReleases, Design { has_releases: true, ..BY_SEATS })), RELEASES_END);
-    refute(search_after_restart(with(Flaw::InformedAtStart, RESTART), &[A, B], &[B, B]), ONE_LIST);
-}
-
-/// Neither proof applies here: B forgets the decision, and is then informed by its own vote and that of C.
-#[test]
-fn plain_votes_are_unsafe_with_fewer_seats_than_voters() {
-    let design = Design { has_plain_votes: true, ..RESTART };
-    refute(search_after_restart(design, &[A, B], &[B, B]), ONE_LIST);
-    refute(search_after_restart(design, &[A], &[B, B]), QUORUMS_MEET);
-}
-
-/// B must not be informed while a ballot counts on its former process. That takes a majority without B and the leader, so
-/// three hosts cannot show it.
-#[test]
-fn five_voters_need_a_fence_from_after_the_wait() {
-    let five = |flaw| Design { hosts: 5, ballots: 1, flaw, ..RESTART };
-    prove(search_after_restart(five(None), &[A, C], &[B, C, B]));
-    refute(search_after_restart(five(Some(Flaw::InformedDuringWait)), &[A, C], &[B, C, B]), QUORUMS_MEET);
+    refute(Flaw::SameDraws, SEATED, ONE_LIST);
+    refute(Flaw::AnyVoteCounts, SEATED, QUORUMS_MEET);
+    refute(Flaw::HidesReleases, Design { has_releases: true, ..SEATED }, RELEASES_END);
+    refute(Flaw::AnswersBeforeStoring, RESTART, QUORUMS_MEET);
+    refute(Flaw::KeepsIdOfBackup, RESTART, QUORUMS_MEET);
+    refute(Flaw::VotesCountByName, NAME_TWICE, QUORUMS_MEET);
+    let three = Design { seated: ABC, resignations: 2, has_releases: true, ..RESIGNATION };
+    refute(Flaw::HeedsResignationsAtOnce, three, RELEASES_END);
 }

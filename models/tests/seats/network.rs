@@ -2,11 +2,20 @@
 
 use core::fmt;
 
-use crate::seats::seating::{Seating, Seats};
+use crate::seats::seating::{Lineage, Seat, Seating, Seats, VoterId};
 use crate::types::NodeId;
 
-pub fn id(host: u8) -> NodeId {
-    NodeId::from_u64(host.into())
+/// The host that runs under the name of B, as its successor or beside it.
+pub const NAMESAKE: u8 = 5;
+
+/// Returns the voter on a host.
+pub fn seat(host: u8) -> Seat {
+    let name = if host == NAMESAKE { 1 } else { host };
+    Seat { member: NodeId::from_u64(name.into()), voter: VoterId::new(host.into()) }
+}
+
+pub fn host_of(seat: Seat) -> u8 {
+    (seat.voter.0 >> 2) as u8
 }
 
 /// A set of hosts, one bit each.
@@ -26,16 +35,14 @@ impl Hosts {
         self.0.count_ones() as usize
     }
 
-    pub const fn set(&mut self, host: u8, is_in: bool) {
-        self.0 = self.0 & !(1 << host) | (is_in as u8) << host;
-    }
-
     pub fn subsets(self) -> impl Iterator<Item = Self> {
         (0..=self.0).filter(move |bits| bits & !self.0 == 0).map(Self)
     }
 
     pub fn seats(self) -> Seats {
-        self.iter().map(id).collect()
+        let mut seats: Seats = self.iter().map(seat).collect();
+        seats.sort_unstable();
+        seats
     }
 }
 
@@ -51,7 +58,7 @@ impl fmt::Debug for Hosts {
     }
 }
 
-/// A [`Seating`] whose seats are void only before the first epoch. Each half of a ballot number takes four bits.
+/// A [`Seating`] that no operator has forced. Each half of a ballot number takes four bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Packed {
     pub epoch: u8,
@@ -59,11 +66,14 @@ pub struct Packed {
     pub promised: u8,
     proposed: u8,
     proposal: Hosts,
+    origin: u8,
+    pub resigned: Hosts,
 }
 
 impl Packed {
     pub fn new(seating: &Seating) -> Self {
-        let hosts = |seats: &Seats| seats.iter().map(|id| id.as_u64() as u8).collect();
+        let hosts = |seats: &Seats| seats.iter().copied().map(host_of).collect();
+        let listed = seating.seats.iter().chain(&seating.proposal).copied();
         let ballot = |number: u64| (number >> 28 | number) as u8;
         let packed = Self {
             epoch: seating.epoch as u8,
@@ -71,6 +81,8 @@ impl Packed {
             promised: ballot(seating.promised),
             proposed: ballot(seating.proposed),
             proposal: hosts(&seating.proposal),
+            origin: seating.lineage.origin as u8,
+            resigned: listed.filter(|seat| seating.has_resigned(*seat)).map(host_of).collect(),
         };
         assert_eq!(&packed.unpack(), seating, "packing loses nothing");
         packed
@@ -78,21 +90,26 @@ impl Packed {
 
     pub fn unpack(self) -> Seating {
         let ballot = |packed: u8| u64::from(packed >> 4) << 32 | u64::from(packed & 15);
-        Seating {
+        let seating = Seating {
+            lineage: Lineage { forced: 0, origin: self.origin.into() },
             epoch: self.epoch.into(),
-            is_void: self.epoch == 0,
             seats: self.seats.seats(),
             promised: ballot(self.promised),
             proposed: ballot(self.proposed),
             proposal: self.proposal.seats(),
-        }
+            resigned: 0,
+        };
+        seating.with_resigned(|seat| self.resigned.has(host_of(seat)))
     }
 }
 
 impl fmt::Debug for Packed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { epoch, seats, promised, proposed, proposal } = self;
-        write!(f, "epoch {epoch} {seats:?}, ballot {promised:x}, proposal {proposal:?} of {proposed:x}")
+        let Self { epoch, seats, promised, proposed, proposal, resigned, .. } = self;
+        write!(
+            f,
+            "epoch {epoch} {seats:?}, ballot {promised:x}, proposal {proposal:?} of {proposed:x}, resigned {resigned:?}"
+        )
     }
 }
 
@@ -102,4 +119,5 @@ pub struct Message {
     pub seating: Packed,
     pub from: u8,
     pub is_binding: bool,
+    pub resigns: bool,
 }

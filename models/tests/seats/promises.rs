@@ -9,7 +9,8 @@ use crate::seats::seating::majority_of;
 pub const ONE_LIST: &str = "one list is decided for each epoch";
 pub const QUORUMS_MEET: &str = "any two quorums have a voter in common";
 pub const RELEASES_END: &str = "no release by former seats outlasts them";
-pub const DECISION: &str = "all hosts come to hold new seats, and are informed after all restarts";
+pub const DECISION: &str =
+    "all hosts that run come to hold new seats, after all restarts and resignations have happened";
 
 pub fn all() -> Vec<Property<Search>> {
     vec![
@@ -30,13 +31,12 @@ fn has_one_list(_: &Search, cluster: &Cluster) -> bool {
 }
 
 /// Step 2. A member that asks for votes need not be a voter, and may hold any seating that was ever sent.
-fn quorums_meet(Search { design, .. }: &Search, cluster: &Cluster) -> bool {
-    let informed = cluster.those(|host| host.agreement.is_informed());
+fn quorums_meet(Search(design): &Search, cluster: &Cluster) -> bool {
     let mut quorums: Vec<Hosts> = Vec::new();
     for messages in cluster.network.chunk_by(|a, b| a.seating == b.seating) {
         let seating = messages[0].seating.unpack();
         for voters in cluster.those(|voter| design.vote_counts(voter, &seating)).subsets() {
-            if !quorums.contains(&voters) && design.is_quorum(&seating, voters, informed) {
+            if !quorums.contains(&voters) && design.is_quorum(&seating, voters) {
                 quorums.push(voters);
             }
         }
@@ -53,10 +53,11 @@ fn releases_end(_: &Search, cluster: &Cluster) -> bool {
     })
 }
 
-fn has_decided(Search { design, .. }: &Search, cluster: &Cluster) -> bool {
-    let epoch = u64::from(design.is_seated) + u64::from(design.ballots);
-    let is_done = |host: &Host| host.agreement.seating().epoch == epoch && host.agreement.is_informed();
-    cluster.restarts == design.restarts && cluster.hosts.iter().all(is_done)
+fn has_decided(Search(design): &Search, cluster: &Cluster) -> bool {
+    let epoch = u64::from(design.seated.len() > 0) + u64::from(design.ballots);
+    let is_done = |host: &Host| host.has_resigned || host.agreement.seating().epoch == epoch;
+    let resigned = cluster.those(|host| host.has_resigned).len();
+    cluster.restarts == design.restarts && resigned == design.resignations && cluster.hosts.iter().all(is_done)
 }
 
 fn last_epoch(cluster: &Cluster) -> u8 {

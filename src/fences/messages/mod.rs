@@ -1,6 +1,5 @@
 //! The [extensions](crate::extensions) with votes and seats.
 
 pub mod seating;
-pub mod seating_vote;
 pub mod vote;
 pub mod vote_request;

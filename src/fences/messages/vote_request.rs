@@ -10,9 +10,8 @@
 use zerocopy::little_endian::U64;
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use super::vote::RawVote;
 use crate::context::{QueuedExtension, SendMode};
-use crate::types::{Instant, NodeId, Span};
+use crate::types::{Instant, NodeId};
 use crate::wire::{Record, Writer};
 
 /// The code of the section on the wire.
@@ -47,10 +46,10 @@ impl RawVoteRequest {
         NodeId::from_u64(self.subject.get())
     }
 
-    /// Returns the answer: the vote counts for `span` from the time at which this request was sent.
+    /// Returns when the request was sent, by the clock of its sender.
     #[must_use]
-    pub fn answer(&self, span: Span) -> RawVote {
-        RawVote::new(self.subject, self.sent, span)
+    pub fn sent(&self) -> Instant {
+        Instant::from_nanos(self.sent.get())
     }
 }
 

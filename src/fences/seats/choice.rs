@@ -1,7 +1,12 @@
 //! Chooses the voters for the next [`Seating`](super::seating::Seating). The safety of fences does not depend on this choice.
 
-use super::seating::{SEATS_MAX, Seats, majority_of};
+use arrayvec::ArrayVec;
+
+use super::seating::{SEATS_MAX, majority_of};
 use crate::types::NodeId;
+
+/// The members of a list of seats, in ascending order.
+pub(crate) type Names = ArrayVec<NodeId, SEATS_MAX>;
 
 /// Dropping voters that have left never makes the list of voters shorter than this. Fewer voters tolerate no failure.
 const SEATS_KEPT: usize = 3;
@@ -21,7 +26,7 @@ pub(crate) enum Fitness {
     Left,
 }
 
-/// Returns the desired list of voters. `holders` have a place (*seat*) in the present list, and are candidates whatever
+/// Returns the members that should have seats. `holders` have a place (*seat*) in the present list, and are candidates whatever
 /// their [`Fitness`]. `others` are candidates only if they vote.
 ///
 /// Every voter that votes gets a seat. The other holders keep theirs only to fill the `declared` number, so a departed
@@ -32,12 +37,12 @@ pub(crate) fn choose(
     holders: &[NodeId],
     others: impl Iterator<Item = NodeId>,
     fitness: impl Fn(NodeId) -> Fitness,
-) -> Seats {
+) -> Names {
     let fitness = &fitness;
     let those = |wanted| holders.iter().copied().filter(move |id| fitness(*id) == wanted);
     let newcomers = others.filter(|id| !holders.contains(id) && fitness(*id) == Fitness::Votes);
-    let mut seats: Seats = those(Fitness::Votes).chain(newcomers).take(SEATS_MAX).collect();
-    let vacant = |seats: &Seats| declared.min(SEATS_MAX).saturating_sub(seats.len());
+    let mut seats: Names = those(Fitness::Votes).chain(newcomers).take(SEATS_MAX).collect();
+    let vacant = |seats: &Names| declared.min(SEATS_MAX).saturating_sub(seats.len());
     let spare = [Fitness::Retiring, Fitness::Silent, Fitness::Down].into_iter().flat_map(those);
     seats.extend(spare.take(vacant(&seats)));
 

@@ -13,6 +13,11 @@ pub(super) mod pacing;
 pub(super) mod seating;
 
 #[cfg(test)]
-fn seats(ids: &[u64]) -> seating::Seats {
-    ids.iter().copied().map(crate::types::NodeId::from_u64).collect()
+fn seat(number: u64) -> seating::Seat {
+    seating::Seat { member: crate::types::NodeId::from_u64(number), voter: seating::VoterId::new(number) }
+}
+
+#[cfg(test)]
+fn seats(numbers: &[u64]) -> seating::Seats {
+    numbers.iter().copied().map(seat).collect()
 }

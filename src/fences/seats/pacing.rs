@@ -2,10 +2,9 @@
 
 use crate::types::{Instant, Span};
 
-/// How many times a new member asks a voter for the agreed list of voters, unless it learns a valid list earlier.
+/// How many times a new member asks another one for the seats, unless it learns them earlier. It founds none before that.
 const QUESTIONS_AT_START: u32 = 4;
-/// How long a voter waits for the preferred leader before it starts a ballot itself, in probe intervals. Without
-/// fences, this is also the timeout of a ballot.
+/// How long a voter waits for the preferred leader before it starts a ballot itself, in probe intervals.
 const PATIENCE_INTERVALS: u32 = 4;
 /// How long a member without the voters' tag stays in the list of voters after that list has changed. The unit is a
 /// vote's lifetime or, without fences, a probe interval. Each change delays the votes that dead members hold no fence,
@@ -35,6 +34,8 @@ pub(crate) struct Pacing {
     /// The earliest start of this node's next ballot. This limits the traffic of duelling leaders.
     leads_from: Instant,
     questions_left: u32,
+    /// The time until which the answer to the last of those questions is awaited.
+    answer_by: Instant,
     /// The time of the next retry. `wait` is the current backoff.
     retry_at: Option<Instant>,
     wait: Span,
@@ -49,6 +50,13 @@ impl Pacing {
     /// Resets the backoff, and makes the next retry due.
     pub const fn hurry(&mut self, now: Instant) {
         (self.retry_at, self.wait) = (Some(now), Span::ZERO);
+    }
+
+    /// Makes the next retry due no later than `at`, unless that time has passed.
+    pub fn retry_by(&mut self, now: Instant, at: Instant) {
+        if now < at {
+            self.retry_at = Some(self.retry_at.map_or(at, |planned| planned.min(at)));
+        }
     }
 
     pub const fn retry_at(&self) -> Option<Instant> {
@@ -88,22 +96,33 @@ impl Pacing {
         now >= since + intervals.probe * PATIENCE_INTERVALS
     }
 
-    /// Returns the timeout for a ballot that begins now, or `None` if the last one is too recent.
-    pub fn begin_ballot(&mut self, now: Instant, intervals: Intervals) -> Option<Instant> {
-        if now < self.leads_from {
-            return None;
+    /// Notes that another voter has begun a ballot. It gets as much time as the preferred leader, so that two leaders with
+    /// slow disks do not displace each other for ever.
+    pub const fn note_other_leader(&mut self) {
+        self.unsettled_since = None;
+    }
+
+    /// Returns whether a ballot may begin now, because the last one is not too recent.
+    pub fn begin_ballot(&mut self, now: Instant, intervals: Intervals) -> bool {
+        let may_begin = now >= self.leads_from;
+        if may_begin {
+            self.leads_from = now + intervals.gossip;
         }
-        self.leads_from = now + intervals.gossip;
-        Some(now + intervals.ttl.unwrap_or(intervals.probe * PATIENCE_INTERVALS))
+        may_begin
     }
 
     /// Whether this node is so new that it still asks for seats that it lacks.
-    pub const fn has_questions_left(&self) -> bool {
-        self.questions_left > 0
+    pub fn is_new(&self, now: Instant) -> bool {
+        self.questions_left > 0 || now < self.answer_by
     }
 
-    pub const fn note_question(&mut self) {
-        self.questions_left = self.questions_left.saturating_sub(1);
+    /// Returns whether the next of those questions is due, and counts it.
+    pub fn begin_question(&mut self, now: Instant, intervals: Intervals) -> bool {
+        let is_due = self.questions_left > 0 && now >= self.answer_by;
+        if is_due {
+            (self.questions_left, self.answer_by) = (self.questions_left - 1, now + intervals.gossip);
+        }
+        is_due
     }
 
     /// Schedules the next retry: after a longer backoff if this node has sent something, and else when a wait ends.
@@ -112,8 +131,11 @@ impl Pacing {
             self.wait = (self.wait * 2).max(intervals.gossip).min(intervals.probe * WAIT_INTERVALS_MAX);
             Some(now + self.wait)
         } else {
-            self.shrinks_at.into_iter().chain([self.retires_from, self.leads_from]).filter(|at| now < *at).min()
+            let overdue_at = self.unsettled_since.map(|since| since + intervals.probe * PATIENCE_INTERVALS);
+            let ends = self.shrinks_at.into_iter().chain(overdue_at).chain([self.retires_from, self.leads_from]);
+            ends.filter(|at| now < *at).min()
         };
+        self.retry_by(now, self.answer_by);
     }
 }
 
@@ -165,12 +187,8 @@ mod tests {
     }
 
     #[test]
-    fn ballots_are_spaced_and_end_with_a_vote() {
+    fn ballots_are_spaced() {
         let mut pacing = Pacing::default();
-        assert_eq!(
-            [0, 49, 50].map(|now| pacing.begin_ballot(at(now), FENCED)),
-            [Some(at(1_000)), None, Some(at(1_050))]
-        );
-        assert_eq!(pacing.begin_ballot(at(100), Intervals { ttl: None, ..FENCED }), Some(at(140)));
+        assert_eq!([0, 49, 50].map(|now| pacing.begin_ballot(at(now), FENCED)), [true, false, true]);
     }
 }

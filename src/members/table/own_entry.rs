@@ -22,10 +22,9 @@ impl Members {
         let max = cx.params.limits.profile_bytes as usize;
         let tags = encode_tags(identity.tags.iter().copied(), others, max).map_err(|error| match error {
             TagsError::ProfileTooLong { got, max, .. } => ConfigError::ProfileTooLong { got, max },
-            TagsError::TextTooLong { .. }
-            | TagsError::ControlCharacter { .. }
-            | TagsError::TableFull { .. }
-            | TagsError::Voter { .. } => ConfigError::BadText("a tag"),
+            TagsError::TextTooLong { .. } | TagsError::ControlCharacter { .. } | TagsError::TableFull { .. } => {
+                ConfigError::BadText("a tag")
+            }
         })?;
         let profile = Profile {
             claim: Claim {

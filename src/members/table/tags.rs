@@ -150,12 +150,6 @@ pub enum TagsError {
         /// The number of bytes that the member table has left for the name, zone and tags of this node.
         left: usize,
     },
-    /// The tag decides whether this node votes for [fences](crate::Params::with_fence). While the voters have no
-    /// [seats](crate::Node::seated_voters), the tag can change only with a restart.
-    Voter {
-        /// The key of the tag.
-        tag: TagKey,
-    },
 }
 
 impl fmt::Display for TagsError {
@@ -174,11 +168,6 @@ impl fmt::Display for TagsError {
                 f,
                 "name, zone and tags would have {got} bytes together, and the member table has {left} left for them; \
                  shorten the tags, or raise limits.text_bytes"
-            ),
-            Self::Voter { tag } => write!(
-                f,
-                "the tag {tag} decides whether this node votes for fences, and the voters have not agreed on their seats; \
-                 try again when all declared voters run this version and have fences, or restart the node with the new tags"
             ),
         }
     }

@@ -131,6 +131,10 @@ impl Disk for RealDisk {
         Ok(())
     }
 
+    fn birth(&mut self, name: &'static str) -> io::Result<u32> {
+        files::birth(&self.dir.join(name))
+    }
+
     fn can_reopen(&self) -> bool {
         true
     }

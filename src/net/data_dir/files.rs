@@ -3,6 +3,9 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::folder::{self, FILES};
 
@@ -40,6 +43,15 @@ pub(super) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
         bytes.truncate(HEADER_LEN);
     }
     Ok(Some(bytes))
+}
+
+/// Returns a hash of the time at which a file was created or, if the system does not tell that, of its inode.
+pub(super) fn birth(path: &Path) -> io::Result<u32> {
+    let found = path.metadata()?;
+    let created = found.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_nanos());
+    #[cfg(unix)]
+    let created = created.filter(|nanos| *nanos > 0).or(Some(std::os::unix::fs::MetadataExt::ino(&found).into()));
+    Ok(xxh3_64(&created.unwrap_or(0).to_le_bytes()) as u32)
 }
 
 /// The length of a file, and its first checksum. Unlike an inode, they survive a copy and a new mount.

@@ -157,6 +157,21 @@ impl Handle {
         self.remove_many(None)
     }
 
+    /// Goes on after a lost majority: gives all seats to the voters that are up, and returns their number. The caller vouches
+    /// that the other voters are gone for good; see [`Node::force_voters_gone`](crate::Node::force_voters_gone).
+    ///
+    /// # Errors
+    /// As for that call, and when the event loop does not accept or answer the request.
+    pub fn force_voters_gone(&self) -> Result<u32, CommandError> {
+        let forced = self.0.commands.call(|turn| {
+            let forced = turn.node.force_voters_gone(turn.now);
+            turn.shared.vitals.voters.store(turn.node);
+            turn.shared.vitals.store_stranded(turn.node);
+            forced
+        });
+        forced?.map_err(CommandError::Refused)
+    }
+
     /// Removes the dead members of a zone or, with `None`, all missing members.
     fn remove_many(&self, zone: Option<String>) -> Result<(), CommandError> {
         let mut removal = Removal::NEW;

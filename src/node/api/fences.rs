@@ -3,7 +3,7 @@
 use crate::config::{SeenVoters, Voters, VotersError};
 use crate::fences::Fences;
 use crate::node::Node;
-use crate::types::{Instant, NodeId, Phase};
+use crate::types::{Instant, NodeId, Phase, Refusal};
 
 impl Node {
     /// Returns how many voters there are, and how many of them this node sees. `None` if its parameters declare
@@ -23,12 +23,35 @@ impl Node {
         Some(SeenVoters { up: seen.up.min(is_voter.into()), ..seen })
     }
 
-    /// Returns the voters that have a *seat*: those in the list on which the voters have agreed, as far as this node
-    /// knows. A fence needs the votes of more than half of them. The list is empty while there is no agreement.
+    /// Returns the members that have a *seat*: those in the list on which the voters have agreed, as far as this node
+    /// knows. A fence needs the votes of more than half of them. The list is empty until all declared voters have met.
+    ///
+    /// A seat belongs to a node's [snapshots](Node::keep_snapshots) or, without them, to its process. Any other node of that
+    /// name is a new voter, which gets the seat only from a majority.
     #[must_use]
     pub fn seated_voters(&self) -> &[NodeId] {
-        let seating = self.fences.as_deref().map(Fences::seating);
-        seating.filter(|seating| !seating.is_void).map_or(&[], |seating| &seating.seats)
+        self.fences.as_deref().map_or(&[], Fences::seated)
+    }
+
+    /// Returns this node as a voter, and its seating.
+    #[cfg(feature = "sim")]
+    pub(crate) fn seats(&self) -> Option<(crate::extensions::seating::Seat, &crate::extensions::seating::Seating)> {
+        self.fences.as_ref().map(|fences| (fences.own_seat(), fences.seating()))
+    }
+
+    /// Goes on after the majority of the voters is lost: gives all [seats](Node::seated_voters) to the voters that this node
+    /// sees, and returns their number. Further voters get seats from them. Call this once, at one node.
+    ///
+    /// **The caller vouches that the other voters are gone for good**: they are off, and none starts again where it cannot
+    /// reach these. If they still run behind a partition, both sides hold fences until it ends.
+    ///
+    /// # Errors
+    /// If this node is no member, if it sees a majority of the seats or the first ones are still being agreed, or if it
+    /// sees no voter.
+    pub fn force_voters_gone(&mut self, now: Instant) -> Result<u32, Refusal> {
+        self.set_now(now);
+        crate::members::leave::removal::may_remove(self.cx.phase())?;
+        self.fences.as_mut().ok_or(Refusal::NoVoterIsUp)?.force_voters_gone(&mut self.cx, &self.members)
     }
 
     /// Changes the declared number or tag of the voters, without a restart. Call this at every node, in any order.
@@ -40,8 +63,7 @@ impl Node {
     /// tags. Until then, the fence is not extended, no member is released, and [`Node::seen_voters`] returns the former numbers.
     ///
     /// # Errors
-    /// If the node was started without voters, if it has no room for that many members, or if the tag would change
-    /// while the node has a fence and the voters have no seats.
+    /// If the node was started without voters, or if it has no room for that many members.
     pub fn set_voters(&mut self, now: Instant, voters: &Voters) -> Result<(), VotersError> {
         self.set_now(now);
         let fences = self.fences.as_mut().ok_or(VotersError::Undeclared)?;

@@ -137,8 +137,10 @@ impl Node {
             self.members.give_up_absent(&self.cx, id);
             result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));
         }
-        if is_forgotten && self.fences.as_mut().is_some_and(|fences| fences.remove_voter(id)) {
-            self.count_voters();
+        let Self { cx, members, fences, .. } = self;
+        if is_forgotten
+            && fences.as_mut().is_some_and(|fences| fences.remove_forgotten_voters(cx, members, |voter| voter == id))
+        {
             return Ok(());
         }
         result

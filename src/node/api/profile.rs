@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use crate::events::Notice;
 use crate::members::join::targets::TargetKind;
 use crate::members::table::encode_tags;
-use crate::members::{LOCAL_SLOT, TagKey, TagsError};
+use crate::members::{LOCAL_SLOT, TagsError};
 use crate::node::Node;
 use crate::types::{ConfigError, Instant, Phase};
 use crate::wire::State;
@@ -43,9 +43,7 @@ impl Node {
     /// After a million generations, a node needs a new name: members that do not know it refuse it.
     ///
     /// # Errors
-    /// If a tag is too long or contains a control character, if there is no room for all tags, or if the node has a
-    /// [fence](crate::Params::with_fence) and would become a voter or stop being one while the voters have no
-    /// [seats](Node::seated_voters).
+    /// If a tag is too long or contains a control character, or if there is no room for all tags.
     pub fn set_tags<'a>(
         &mut self,
         now: Instant,
@@ -63,7 +61,6 @@ impl Node {
         if *former == *tags || ends {
             return Ok(());
         }
-        self.check_voter(former, &tags)?;
         let (text_len, used_before) = (others + tags.len(), self.members.table.text_bytes().0);
         let has_room = self.members.make_room_for_next_profile(&mut self.cx, LOCAL_SLOT, text_len);
         self.report_changes();
@@ -80,14 +77,6 @@ impl Node {
         self.count_voters();
         self.cx.notify(Notice::TagsChanged);
         Ok(())
-    }
-
-    /// Refuses new tags that change whether this node is a voter, while that would make fences unsafe.
-    fn check_voter(&self, former: &[u8], new: &[u8]) -> Result<(), TagsError> {
-        match self.fences.as_ref().and_then(|fences| fences.forbidding_tag(self.cx.phase(), former, new)) {
-            Some(key) => Err(TagsError::Voter { tag: TagKey::new(key) }),
-            None => Ok(()),
-        }
     }
 
     /// Changes the address at which other members reach this node, without a restart. This is for a host that has got

@@ -39,6 +39,16 @@ impl Node {
         }
     }
 
+    /// Whether [`Node::remove_missing`] would remove anybody.
+    fn misses_members(&self) -> bool {
+        let Self { cx, members, fences, .. } = self;
+        members.missing.count() > 0
+            || members.zones.unreachable_len() > 0
+            || members.roster.dead().iter().next().is_some()
+            || members.absences.absent_before(cx, &members.table, &members.roster, cx.now()).is_some()
+            || fences.as_ref().is_some_and(|fences| fences.has_forgotten_voters(members))
+    }
+
     /// Takes a step of [`Node::remove_at_once`]. Returns the result after the last one.
     pub(crate) fn continue_removal(
         &mut self,
@@ -59,6 +69,9 @@ impl Node {
             Removal::Checking { .. } if zone.is_none() => {
                 if self.members.suspicions.len() > 0 || self.cut_off.reached().is_some() {
                     return Err(Refusal::NotDeadYet);
+                }
+                if !self.misses_members() {
+                    return Err(Refusal::NoneMissing);
                 }
                 self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;
                 Removal::Removing { next: 0, removed: 0 }

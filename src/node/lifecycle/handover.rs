@@ -2,6 +2,7 @@
 
 use crate::bounded::MemberSlot;
 use crate::context::Timer;
+use crate::fences::Fences;
 use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
 use crate::members::join::targets::TargetKind;
 use crate::node::Node;
@@ -155,6 +156,7 @@ impl Node {
     pub(in crate::node) fn on_leave(&mut self) -> Result<(), Refusal> {
         self.states.continue_unsets(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
         self.send_unsent_rumors();
+        self.with_fences(Fences::resign);
         self.members.on_leave_command(&mut self.cx)
     }
 

@@ -50,11 +50,11 @@ impl Node {
     /// Accepts the smaller cluster: removes all members that are dead, in an unreachable zone, or forgotten but still
     /// missing. This holds for all members that this node reaches. Takes time in proportion to the members.
     ///
-    /// Call this only if they are gone for good: if they still run, a fold may drop writes of either side. With declared
-    /// voters, this node stays [stranded](Node::stranded) until their number is [lowered](Node::set_voters) too.
+    /// Call this only if they are gone for good: if they still run, a fold may drop writes of either side. It changes no
+    /// seat of a voter without a majority: only [`Node::force_voters_gone`] does that.
     ///
     /// # Errors
-    /// If this node is no member, if some members are silent but not dead yet, or if it has no room at all for the entry that informs the others.
+    /// If this node is no member, if some members are silent but not dead yet, if none is missing, or if it has no room at all for the entry that informs the others.
     pub fn remove_missing(&mut self, now: Instant) -> Result<(), Refusal> {
         self.remove_at_once(now, None).map(drop)
     }
@@ -62,7 +62,10 @@ impl Node {
     /// Stops counting and awaiting all members that were not up at `at`, when an operator removed them.
     pub(in crate::node) fn give_up_missing(&mut self, at: Instant) {
         self.members.give_up_all_absent(at);
-        self.with_fences(|fences, cx, members| fences.remove_forgotten_voters(cx, members));
+        self.with_fences(|fences, cx, members| {
+            // One that is still missing has failed after the command.
+            fences.remove_forgotten_voters(cx, members, |id| !members.missing.is_missing(id));
+        });
     }
 
     /// Returns the numbers if this node sees no majority of its cluster.

@@ -16,7 +16,7 @@ use crate::types::{BootId, Incarnation, NodeId};
 
 /// The most bytes that [`Node::write_majority`] appends.
 pub(super) const RECORDS_LEN_MAX: usize =
-    3 * RECORD_HEAD + size_of::<U32>() + NAMED_MAX * size_of::<RawDeparture>() + Fences::STORED_LEN_MAX;
+    2 * RECORD_HEAD + size_of::<U32>() + NAMED_MAX * size_of::<RawDeparture>() + Fences::STORED_LEN_MAX;
 
 pub(super) fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
     let raw: RawMember = record.fields()?;
@@ -30,6 +30,16 @@ pub(super) fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
 }
 
 impl Node {
+    /// Tells the node that the snapshot from which it was [restored](Node::restore) is a copy or a backup. Call this before
+    /// [`Node::join`]. [`folder`](crate::folder) does so by itself.
+    ///
+    /// The node is then a new voter, which gets a [seat](Node::seated_voters) only from a majority. Under the stored id, it
+    /// could break a later promise of its voter, or vote on the other side of a partition from the original.
+    pub fn note_restored_copy(&mut self) {
+        self.with_fences(|fences, _, _| fences.become_new_voter());
+        self.count_voters();
+    }
+
     pub(super) fn write_majority(&self, out: &mut Vec<u8>) {
         let missing = &self.members.missing;
         // After a restart, the members that are up now are missing too.
@@ -40,25 +50,21 @@ impl Node {
         });
         if let Some(fences) = &self.fences {
             put_with(out, Kind::Seating, |out| fences.store_seating(out));
-            put_with(out, Kind::Voters, |out| fences.store_voters(out));
         }
     }
 
     pub(super) fn restore_majority(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
-        let mut has_voters = false;
-        format::read(snapshot, |record| {
-            has_voters |= record.kind == Kind::Voters;
-            Ok(())
-        })?;
         format::read(snapshot, |record| {
             let restored = match (record.kind, &mut self.fences) {
                 (Kind::Member, _) => {
-                    self.count_stored_member(member_of(&record)?, has_voters);
+                    self.count_stored_member(member_of(&record)?);
                     Some(())
                 }
                 (Kind::Missing, _) => self.restore_missing(record.body),
                 (Kind::Seating, Some(fences)) => fences.restore_seating(&mut self.cx, &self.members, record.body),
-                (Kind::Voters, Some(fences)) => fences.restore_voters(&self.members, record.body),
+                (Kind::NamedSeats, Some(fences)) => {
+                    fences.restore_named_seats(&mut self.cx, &self.members, record.body)
+                }
                 _ => Some(()),
             };
             restored.ok_or(record.malformed())
@@ -67,14 +73,11 @@ impl Node {
         Ok(())
     }
 
-    fn count_stored_member(&mut self, Known { id, incarnation, presence, .. }: Known, has_voters: bool) {
+    fn count_stored_member(&mut self, Known { id, incarnation, presence, .. }: Known) {
         match presence {
             Presence::Up | Presence::Dead => self.count_stored(Departure::missing(id, incarnation)),
             Presence::Left => self.count_stored(Departure::left(id, incarnation)),
             Presence::Forgotten => {}
-        }
-        if let (Some(fences), Presence::Up, false) = (&mut self.fences, presence, has_voters) {
-            fences.restore_member(&self.members, id);
         }
     }
 

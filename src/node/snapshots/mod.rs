@@ -182,6 +182,9 @@ impl Node {
         }
         let limits = &self.cx.params.limits;
         self.states.keep_snapshots(limits);
+        if let Some(fences) = &mut self.fences {
+            fences.use_folder();
+        }
         self.snapshots = Some(Box::new(Snapshots {
             stage: Stage::Idle,
             appends: false,
@@ -249,7 +252,7 @@ impl Node {
             // A node that has never been a member would only replace the snapshot from which it was restored.
             return None;
         }
-        let urgent = |facts: Facts| (facts.generation, facts.voters.map(|voters| voters.epoch));
+        let urgent = |facts: Facts| (facts.generation, facts.voters);
         let is_urgent = snapshots.stored_facts.map(urgent) != Some(urgent(facts));
         let is_requested = self.states.is_snapshot_awaited() || is_urgent && snapshots.failures == 0;
         if !is_requested && snapshots.stored_facts == Some(facts) && !self.states.has_unstored() {
@@ -297,6 +300,9 @@ impl Node {
         let failures = core::mem::take(&mut snapshots.failures);
         if failures > 0 {
             self.cx.notify(Notice::StoreRecovered { failures });
+        }
+        if let Some(mark) = written.facts.voters {
+            self.with_fences(|fences, cx, members| fences.note_stored(cx, members, mark));
         }
         self.states.note_stored(&mut self.cx, &self.members);
         self.serve_state_requests();

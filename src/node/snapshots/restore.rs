@@ -44,7 +44,7 @@ impl<'a> Frame<'a> {
                 Kind::Pledges => pledges = record.body,
                 Kind::End => wall_ms = record.fields::<U64>()?.get(),
                 Kind::Member | Kind::NewMembers | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
-                Kind::Missing | Kind::Seating | Kind::Voters => {}
+                Kind::Missing | Kind::NamedSeats | Kind::Seating => {}
             }
             Ok(())
         })?;
@@ -73,6 +73,8 @@ impl Node {
     ///
     /// If the node has restored keys, and finds a cluster that they do not come from, it reports
     /// [`JoinRefusal::ForeignFolder`](crate::JoinRefusal::ForeignFolder) and leaves.
+    ///
+    /// A voter must be given the last snapshot that it has stored. After any other, call [`Node::note_restored_copy`].
     ///
     /// # Errors
     /// [`RestoreError`] says what to do. The node may hold a part of the snapshot then, so drop it.
@@ -192,7 +194,7 @@ impl Node {
                 | Kind::KeyFingerprints
                 | Kind::Missing
                 | Kind::Seating
-                | Kind::Voters
+                | Kind::NamedSeats
                 | Kind::End => {}
             }
             Ok(())

@@ -149,34 +149,20 @@ excuses! {
     /// A fault such as a pause has held up an even earlier rumor of that origin, which the process has then received as a new one.
     EARLY_LOSS_AFTER_STALE_RUMOR = "early_loss_after_stale_rumor" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
 
-    /// Two hosts have had the name of a voter.
-    FENCES_OF_NAMESAKES = "fences_of_namesakes" for "one_fence" in "protocol.md#what-this-guarantees",
-    /// More voters run than are declared, and a side of a partition cannot know the seats. This ends after the partition.
-    FENCE_OF_NEW_CLUSTER = "fence_of_new_cluster" for "one_fence" in "protocol.md#what-this-guarantees",
-    /// An operator has removed members during a partition. This ends after the partition.
-    FENCES_AFTER_REMOVAL = "fences_after_removal" for "one_fence" in "partitions.md#fences",
-    /// Like [`Self::FENCES_OF_NAMESAKES`].
-    RELEASE_OF_NAMESAKE = "release_of_namesake" for "released" in "protocol.md#what-this-guarantees",
-    /// Like [`Self::FENCE_OF_NEW_CLUSTER`].
-    RELEASE_BY_NEW_CLUSTER = "release_by_new_cluster" for "released" in "protocol.md#what-this-guarantees",
-    /// Like [`Self::FENCES_AFTER_REMOVAL`].
-    RELEASE_AFTER_REMOVAL = "release_after_removal" for "released" in "partitions.md#fences",
-    /// Voters have left before the end of a cut, and there are no seats.
-    LEAVE_MISSED_WITHOUT_SEATS = "leave_missed_without_seats" for "fence_held" in "protocol.md#15-fences",
-    /// Half of the seats are vacant, and some of their holders have left while they were cut off.
-    LEAVE_MISSED_WITH_SEATS = "leave_missed_with_seats" for "fence_held" in "partitions.md#partitions-and-majorities",
-    /// Half of the voters that had stayed have crashed, before those that had left could get seats again.
-    RETURN_WITHOUT_SEAT = "return_without_seat" for "fence_held" in "partitions.md#partitions-and-majorities",
+    /// An operator has forced new seats, and one of the two members has not had them for long.
+    FENCES_AFTER_FORCE = "fences_after_force" for "one_fence" in "partitions.md#a-lost-majority",
+    /// Like [`Self::FENCES_AFTER_FORCE`].
+    RELEASE_AFTER_FORCE = "release_after_force" for "released" in "partitions.md#a-lost-majority",
+    /// Voters have ended or were cut off, and those that run hold no majority of the seats, or have founded theirs apart.
+    SEATS_LOST = "seats_lost" for "fence_held" in "partitions.md#a-lost-majority",
     /// The member is alone in its zone, and was cut off from members of two others.
     TWO_BAD_ROUTES = "two_bad_routes" for "bad_route" in "partitions.md#zones",
     /// Three quarters of the member's zone have just crashed. They are ten or more, or links have lost datagrams.
     SURVIVOR_OF_ZONE = "survivor_of_zone" for "bad_route" in "partitions.md#zones",
 
 
-    /// Like [`Self::RETURN_WITHOUT_SEAT`]. The members are stranded then.
-    FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md#partitions-and-majorities",
-    /// Like [`Self::LEAVE_MISSED_WITH_SEATS`]. The members are stranded then.
-    FOLD_AFTER_MISSED_LEAVE = "fold_after_missed_leave" for "room" in "partitions.md#partitions-and-majorities",
+    /// Like [`Self::SEATS_LOST`]. The members are stranded then.
+    FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md#a-lost-majority",
     /// No more than half of the declared voters run.
     FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md#folds",
     /// Half of all members that there have been no longer run.

@@ -45,6 +45,8 @@ pub enum Step {
     RemoveZone(u32, u8),
     /// The node, which is stranded, removes all members that it misses.
     RemoveMissing(u32),
+    /// The node, which is stranded, gives all seats to the voters that it sees. The others may still run.
+    ForceVotersGone(u32),
     /// One step of a rolling restart, as in the manual: if all nodes are ready, this one leaves and starts again, and the
     /// history waits until it is ready.
     Roll(u32),
@@ -102,6 +104,7 @@ impl Step {
         "lose_zone",
         "remove_zone",
         "remove_missing",
+        "force_voters_gone",
         "roll",
         "add_voter",
         "remove_voter",
@@ -139,6 +142,7 @@ impl Step {
             Self::LoseZone(..) => "lose_zone",
             Self::RemoveZone(..) => "remove_zone",
             Self::RemoveMissing(_) => "remove_missing",
+            Self::ForceVotersGone(_) => "force_voters_gone",
             Self::Roll(..) => "roll",
             Self::AddVoter(_) => "add_voter",
             Self::RemoveVoter(_) => "remove_voter",

@@ -49,6 +49,17 @@ impl<O: Observer> World<O> {
         self.erased().command(host, Input::Tick)
     }
 
+    /// Lets a node go on without the voters that it does not see; see [`Node::force_voters_gone`].
+    ///
+    /// # Errors
+    /// If the node refuses.
+    pub fn force_voters_gone(&mut self, host: HostId) -> Result<(), Refusal> {
+        let host_now = self.hosts[host.index()].clock_time(self.now);
+        self.hosts[host.index()].node.as_mut().ok_or(Refusal::NotRunning)?.force_voters_gone(host_now)?;
+        self.observer.removed();
+        self.erased().command(host, Input::Tick)
+    }
+
     /// Lets a node publish a rumor.
     ///
     /// # Errors

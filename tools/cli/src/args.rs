@@ -5,9 +5,9 @@ use bruit_experiments::{plan, sim};
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    agg, answer, ask, completions, config_check, conflicts, decode, demo, doctor, events, export, get, import, info,
-    join, keygen, keyring, keys, leave, load, man, members, owner, publish, reload, remove, reset_state, set, stat,
-    subscribe, tags, top, trace, unset, views, wait, watch, zones,
+    agg, answer, ask, completions, config_check, conflicts, decode, demo, doctor, events, export, force_voters_gone,
+    get, import, info, join, keygen, keyring, keys, leave, load, man, members, owner, publish, reload, remove,
+    reset_state, set, stat, subscribe, tags, top, trace, unset, views, wait, watch, zones,
 };
 use crate::deferred::Deferred;
 
@@ -63,6 +63,7 @@ pub enum Command {
     Join(join::Args),
     Leave(leave::Args),
     Remove(remove::Args),
+    ForceVotersGone(force_voters_gone::Args),
     Tags(tags::Args),
     Reload(reload::Args),
     Keygen(keygen::Args),

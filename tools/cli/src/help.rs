@@ -11,7 +11,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Membership", &["join", "leave", "remove", "tags", "zones", "events", "wait"]),
     ("Replicated keys", &["keys", "watch", "unset", "conflicts", "agg", "export", "import"]),
     ("Owners and questions", &["owner", "ask", "answer"]),
-    ("Diagnosis and repair", &["info", "stat", "trace", "views", "decode", "reset-state"]),
+    ("Diagnosis and repair", &["info", "stat", "trace", "views", "decode", "reset-state", "force-voters-gone"]),
     ("Configuration and encryption", &["config", "reload", "keygen", "keyring"]),
     ("Planning and measuring", &["plan", "load", "sim"]),
     ("Shell and manual", &["completions", "man"]),

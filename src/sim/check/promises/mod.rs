@@ -247,7 +247,7 @@ impl Promises {
                 }
                 Happening::LossReported => verdicts.judge(Promise::NoEarlyLoss, host, None),
                 Happening::Dropped(key) => self.keys.note_dropped(key.as_bytes()),
-                Happening::Folder(event) => self.fences.seats.note_folder(host, event),
+                Happening::Folder(event) => self.fences.seats.note_folder(event),
                 Happening::FenceChanged => self.fences.look(world, conditions, &mut verdicts),
             }
         }

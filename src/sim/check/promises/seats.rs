@@ -1,31 +1,31 @@
-//! Derives from the played faults which processes must know the seats of the voters, and so whether a side of a partition
-//! cannot be told from a new cluster.
+//! Follows the seats of the voters: which processes have shared them, and whether the running voters still hold them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::CheckedWorld;
 use super::conditions::Conditions;
 use crate::config::Voters;
+use crate::extensions::seating::{Lineage, Seat, Seating, VoterId};
+use crate::node::Node;
 use crate::sim::{FolderEvent, HostId};
-use crate::types::{BootId, Instant, Span};
+use crate::types::{Instant, Phase};
 
-/// The voters have agreed on seats, and told all members, after this many times `fence_ttl` without a fault.
-const SEATED_AFTER_TTLS: u32 = 4;
-
-/// The knowledge of seats that the hosts must have.
+/// The past of the seats.
 #[derive(Debug, Default)]
 pub(super) struct Seats {
-    known: BTreeMap<HostId, Known>,
-    /// The hosts whose folders may be older than their last process.
-    spoiled: BTreeSet<HostId>,
+    /// The seats that each folder has known, and each process without one.
+    known: BTreeMap<VoterId, Known>,
+    /// Whether a snapshot has failed since the last look.
+    has_failed_disk: bool,
+    /// The last time at which that was so. No ballot needs to end then.
+    pub disk_failed_at: Option<Instant>,
 }
 
-/// The last time at which a process must have known the seats.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug, Default)]
 struct Known {
-    at: Instant,
-    by: BootId,
-    seats: u32,
+    lineages: BTreeSet<Lineage>,
+    /// The last look at which another lineage was added to them.
+    changed_at: Option<Instant>,
 }
 
 /// Returns the voters that are declared on a host.
@@ -38,64 +38,65 @@ pub(super) fn is_voter(world: &CheckedWorld, host: HostId) -> bool {
     declared(world, host).is_some_and(|voters| voters.include(tags))
 }
 
-/// Returns the number of voters that have started and not left. Those for whose time of leaving `counts` is true are included.
-pub(super) fn voters(world: &CheckedWorld, conditions: &Conditions, counts: impl Fn(Instant) -> bool) -> u32 {
+/// Returns the number of voters that have started and not left.
+pub(super) fn voters(world: &CheckedWorld, conditions: &Conditions) -> u32 {
     let remains = |host: &HostId| {
         let last = conditions.instances.iter().rfind(|one| one.host == *host);
-        last.is_some_and(|last| last.ended_at.is_none_or(&counts) || last.has_crashed)
+        last.is_some_and(|last| last.ended_at.is_none() || last.has_crashed)
     };
     world.hosts().filter(remains).filter(|host| is_voter(world, *host)).count() as u32
 }
 
+impl super::Promises {
+    /// Returns whether these members need an operator to get fences: they have seats that were founded apart, or they are too
+    /// few of the voters in the seats of one of them, or in a first proposal.
+    pub fn are_seats_lost<'n>(nodes: impl Iterator<Item = &'n Node>) -> bool {
+        let members: Vec<(Seat, &Seating)> =
+            nodes.filter(|node| node.phase() == Phase::Joined).filter_map(Node::seats).collect();
+        let held =
+            |seats: &[Seat]| seats.iter().filter(|seat| members.iter().any(|(me, _)| seat.is_held_by(*me))).count();
+        members.iter().any(|(_, seating)| {
+            let Seating { seats, proposal, .. } = seating;
+            let lacks_voters =
+                if seating.has_seats() { 2 * held(seats) <= seats.len() } else { held(proposal) < proposal.len() };
+            lacks_voters || members.iter().any(|(_, other)| seating.is_foreign_to(other))
+        })
+    }
+}
+
 impl Seats {
-    pub fn note_folder(&mut self, host: HostId, event: FolderEvent) {
-        if matches!(event, FolderEvent::Damaged | FolderEvent::Restored | FolderEvent::SnapshotFailed) {
-            self.spoiled.insert(host);
+    pub fn note_folder(&mut self, event: FolderEvent) {
+        self.has_failed_disk |= event == FolderEvent::SnapshotFailed;
+    }
+
+    pub fn look(&mut self, world: &CheckedWorld) {
+        if core::mem::take(&mut self.has_failed_disk) {
+            self.disk_failed_at = Some(world.now());
+        }
+        let seats = world.hosts().filter_map(|host| world.node(host)?.seats());
+        for (me, seating) in seats.filter(|(_, seating)| seating.has_seats()) {
+            let known = self.known.entry(me.voter).or_default();
+            if known.lineages.insert(seating.lineage) && known.lineages.len() > 1 {
+                known.changed_at = Some(world.now());
+            }
         }
     }
 
-    /// Notes that all processes know the seats, if all declared voters have run without a fault for long enough.
-    pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, ttl: Span) {
-        let (now, long_ago) = (world.now(), world.now() - ttl * SEATED_AFTER_TTLS);
-        let running = || world.hosts().filter_map(|host| conditions.instance(host));
-        let seats = running().filter(|one| is_voter(world, one.host)).count() as u32;
-        let is_undisturbed = ![conditions.cut, conditions.rough].iter().any(|last| last.since(long_ago))
-            && conditions.instances.iter().all(|one| one.ended_at.unwrap_or(one.started_at) < long_ago);
-        if is_undisturbed && running().all(|one| declared(world, one.host).is_some_and(|all| all.count() <= seats)) {
-            running().for_each(|one| _ = self.known.insert(one.host, Known { at: now, by: one.boot, seats }));
-        }
+    fn known_at(&self, world: &CheckedWorld, host: HostId) -> Option<&Known> {
+        self.known.get(&world.node(host)?.seats()?.0.voter)
     }
 
-    /// Returns whether the process on a host must know seats that are in force. They may be void once half of their holders
-    /// have left or were removed.
-    pub fn are_known_at(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
-        let (Some(known), Some(instance)) = (self.known.get(&host), conditions.instance(host)) else { return false };
-        let has_folder = world.build(host).has_folder() && !self.spoiled.contains(&host);
-        let ended =
-            conditions.instances.iter().filter(|one| one.ended_at >= Some(known.at) && is_voter(world, one.host));
-        let ended: BTreeSet<HostId> = ended.map(|one| one.host).collect();
-        (known.by == instance.boot || has_folder) && ended.len() as u32 * 2 < known.seats
+    /// Returns whether the nodes on two hosts have ever shared seats. If not, they belong to two clusters.
+    pub fn were_shared(&self, world: &CheckedWorld, hosts: [HostId; 2]) -> bool {
+        let [a, b] = hosts.map(|host| self.known_at(world, host));
+        a.zip(b).is_none_or(|(a, b)| !a.lineages.is_disjoint(&b.lineages))
     }
 
-    /// Returns whether the side of a host cannot be told from a new cluster: more voters have started than one of its members
-    /// had declared at its own start, the side has a majority of that number, and none of its processes must know seats.
-    ///
-    /// With more hosts than `limits.members`, a cluster can stay apart from another one without a cut.
-    pub fn is_like_new_cluster(&self, world: &CheckedWorld, conditions: &Conditions, host: HostId) -> bool {
-        let overfull = world.node(host).filter(|node| world.hosts().count() as u32 > node.params().limits().members);
-        let is_near = |other: &HostId| {
-            let id = world.id(*other);
-            !conditions.cut_from.contains_key(&(host.min(*other), host.max(*other)))
-                && overfull.is_none_or(|node| node.members().any(|member| member.id == id && member.state.is_up()))
-        };
-        let side = || world.hosts().filter(is_near).filter(|other| conditions.instance(*other).is_some());
-        let declared_at_start =
-            side().filter_map(|other| world.node(other)?.params().voters.as_ref()).map(Voters::count);
-        let Some(declared) = declared_at_start.min() else { return false };
-        (!conditions.cut_from.is_empty()
-            || overfull.is_some() && !conditions.members(world).all(|(it, _)| is_near(&it)))
-            && declared < voters(world, conditions, |left_at| conditions.cut.since(left_at))
-            && side().filter(|other| is_voter(world, *other)).count() as u32 * 2 > declared
-            && !side().any(|other| self.are_known_at(world, conditions, other))
+    /// Returns whether an operator has forced new seats, and the nodes on two hosts have not both had them since `since`.
+    pub fn are_divided_by_force(&self, world: &CheckedWorld, hosts: [HostId; 2], since: Instant) -> bool {
+        let [Some(a), Some(b)] = hosts.map(|host| self.known_at(world, host)) else { return false };
+        let is_forced = [a, b].iter().any(|known| known.lineages.iter().any(|lineage| lineage.forced > 0));
+        let differ = a.lineages.last() != b.lineages.last() || a.changed_at.max(b.changed_at) >= Some(since);
+        world.observer.0.removals > 0 && is_forced && differ
     }
 }

@@ -210,6 +210,7 @@ impl<'a> Player<'a> {
             }
         }
         self.repair_faults();
+        self.repair_seats();
         self.finish()
     }
 
@@ -402,6 +403,7 @@ impl<'a> Player<'a> {
             Step::LoseZone(zone, death) => self.lose_zone(zone, death),
             Step::RemoveZone(by, zone) => self.remove_zone(by, zone),
             Step::RemoveMissing(by) => self.remove_missing(by),
+            Step::ForceVotersGone(by) => self.force_voters_gone(by),
             Step::Roll(number) => self.roll(number),
             Step::AddVoter(number) => self.add_voter(number),
             Step::RemoveVoter(number) => self.remove_voter(number),

@@ -4,7 +4,7 @@
 use super::{PlannedHost, Player, ProcessState, names};
 use crate::node::{Handover, Node};
 use crate::sim::HostId;
-use crate::sim::check::CheckedWorld;
+use crate::sim::check::{CheckedWorld, Promises};
 use crate::sim::swarm::script::time;
 use crate::sim::swarm::tagged_voters;
 use crate::types::{Instant, Phase, Span};
@@ -84,6 +84,30 @@ impl Player<'_> {
         self.stage.world.remove_missing(host).ok()?;
         self.script.push_command(&format!("remove-missing n{by}"));
         Some(())
+    }
+
+    pub(super) fn force_voters_gone(&mut self, by: u32) -> Option<()> {
+        let host = self.host_if(by, &[ProcessState::Up])?;
+        self.stage.world.force_voters_gone(host).ok()?;
+        self.script.push_command(&format!("force-voters-gone n{by}"));
+        Some(())
+    }
+
+    /// Forces new seats if the members have come together after the last fault, and their seats are lost.
+    pub(super) fn repair_seats(&mut self) {
+        let are_held = |world: &CheckedWorld| {
+            let nodes = || world.running().map(|(_, node)| node);
+            nodes().all(|node| node.phase() == Phase::Joined) && !Promises::are_seats_lost(nodes())
+        };
+        if self.features.fence.is_none() || self.wait_until(are_held).is_some() {
+            return;
+        }
+        if Promises::are_seats_lost(self.stage.world.running().map(|(_, node)| node)) {
+            let numbers: Vec<u32> = self.hosts.keys().copied().collect();
+            if numbers.into_iter().any(|by| self.force_voters_gone(by).is_some()) {
+                self.stage.world.observer.1.count("act", "force_voters_gone");
+            }
+        }
     }
 
     pub(super) fn found(&mut self, number: u32) -> Option<()> {

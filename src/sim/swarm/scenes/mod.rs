@@ -113,7 +113,7 @@ impl<'a> Scenes<'a> {
     fn draw_scene(&mut self) {
         let has_zones = self.features.zone_count(self.plan) > 1;
         let (has_keys, has_voters) = (self.features.encrypted, self.features.fence.is_some());
-        let scenes: [Weighted<Self>; 12] = [
+        let scenes: [Weighted<Self>; 13] = [
             (3, Self::rolling_restart),
             (3, Self::crash),
             (3, Self::short_cut),
@@ -126,6 +126,7 @@ impl<'a> Scenes<'a> {
             (5 * u32::from(has_keys), Self::rotation),
             (5 * u32::from(has_voters), Self::change_voters),
             (5 * u32::from(has_voters), Self::drifting_clocks),
+            (5 * u32::from(has_voters), Self::lone_voter),
         ];
         self.one_of_weighted(&scenes)(self);
     }

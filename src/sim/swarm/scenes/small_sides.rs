@@ -46,6 +46,35 @@ impl Scenes<'_> {
         }
     }
 
+    /// Cuts off a voter, and tries to get fences on its side: with a removal and a successor, a restart, or by force.
+    pub(super) fn lone_voter(&mut self) {
+        let lone = self.one_of(&self.voters.clone());
+        let companion = self.member();
+        let others =
+            self.members.iter().filter(|host| **host != lone && (**host != companion || self.voters.contains(host)));
+        // New hosts are on the side that is not named.
+        self.add(Act::Partition(others.fold(0, |side, host| side | 1 << (host % 64))));
+        self.wait(ALONE_AFTER_INTERVALS);
+        for _ in 0..self.one_of(&[1, 2, 3]) {
+            match self.rng.below(4) {
+                0 => self.add(Step::RemoveMissing(lone)),
+                1 => self.add(Step::ForceVotersGone(lone)),
+                2 => {
+                    self.add(Act::Crash(lone, Death::Silent));
+                    self.add(Act::Restart(lone, None));
+                }
+                _ => {
+                    if let Some(new) = self.new_host() {
+                        self.add(Step::AddVoter(new));
+                        self.voters.push(new);
+                    }
+                }
+            }
+            self.wait(self.ttl_intervals() * 2 + 4);
+        }
+        self.add(Act::Heal);
+    }
+
     /// Cuts off a side without `writer`, beyond all retentions. It is idle or writes, may restart or stop, and may grow.
     fn small_side(&mut self, writer: u32) {
         let mut others: Vec<u32> = self.members.iter().copied().filter(|host| *host != writer).collect();

@@ -114,6 +114,8 @@ pub enum Request {
     },
     /// Remove all members that are not up, so that a stranded agent accepts the smaller cluster.
     RemoveMissing {},
+    /// Give all seats to the voters that are up. The client vouches that the others are gone for good.
+    ForceVotersGone {},
     /// Ask the voters whether a member may still hold a fence.
     MayHoldFence {
         /// The member's name. The agent need not know it.
@@ -267,6 +269,7 @@ mod tests {
             (Request::Remove { node: "a".into() }, r#"{"cmd":"remove","node":"a"}"#),
             (Request::RemoveZone { zone: "a".into() }, r#"{"cmd":"remove_zone","zone":"a"}"#),
             (Request::RemoveMissing {}, r#"{"cmd":"remove_missing"}"#),
+            (Request::ForceVotersGone {}, r#"{"cmd":"force_voters_gone"}"#),
             (Request::MayHoldFence { node: "a".into() }, r#"{"cmd":"may_hold_fence","node":"a"}"#),
             (Request::Tags { set: BTreeMap::new(), unset: Vec::new() }, r#"{"cmd":"tags"}"#),
             (Request::Join { addrs: vec!["h:1".into()] }, r#"{"cmd":"join","addrs":["h:1"]}"#),

@@ -16,6 +16,9 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::UnknownMember
             | Refusal::StillAlive
             | Refusal::NotDeadYet
+            | Refusal::NoneMissing
+            | Refusal::SeatsNotLost
+            | Refusal::NoVoterIsUp
             | Refusal::TooManySeeds { .. }
             | Refusal::NotJoined
             | Refusal::BehindFold

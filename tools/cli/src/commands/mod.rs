@@ -12,6 +12,7 @@ pub mod demo;
 pub mod doctor;
 pub mod events;
 pub mod export;
+pub mod force_voters_gone;
 pub mod get;
 pub mod import;
 pub mod info;
@@ -80,6 +81,7 @@ pub fn run(command: Command) -> Result<(), Failure> {
         Command::Join(args) => join::run(args),
         Command::Leave(args) => leave::run(&args),
         Command::Remove(args) => remove::run(args),
+        Command::ForceVotersGone(args) => force_voters_gone::run(&args),
         Command::Tags(args) => tags::run(args),
         Command::Reload(args) => reload::run(&args),
         Command::Keygen(args) => keygen::run(&args),

@@ -8,7 +8,8 @@ use bruit_terminal::output;
 /// Remove a dead member, a lost zone, or all missing members from the whole cluster
 ///
 /// A member of an unreachable zone can be removed like a dead one. A removed member that still runs comes back when it
-/// reaches the cluster again.
+/// reaches the cluster again. A removed voter loses its seat only if a majority of the voters is up; otherwise see
+/// `bruit force-voters-gone`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -20,7 +21,7 @@ pub struct Args {
     #[arg(long, value_name = "ZONE", conflicts_with = "node")]
     zone: Option<String>,
     /// Remove all members that are not up, so that stranded agents accept the smaller cluster. Only if they are gone for
-    /// good: if they still run, writes may be dropped when they return, and both sides may hold fences
+    /// good: if they still run, writes may be dropped when they return. Fails if none is missing
     #[arg(long, conflicts_with_all = ["node", "zone"])]
     missing: bool,
     /// Print one JSON document
@@ -34,7 +35,7 @@ pub fn run(args: Args) -> Result<(), Failure> {
     if args.missing {
         let removed: RemovedMissing = client.ask(&Request::RemoveMissing {})?;
         if let Some(stranded) = removed.stranded {
-            eprintln!("warning: the agent is still stranded with {}; lower `voters` at every agent", stranded.seen());
+            eprintln!("warning: the agent is still stranded with {}. {}", stranded.seen(), stranded.remedy());
         }
         if args.json {
             return output::print_json(&removed);

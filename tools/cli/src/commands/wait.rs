@@ -63,6 +63,10 @@ impl Missing {
     }
 }
 
+/// The advice for an agent that gets no majority of the voters.
+const LOST_VOTERS: &str =
+    "`bruit doctor` says why; if most voters are gone for good, see `bruit force-voters-gone --help`";
+
 /// Checks the condition that the arguments describe, such as a number of members. Returns what is still missing, or
 /// `None` if the condition is met.
 fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Missing>, Failure> {
@@ -96,12 +100,10 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
     }
     let info: Info = client.ask(&Request::Info {})?;
     if args.fence && !info.fence.is_some_and(|fence| fence.valid) {
-        let state = if info.fence.is_some() {
-            "the fence of {} is not valid"
-        } else {
-            "{} has no fence (see --fence-ttl of `bruit agent`)"
-        };
-        return Ok(Some(Missing::new(state.replace("{}", &doc.own))));
+        return Ok(Some(match info.fence {
+            Some(_) => Missing { what: format!("the fence of {} is not valid", doc.own), advice: LOST_VOTERS },
+            None => Missing::new(format!("{} has no fence (see --fence-ttl of `bruit agent`)", doc.own)),
+        }));
     }
     let Some(wanted) = args.standing else { return Ok(None) };
     let standing = info.standing;
@@ -115,7 +117,8 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
         }));
     }
     let voters = info.voters.map(|seen| format!(" ({} of {} voters up)", seen.up, seen.declared)).unwrap_or_default();
-    Ok(Some(Missing::new(format!("the standing of {} is {standing}{voters} and not {}", doc.own, wanted.name()))))
+    let what = format!("the standing of {} is {standing}{voters} and not {}", doc.own, wanted.name());
+    Ok(Some(if wanted == Standing::Majority { Missing { what, advice: LOST_VOTERS } } else { Missing::new(what) }))
 }
 
 /// Waits until the condition is met, such as a number of members. Checks it at once, and again after every event.

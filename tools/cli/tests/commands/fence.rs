@@ -49,6 +49,31 @@ fn fences_end_with_contact_to_the_majority() {
 }
 
 #[test]
+fn only_the_force_command_goes_on_after_a_lost_majority() {
+    let dir = scratch("force");
+    let a = Agent::start_with(&dir, "a", &[], &FENCED);
+    let others = ["b", "c"].map(|name| Agent::start_with(&dir, name, &[&a.addr], &FENCED));
+    a.wait(&["--fence"]);
+    for (command, cause) in
+        [(&["force-voters-gone"][..], "sees a majority"), (&["remove", "--missing"], "no member is missing")]
+    {
+        let refused = a.ask(command);
+        assert!(refused.code == 1 && refused.stderr.contains(cause), "{refused:?}");
+    }
+
+    others.iter().for_each(|agent| agent.signal("KILL"));
+    a.wait(&["--members", "2", "--state", "dead"]);
+    until("the dead are removed", || a.ask(&["remove", "--missing"]).stderr.contains("force-voters-gone"));
+    until("the fence has ended", || a.ask(&["info", "--json"]).json()["fence"]["valid"] == false);
+    let waited = a.ask(&["wait", "--fence", "--timeout", "2s"]);
+    assert!(waited.code == 4 && waited.stderr.contains("force-voters-gone"), "{waited:?}");
+    assert!(a.ask(&["doctor"]).stdout.contains("force-voters-gone"));
+
+    assert_eq!(a.ask(&["force-voters-gone", "--json"]).json(), json!({"schema": 1, "seats": 1}));
+    a.wait(&["--fence", "--standing", "majority"]);
+}
+
+#[test]
 fn running_agents_change_their_voters() {
     let dir = scratch("voters");
     let file = dir.join("all.toml");
@@ -63,7 +88,7 @@ fn running_agents_change_their_voters() {
     b.wait(&["--fence"]);
     let voters = || b.ask(&["info", "--json"]).json()["voters"].clone();
 
-    until("there are seats, so b may become a voter", || b.ask(&["tags", "--set", "votes=yes"]).code == 0);
+    assert_eq!(b.ask(&["tags", "--set", "votes=yes"]).code, 0);
     until("both have seats", || voters() == json!({"up": 2, "known": 2, "declared": 1}));
     assert_eq!(a.ask(&["tags", "--unset", "votes"]).code, 0);
     until("a has given up its seat", || voters() == json!({"up": 1, "known": 1, "declared": 1}));

@@ -37,13 +37,15 @@ fn a_reload_is_applied_or_refused() {
     assert_refused(&b.ask(&["reload"]), "b.toml:5: unknown key `zon`");
     assert_eq!(b.ask(&["tags"]).stdout, "role=db\n");
 
-    // Only the running node knows that the voters have no seats yet.
-    configure(&format!("{fence}tags = {{ votes = \"yes\" }}\nleave_delay = \"1s\""));
+    // Only the running node knows the tags that the command has set, which leave no room.
+    let long = "x".repeat(150);
+    assert_eq!(b.ask(&["tags", "--set", &format!("note={long}")]).code, 0);
+    configure(&format!("{fence}tags = {{ role = \"{long}\" }}\nleave_delay = \"1s\""));
     let partly = b.ask(&["reload"]);
     assert_refused(&partly, "the tags are not changed: ");
     assert_refused(&partly, "\n  reloaded: leave_delay\n");
     assert_refused(&b.ask(&["reload"]), "the tags are not changed: ");
-    assert_eq!(b.ask(&["tags"]).stdout, "role=db\n");
+    assert_eq!(b.ask(&["tags"]).stdout, format!("note={long}\nrole=db\n"));
 }
 
 #[test]

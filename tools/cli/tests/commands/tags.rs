@@ -9,8 +9,7 @@ fn running_agents_take_new_tags() {
     let dir = scratch("tags");
     let file = dir.join("b.toml");
     let configured = |tags: &str| {
-        let fence = "voters = 1\nvoter_tag = \"votes=yes\"\nfence_ttl = \"1s\"\n";
-        std::fs::write(&file, format!("tags = {{ {tags} }}\n{fence}")).expect("a file");
+        std::fs::write(&file, format!("tags = {{ {tags} }}")).expect("a file");
     };
     configured("role = \"web\", rack = \"7\"");
     let a = Agent::start(&dir, "a", &[]);
@@ -31,7 +30,6 @@ fn running_agents_take_new_tags() {
     for (args, said) in [
         (["--unset", "rack"], "this agent has no tag `rack`"),
         (["--set", &long], "there is no room for the tag \"note\": name, zone and tags would have"),
-        (["--set", "votes=yes"], "the tag \"votes\" decides whether this node votes for fences"),
     ] {
         let refused = b.ask(&["tags", args[0], args[1]]);
         assert!(refused.code == 1 && refused.stderr.contains(said), "{refused:?}");

@@ -117,12 +117,21 @@ impl Stranded {
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         if self.counts_voters {
-            "Start the other voters, or repair the network to them. If they are gone for good, run `bruit remove --missing`, \
-             and lower `voters` at every agent"
+            "Start the other voters, or repair the network to them. If they are gone for good, or have come back without their \
+             data folders, run `bruit force-voters-gone`"
         } else {
             "Start the other members, or repair the network to them. If they are gone for good, run `bruit remove --missing`"
         }
     }
+}
+
+/// The answer to `bruit force-voters-gone --json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ForcedSeats {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// The number of voters that have seats now.
+    pub seats: u32,
 }
 
 /// The folding of shared keys, which replaces old writes by a checkpoint.

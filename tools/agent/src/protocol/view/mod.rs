@@ -7,7 +7,9 @@ mod outcomes;
 mod pairs;
 mod stat;
 
-pub use info::{Clients, Fence, Fingerprints, Folding, Info, Seal, Socket, Storage, Stranded, Usage, Voters};
+pub use info::{
+    Clients, Fence, Fingerprints, Folding, ForcedSeats, Info, Seal, Socket, Storage, Stranded, Usage, Voters,
+};
 pub use members::{Counts, Member, Members, Tags, Zone, Zones};
 pub use outcomes::{Asked, FenceOfMember, Left, Published, Removed, RemovedMissing, RemovedZone};
 pub use pairs::Pairs;

@@ -99,6 +99,7 @@ pub fn needs(request: &Request) -> Needs {
         | Request::Remove { .. }
         | Request::RemoveZone { .. }
         | Request::RemoveMissing {}
+        | Request::ForceVotersGone {}
         | Request::MayHoldFence { .. }
         | Request::Tags { .. }
         | Request::Reload {}

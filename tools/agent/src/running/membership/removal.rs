@@ -1,4 +1,5 @@
-//! Answers `bruit remove`: removes one member, all members of a lost zone, or all that are missing.
+//! Answers `bruit remove`: removes one member, all members of a lost zone, or all that are missing. Also answers
+//! `bruit force-voters-gone`.
 
 use bruit::net::{CommandError, Handle, Member};
 use bruit::wire::State;
@@ -6,7 +7,7 @@ use bruit::{NodeId, Refusal};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output;
 
-use crate::protocol::view::{Removed, RemovedMissing, RemovedZone};
+use crate::protocol::view::{ForcedSeats, Removed, RemovedMissing, RemovedZone};
 use crate::running::convert::refused;
 
 /// Removes a member that is dead or in an unreachable zone, so that all members treat it as if it had left. `node` is the
@@ -59,6 +60,11 @@ pub fn missing(handle: &Handle) -> Result<RemovedMissing, Failure> {
     handle.remove_missing().map_err(refused)?;
     let members = handle.members().iter().filter(|member| member.state.is_up()).count() as u32;
     Ok(RemovedMissing { schema: 1, members, stranded: handle.stranded().map(Into::into) })
+}
+
+/// Gives all seats to the voters that are up.
+pub fn lost_voters(handle: &Handle) -> Result<ForcedSeats, Failure> {
+    Ok(ForcedSeats { schema: 1, seats: handle.force_voters_gone().map_err(refused)? })
 }
 
 /// Returns the reason why a zone with these members cannot be removed.

@@ -212,7 +212,8 @@ fn of_agent(status: &Status, seeds: &[String], obstacle: Option<&str>, found: &m
             Severity::Critical,
             "no_fence",
             "The fence is not valid: no majority of the voters has answered in time".to_owned(),
-            "Programs that need the fence must not work here. Check the voters, and the network to them",
+            "Programs that need the fence must not work here. Check the voters, and the network to them. The first fence needs all \
+             declared voters; if some are gone for good, run `bruit force-voters-gone`",
         );
     }
     if agent.health >= 3 {

@@ -182,6 +182,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::Remove { node } => document(removal::member(&cx.handle, node)),
         Request::RemoveZone { zone } => document(removal::zone(&cx.handle, zone)),
         Request::RemoveMissing {} => document(removal::missing(&cx.handle)),
+        Request::ForceVotersGone {} => document(removal::lost_voters(&cx.handle)),
         Request::MayHoldFence { node } => document(answers::fence_of(shared, node)),
         Request::Tags { set, unset } => document(tags::change(&shared.tags, set, unset)),
         Request::Set(asked) => document(state::set(replica, asker, asked)),
