@@ -58,6 +58,8 @@ static void restore_a_core(void) {
     uint64_t now = SECOND;
     bruit_core *core = bruit_core_restore(&config, 1, 2, now, WALL_MS, NULL, 0);
     CHECK(core != NULL);
+    FAILS(bruit_core_write(core, now, WALL_MS, "early", BRUIT_OP_SET, BRUIT_RULE_KEEP, "", 0), BRUIT_REFUSED, "not ready");
+    CHECK(bruit_core_tick(core, now += 2 * SECOND) == BRUIT_OK);
     for (int i = 0; i < 40; i++) {
         char key[16];
         snprintf(key, sizeof key, "long-%d", i);
@@ -74,7 +76,10 @@ static void restore_a_core(void) {
     bruit_core_free(core);
 
     core = bruit_core_restore(&config, 3, 4, 0, WALL_MS, snapshot, len);
-    CHECK(core != NULL && bruit_core_get(core, "hits", data, sizeof data, NULL) == BRUIT_OK && strcmp(data, "5") == 0);
+    CHECK(core != NULL);
+    FAILS(bruit_core_get(core, "hits", data, sizeof data, NULL), BRUIT_REFUSED, "not ready");
+    CHECK(bruit_core_tick(core, 2 * SECOND) == BRUIT_OK);
+    CHECK(bruit_core_get(core, "hits", data, sizeof data, NULL) == BRUIT_OK && strcmp(data, "5") == 0);
     bruit_core_free(core);
     CHECK(bruit_core_restore(&config, 5, 6, 0, WALL_MS, snapshot, len - 1) == NULL);
     config.name = "b";

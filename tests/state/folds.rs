@@ -253,13 +253,15 @@ fn an_unset_during_a_fold_removes_the_sum() {
 }
 
 #[test]
-fn a_restarted_founder_keeps_what_it_writes_at_once() {
+fn a_restarted_founder_keeps_what_it_writes_before_it_is_found() {
     let (mut world, hosts) = small_stores(10, 3);
     add(&mut world, hosts[0], "n", 100);
     add_and_restart(&mut world, hosts[2], hosts[0], 30);
     assert!(checkpoints(&world, hosts[1]) > 0);
     world.crash(hosts[0], Death::Refusing);
+    world.network.partition(&[&hosts[..1]]);
     world.restart(hosts[0], None, &[]).expect("the same spec");
+    world.run_for(Span::secs(2));
     let wall_ms = 1_800_000_000_000;
     for write in [op("n", SharedOp::Add(1_000)), set("value", "v"), op("set", SharedOp::Insert(b"e"))] {
         world.write_shared(hosts[0], bruit::SharedWrite { wall_ms, ..write }).expect("it has founded a cluster");
