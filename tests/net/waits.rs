@@ -126,8 +126,10 @@ fn spare_voters_confirm_nothing_in_a_minority() {
     network.partition(["c", "d"]);
     until("two are dead", || c.members().iter().filter(|member| member.state.is_up()).count() == 2);
     c.set("key", "value").expect("there is room");
-    let half = c.wait_held(1.0, Duration::from_millis(500)).expect("it runs").coverage;
-    assert!(half.held * 2 <= half.of, "{half:?}");
+    until("it is stranded", || c.stranded().is_some());
+    for share in [0.1, 1.0] {
+        assert_eq!(c.wait_held(share, Duration::from_millis(200)).err(), Some(bruit::net::CommandError::Stranded));
+    }
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl Holding {
         if held.stranded {
             let cause = format!("the agent is stranded, and only {so_many} hold {what}");
             let advice = format!(
-                "{what} is made, and spreads when the others are back; if they are gone for good, run `bruit remove --missing`"
+                "{what} is made, and spreads when the others are back; if they are gone for good, run `bruit remove --missing`; see `{see}`"
             );
             return Err(Failure::new(Code::NotMet, cause).advise(advice));
         }

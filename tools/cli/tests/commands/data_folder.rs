@@ -167,7 +167,8 @@ fn a_damaged_file_is_kept_and_the_other_one_used() {
         for key in ["first", "second"] {
             assert_eq!(store(&a, &["set", key, "v"]).code, 0);
         }
-        drop(a);
+        // Both files then end with a snapshot. A cut in an addition would be a torn end.
+        stop(a);
         let path = dir.join("a").join(damaged);
         let bytes = fs::read(&path).expect("both files are written");
         fs::write(&path, &bytes[..bytes.len() - 1]).expect("our own file");
@@ -222,8 +223,10 @@ fn a_full_or_read_only_disk_stops_no_gossip() {
                 == json!([{"name": "a", "why": "disk_fails"}])
         });
         assert!(a.log("store_failed")["os_error"].is_number());
-        assert_eq!(b.ask(&["set", "k", "spreads", "--wait", "100%", "--timeout", TIMEOUT]).code, 0);
-        assert_eq!(a.ask(&["get", "k"]).stdout, "spreads\n");
+        let unstored = b.ask(&["set", "k", "spreads", "--wait", "100%", "--timeout", "300ms"]);
+        assert_eq!(unstored.code, 4, "a member with a folder counts only when it has stored the write");
+        until("the write spreads", || a.ask(&["get", "k"]).stdout == "spreads\n");
+        assert_eq!(a.ask(&["set", "own", "v", "--timeout", TIMEOUT]).code, 0, "the other member keeps it");
         assert!(metric(&a, "bruit_storage_failing 1"));
         let doctor = a.ask(&["doctor", "--local", "--json"]);
         assert!(doctor.code == 4 && said(&doctor, "storage").contains(cause), "{doctor:?}");

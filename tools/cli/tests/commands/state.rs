@@ -260,7 +260,8 @@ fn an_expired_overwrite_is_not_confirmed() {
     let dir = scratch("state-expired");
     let flags = ["--voters", "2"];
     let a = Agent::start_with(&dir, "a", &[], &flags);
-    done(&a, &["set", "k", "old", "--wait", "50%", "--timeout", TIMEOUT]);
+    a.wait(&["--members", "1"]);
+    done(&a, &["set", "k", "old", "--quick"]);
     let set = |key, ttl| ["set", key, "new", "--ttl", ttl, "--wait", "100%", "--timeout", TIMEOUT];
     let overwrite = command(&[&set("k", "20ms")[..], &["--control", &a.control]].concat());
     let overwrite = std::thread::spawn(|| run(overwrite, ""));

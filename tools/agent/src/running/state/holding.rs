@@ -70,7 +70,8 @@ impl<'a> Waiting<'a> {
         // Voters may join during the wait.
         let voters = || replica.standings.electorate(&replica.handle);
         let is_enough = |(held, of): (u32, u32)| f64::from(held) >= (self.asked.wait * f64::from(of)).ceil();
-        let is_met = |surveyed: &Surveyed| is_enough(counted(surveyed, voters().as_ref()));
+        let may_succeed = || self.asked.wait == 0.0 || replica.handle.stranded().is_none();
+        let is_met = |surveyed: &Surveyed| is_enough(counted(surveyed, voters().as_ref())) && may_succeed();
         // If the event loop does not answer, the survey fails too.
         let unable = || replica.handle.unable_to_store().unwrap_or_default();
         // Stop early if all members have answered, and too many of them cannot store the write.
