@@ -164,7 +164,13 @@ impl Agreement {
         }
         ballot.agreed.clear();
         if seating.proposed == ballot.number {
-            return Some(Progress { replaced: self.replace(seating.decided()), asks: false });
+            let decided = seating.decided();
+            if decided.rank() <= seating.rank() {
+                // Only a forged seating has no successor.
+                self.end_ballot();
+                return None;
+            }
+            return Some(Progress { replaced: self.replace(decided), asks: false });
         }
         let proposing = Seating { proposed: ballot.number, proposal: next.clone(), ..seating.clone() };
         let proposing = proposing.with_resigned(|seat| seating.has_resigned(seat));
