@@ -183,13 +183,13 @@ impl Node {
         if !self.cx.admit_stranger(sender.addr) {
             return Some(Err(DropReason::OverBudget));
         }
-        let cookie = Message::Cookie { nonce: hello.nonce, asker: sender.id, status: SeedStatus::Joining };
-        let answered = self.cx.answer(sender, cookie);
-        let Self { cx, members, .. } = self;
-        Some(
-            answered
-                .and_then(|()| if asks { members.join.question_searcher(cx, &members.table, &sender) } else { Ok(()) }),
-        )
+        // A stranger gets one datagram for each of its own, so that it cannot multiply traffic.
+        Some(if asks {
+            self.members.join.question_searcher(&mut self.cx, &self.members.table, &sender)
+        } else {
+            self.cx
+                .answer(sender, Message::Cookie { nonce: hello.nonce, asker: sender.id, status: SeedStatus::Joining })
+        })
     }
 
     /// Whether this node is a member, and a hello alone does not show that its sender is of the same cluster.
