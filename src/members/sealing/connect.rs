@@ -16,6 +16,9 @@ use crate::seal::{Dropped, Key, KeyId, SealDrop, Sealing};
 use crate::types::{DropReason, Phase};
 use crate::wire::{Binding, CheckExtension, Cookie, Datagram, OVERHEAD_INTRO, OVERHEAD_SEALED, Sections};
 
+/// After this many probe intervals without a datagram of a member, its packet counter may be too far ahead to guess.
+const LONG_SILENCE: u32 = 10;
+
 impl Members {
     /// Returns the checked sections of an authentic datagram. A sealed one is decrypted into `room`, and must not have
     /// arrived before. Returns `None` for a challenge or its answer, which need no further work.
@@ -29,15 +32,22 @@ impl Members {
     ) -> Result<Option<Sections<'a>>, Dropped> {
         let key = datagram.sealed_by();
         let body = authenticate(self.sealer.as_deref(), datagram, binding, room);
-        // Checksum and tag cover all 64 bits of the packet counter, but the header has only the lower half. For a
-        // sender's first datagram, the upper half is assumed to be 0. If that is wrong, the sender must introduce
-        // itself.
+        // Checksum and tag cover all 64 bits of the packet counter, but the header has only the lower half. The upper half
+        // is a guess for a sender's first datagram, and after a silence. If that is wrong, the sender must introduce itself.
         if matches!(body, Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)))
-            && sender.slot.is_some_and(|slot| self.table.get(slot).counter == 0)
+            && let Some(slot) = sender.slot
             && (datagram.header.intro.is_none() || key.is_none())
         {
-            send_whois(cx, sender.addr, datagram);
-            return Err(DropReason::UnknownSender.into());
+            let member = self.table.get(slot);
+            if member.counter == 0 {
+                send_whois(cx, sender.addr, datagram);
+                return Err(DropReason::UnknownSender.into());
+            }
+            if cx.now().since(member.heard_at) > cx.params.probe_interval * LONG_SILENCE {
+                // The member has heard as little of this node, so it could not verify the whois otherwise.
+                self.introduce_to(cx, slot);
+                send_whois(cx, sender.addr, datagram);
+            }
         }
         let is_hello = datagram.header.intro.is_some() && datagram.header.receiver.is_none();
         if is_hello && sender.slot.is_none() && matches!(body, Err(Dropped::Seal(SealDrop::Forged))) {
