@@ -127,7 +127,9 @@ impl Setup {
     pub fn node(&self, seed: u64, now: Instant) -> Node {
         let (name, boot) = (self.name.parse().expect("a name"), BootId::from_u64(Rng::from_seed(seed).next_u64()));
         let identity = Identity { name, cluster: self.cluster, addr: self.addr, boot, zone: "", tags: &self.tags };
-        Node::new(self.params.clone(), &identity, seed, now).expect("valid")
+        let mut node = Node::new(self.params.clone(), &identity, seed, now).expect("valid");
+        node.set_secret(seed.into());
+        node
     }
 
     /// Returns a node that keeps snapshots, and has founded a cluster.

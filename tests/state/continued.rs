@@ -186,8 +186,8 @@ fn soak(seed: u64) -> (i64, i64, i64) {
         recent.retain(|(then, _)| *then + TOLD_WITHIN > tick);
         least += (open - recent.len()) as i64;
         let at = rng.below(MEMBERS) as usize;
-        let joined = world.node(hosts[at]).is_some_and(|node| node.phase() == Phase::Joined);
-        if rng.below(3) == 0 && away[at].is_none() && joined {
+        let is_ready = world.node(hosts[at]).is_some_and(bruit::Node::is_ready);
+        if rng.below(3) == 0 && away[at].is_none() && is_ready {
             world
                 .write_shared(hosts[at], shared("sum", MergeRule::Counter, SharedOp::Add(1)))
                 .expect("a member writes");

@@ -172,10 +172,15 @@ fn section(cut: &mut Cut<'_>) {
         }
         "hello" => {
             cut.hex(8, "nonce");
-            cut.incarnation("incarnation");
+            if cut.bytes[cut.start + 24] == 0 {
+                cut.number(8, "protocol version");
+            } else {
+                cut.incarnation("incarnation");
+            }
             cut.number(8, "uptime in milliseconds");
             cut.named("phase", &["joining", "joined"]);
-            cut.reserved(63);
+            cut.number(1, "imported");
+            cut.reserved(62);
         }
         "cookie" => cookie(cut),
         "page_request" => {
@@ -261,7 +266,8 @@ fn section(cut: &mut Cut<'_>) {
         "surveyed" => {
             cut.hex(4, "nonce");
             cut.number(6, "complete up to");
-            cut.reserved(2);
+            cut.named("readiness", &["starting", "founding", "behind", "ready"]);
+            cut.reserved(1);
             cut.hex(8, "membership fingerprint");
             cut.hex(8, "rumor root");
             cut.hex(8, "state root");
@@ -414,7 +420,8 @@ fn cookie(cut: &mut Cut<'_>) {
     cut.addr("observed address");
     cut.named("status", &["joining", "joined", "full", "taken"]);
     cut.named("held state", &STATES);
-    cut.reserved(2);
+    cut.number(1, "ready");
+    cut.number(1, "imported");
 }
 
 /// Explains a list with one field of `len` bytes for each bucket. Successive buckets with zeros share one line.
