@@ -113,8 +113,8 @@ impl Members {
         {
             self.contact(cx, at, slot);
             if is_seed {
-                // A founder waits for 1.5 `revive_interval`s, however long the interval of the zones is.
-                let pause = cx.params.revive_interval.permille(1_250).max(self.zones.pause_between_pings(at));
+                // A founder waits a little more than a probe interval, however long the interval of the zones is.
+                let pause = cx.params.probe_interval.max(self.zones.pause_between_pings(at));
                 self.contact_by(cx, at, now + pause);
             }
             if self.zones.all()[at].reach.unreachable_since().is_some()
