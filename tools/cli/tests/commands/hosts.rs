@@ -306,7 +306,10 @@ fn partitions_end_with_one_summary() {
         assert_eq!(agent.ask(&["wait", "--members", dead, "--state", "dead"]).code, 0);
         assert_eq!(agent.ask(&["wait", "--standing", standing]).code, 0);
     }
-    assert_eq!([(&b, "red"), (&c, "blue")].map(|(agent, value)| agent.ask(&["set", "color", value]).code), [0, 0]);
+    assert_eq!(
+        [(&b, "red"), (&c, "blue")].map(|(agent, value)| agent.ask(&["set", "color", value, "--quick"]).code),
+        [0, 0]
+    );
 
     hosts.set_port(3, "up");
     for (agent, mut back) in [(&mut a, vec!["n3"]), (&mut c, vec!["n1", "n2"])] {

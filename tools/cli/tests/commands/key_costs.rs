@@ -30,11 +30,13 @@ fn the_calls_for_a_key_do_not_grow_with_the_store() {
     let mut client = Client::new(&a);
     let cases = [
         (r#"{"cmd":"get","key":"k7"}"#, 2),
-        (r#"{"cmd":"set","key":"k0","value":"w"}"#, 1),
-        (r#"{"cmd":"set","key":"k1","add":1}"#, 1),
-        (r#"{"cmd":"set","key":"k1","total":5}"#, 1),
-        (r#"{"cmd":"set","key":"s","insert":"e"}"#, 1),
-        (r#"{"cmd":"unset","key":"k#"}"#, 3),
+        (r#"{"cmd":"set","key":"k0","value":"w","quick":true}"#, 1),
+        // A further call confirms that the write is kept.
+        (r#"{"cmd":"set","key":"k0","value":"w"}"#, 2),
+        (r#"{"cmd":"set","key":"k1","add":1,"quick":true}"#, 1),
+        (r#"{"cmd":"set","key":"k1","total":5,"quick":true}"#, 1),
+        (r#"{"cmd":"set","key":"s","insert":"e","quick":true}"#, 1),
+        (r#"{"cmd":"unset","key":"k#","quick":true}"#, 3),
     ];
     for (request, each) in cases {
         let mut ask = |n: u64| assert_eq!(client.ask(&request.replace('#', &n.to_string()))["error"], Value::Null);

@@ -173,7 +173,7 @@ fn waiting_clients_have_a_limit_of_their_own() {
     }
     until("the log names the limit", || agent.ask(&["top", "--json"]).stdout.contains("32 clients wait for other"));
     assert_eq!(Client::new(&agent).ask(r#"{"cmd":"events"}"#)["event"], "subscribed");
-    assert_eq!(agent.ask(&["set", "other", "v"]).code, 0);
+    assert_eq!(agent.ask(&["set", "other", "v", "--quick"]).code, 0);
 }
 
 #[test]

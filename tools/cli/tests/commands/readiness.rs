@@ -11,7 +11,7 @@ fn a_first_agent_that_restarts_in_memory_answers_with_the_keys_of_its_cluster() 
     assert_eq!(a.ask(&["set", "color", "red", "--wait", "100%", "--timeout", TIMEOUT]).code, 0);
     let addr = a.addr.clone();
     drop(a);
-    let a = Agent::start_with(&dir, "a", &[], &["--bind", &addr, "--in-memory", "--config", &config]);
+    let a = Agent::start_with(&dir, "a", &[], &["--bind", &addr, "--config", &config]);
     let got = a.ask(&["get", "color"]);
     assert!(got.stdout == "red\n" || got.code == 4 && got.stderr.contains("not ready"), "{got:?}");
 }

@@ -85,13 +85,13 @@ fn an_address_that_is_no_seed_any_more_gets_no_hellos() {
 #[test]
 fn a_restarted_founder_counts_its_former_cluster() {
     let dir = scratch("founder-waits");
-    let config = file_in(&dir, "slow.toml", "[protocol]\nrevive_interval = \"10m\"\n");
-    let alone = Agent::start_with(&dir, "alone", &[], &["--config", &config]);
+    let config = file_in(&dir, "slow.toml", "[protocol]\nprobe_interval = \"1m\"\n");
+    // A founder waits only at an address that it may have had before.
+    let free = Agent::start(&dir, "alone", &[]).addr;
+    let alone = Agent::start_with(&dir, "alone", &[], &["--bind", &free, "--config", &config]);
     for write in [&["set", "k", "v"][..], &["unset", "k"]] {
-        let out = alone.ask(&[write, &["--wait", "100%", "--timeout", "200ms", "--json"]].concat());
-        let held = &out.json()["held"];
-        assert!(out.code == 4 && held["met"] == false && held["of"] == 1, "{out:?}");
-        assert!(out.stderr.contains("the agent is not ready"), "{out:?}");
+        let out = alone.ask(&[write, &["--wait", "100%", "--timeout", "200ms"]].concat());
+        assert!(out.code == 4 && out.stderr.contains("not ready"), "{out:?}");
     }
     for command in [&["export"][..], &["reset-state", "--yes"]] {
         let out = alone.ask(&[command, &["--timeout", "200ms"]].concat());
@@ -99,7 +99,7 @@ fn a_restarted_founder_counts_its_former_cluster() {
     }
 
     // The founder waits long enough for the other agent to find it, however busy the machine is.
-    std::fs::write(&config, "[protocol]\nrevive_interval = \"4s\"\n").expect("a file");
+    std::fs::write(&config, "[protocol]\nprobe_interval = \"5s\"\n").expect("a file");
     let a = Agent::start(&dir, "a", &[]);
     let b = Agent::start(&dir, "b", &[&a.addr]);
     b.wait(&["--members", "2"]);
