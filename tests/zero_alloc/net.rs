@@ -24,6 +24,8 @@ const NODES: usize = 32;
 const WITH_FOLDERS: usize = 4;
 /// How long the nodes run after all have joined. Optimized builds run for longer, and so handle many more rumors.
 const RUN: Duration = Duration::from_secs(if cfg!(debug_assertions) { 1 } else { 10 });
+/// The first seats need all voters. But the disk of one of these nodes fails, one changes its tags, and one crashes.
+const NO_VOTERS: [usize; 3] = [3, 4, NODES - 1];
 /// The time limit for each condition.
 pub const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -44,13 +46,14 @@ pub fn count() {
 
 fn params() -> Params {
     let params = params_with(&Config::new(Profile::Local), &Limits::for_members(64));
-    let voters = Voters::new(NODES as u32).expect("not 0");
+    let voters = Voters::new((NODES - NO_VOTERS.len()) as u32).expect("not 0").with_tag("role", "voter");
     let params = params.with_fast_suspicion(bruit::FastSuspicion::default()).expect("it fits the profile");
     params.with_fence(voters, Duration::from_secs(5)).expect("longer than a probe interval")
 }
 
 fn identity(i: usize) -> Identity<'static> {
-    Identity { zone: "here", tags: &[("role", "test")], ..fresh_identity(&format!("node-{i}"), "zero", loopback()) }
+    let tags: &[_] = if NO_VOTERS.contains(&i) { &[("role", "test")] } else { &[("role", "voter")] };
+    Identity { zone: "here", tags, ..fresh_identity(&format!("node-{i}"), "zero", loopback()) }
 }
 
 fn bind(i: usize, seeds: &[SocketAddr]) -> (Loop, Handle) {
