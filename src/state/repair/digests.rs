@@ -68,6 +68,8 @@ pub(super) struct ListingResponse<'a> {
     pub lacks_nothing: bool,
     /// Whether, in addition, the peer has all versions that have settled here.
     pub neither_lacks: bool,
+    /// Whether an owner has more logs than one comparison looks at.
+    pub is_partial: bool,
 }
 
 impl<'a> ListingResponse<'a> {
@@ -87,6 +89,7 @@ impl<'a> ListingResponse<'a> {
             awaited_owner: None,
             lacks_nothing: false,
             neither_lacks: false,
+            is_partial: false,
         }
     }
 
@@ -181,6 +184,7 @@ impl OwnLogs<'_> {
         let (mut turn, mut differing) = (Turn::default(), Digests::new());
         for alike in theirs.chunk_by(|one, next| one.owner == next.owner) {
             turn.select_to_match(self.store, alike[0].owner, salt);
+            response.is_partial |= turn.is_partial;
             // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
             // generation, so it may match several logs. The fewer logs are left, the rarer this is.
             differing.clear();

@@ -249,6 +249,9 @@ impl States {
         let (named, member_for, settle) = (named_log(cx, members), now.since(self.joined_at), members.settle_time());
         OwnLogs { store: &self.store, gaps: &self.gaps, chores: &self.chores, named, now, member_for, settle }
             .compare(listing, &mut response);
+        if response.is_partial {
+            cx.differences.note_partial_comparison(FingerprintKind::State, members.table.peer_at(slot));
+        }
         let is_checked = !head.is_back() && self.peer_check.peer() == Some(slot);
         let is_enough =
             if self.peer_check.handover_peer().is_some() { response.neither_lacks } else { response.lacks_nothing };
