@@ -410,7 +410,7 @@ impl Members {
             } else if claim.state == State::Suspect && cx.params.accusers > 0 {
                 self.on_refuted_accusation(cx);
             }
-            if claim.state != State::Alive && claim.incarnation.generation() == own.generation() {
+            if claim.state == State::Suspect && claim.incarnation.generation() == own.generation() {
                 // The refutation may never have left this host.
                 cx.start(Timer::CutOff);
             }
