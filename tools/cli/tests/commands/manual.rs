@@ -388,7 +388,7 @@ fn a_full_member_lacks_a_write_and_differs() {
         "$ writer=b",
         "$ bruit agent --name b --bind 127.0.0.1:4102 --control b.sock --join 127.0.0.1:4101 &",
         &full("c"),
-        "$ bruit wait --members 3 && bruit set x 1 >/dev/null && bruit set y 1 >/dev/null",
+        "$ bruit wait --members 3",
     ];
     // On a busy machine, b may need more than a second.
     assert_block("troubleshooting", "set", &before, (" 1s", " 10s"));
