@@ -117,7 +117,11 @@ fn wrong_with((nth, case): &(usize, Case)) -> Vec<String> {
 }
 
 fn wrong_among(key: &str, settings: [&Settings; 2]) -> Vec<String> {
-    let outcome = play(settings);
+    let is_full = key == "limits.members";
+    let mut outcome = play(7, settings);
+    if is_full {
+        outcome.quiet = (outcome.quiet + (8..=10).map(|seed| play(seed, settings).quiet).sum::<f64>()) / 4.0;
+    }
     let mut wrong = Vec::new();
     println!("{key}: {:.0} bytes a second", outcome.quiet);
     for (n, lacks) in outcome.lacks.iter().enumerate() {
@@ -129,7 +133,7 @@ fn wrong_among(key: &str, settings: [&Settings; 2]) -> Vec<String> {
             ));
         }
     }
-    if outcome.quiet > if key == "limits.members" { QUIET_IF_FULL } else { QUIET } {
+    if outcome.quiet > if is_full { QUIET_IF_FULL } else { QUIET } {
         wrong.push(format!("{key}: {:.0} bytes a second though all is quiet: {:?}", outcome.quiet, outcome.sent));
     }
     wrong

@@ -31,7 +31,7 @@ const MEASURED: Span = Span::secs(60);
 /// ping them.
 pub const QUIET: f64 = 117.0 * 1.4;
 /// The same if some member tables are too small. Nodes for which a member has no room ask it again and again. The result
-/// depends on who has got the places: twelve seeds gave 158 to 210 bytes.
+/// depends on who has got the places: twelve seeds gave 156 to 249 bytes. So this bounds the mean of several.
 pub const QUIET_IF_FULL: f64 = 117.0 * 2.0;
 
 /// The settings of a node: its protocol configuration and its memory limits.
@@ -81,8 +81,8 @@ fn write<'a>(key: &'a str, value: Option<&'a [u8]>, class: Class) -> Write<'a> {
 
 /// Runs a cluster in which half of the nodes have the first settings, and half the second. Each node publishes and
 /// writes as much as its settings permit. Then waits until the traffic is low.
-pub fn play(settings: [&Settings; 2]) -> Outcome {
-    let mut world = World::with_bounds(7, Bounds { events: 1 << 14, ..Bounds::default() });
+pub fn play(seed: u64, settings: [&Settings; 2]) -> Outcome {
+    let mut world = World::with_bounds(seed, Bounds { events: 1 << 14, ..Bounds::default() });
     let latency = Latency::Uniform(Span::micros(100), Span::micros(400));
     world.network.set_all(Link { latency, ..Link::default() });
     let hosts = start(&mut world, settings);
