@@ -16,9 +16,6 @@ use crate::seal::{Dropped, Key, KeyId, SealDrop, Sealing};
 use crate::types::{DropReason, Phase};
 use crate::wire::{Binding, CheckExtension, Cookie, Datagram, OVERHEAD_INTRO, OVERHEAD_SEALED, Sections};
 
-/// After this many probe intervals without a datagram of a member, its packet counter may be too far ahead to guess.
-const LONG_SILENCE: u32 = 10;
-
 impl Members {
     /// Returns the checked sections of an authentic datagram. A sealed one is decrypted into `room`, and must not have
     /// arrived before. Returns `None` for a challenge or its answer, which need no further work.
@@ -43,9 +40,7 @@ impl Members {
                 send_whois(cx, sender.addr, datagram);
                 return Err(DropReason::UnknownSender.into());
             }
-            if cx.now().since(member.heard_at) > cx.params.probe_interval * LONG_SILENCE {
-                // The member has heard as little of this node, so it could not verify the whois otherwise.
-                self.introduce_to(cx, slot);
+            if member.may_have_outrun_counter(cx.now(), cx.params.probe_interval) {
                 send_whois(cx, sender.addr, datagram);
             }
         }

@@ -128,6 +128,11 @@ impl Member {
         }
     }
 
+    /// Whether the member has been silent for so long that its packet counter may be too far ahead to guess.
+    pub(crate) fn may_have_outrun_counter(&self, now: Instant, probe_interval: Span) -> bool {
+        self.counter != 0 && now.since(self.heard_at) > probe_interval * 10
+    }
+
     /// Expands `low`, the lower 32 bits of a packet counter in a header, to the 64-bit value that is nearest to the
     /// highest counter seen (RFC 4303, appendix A).
     #[must_use]

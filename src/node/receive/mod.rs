@@ -15,7 +15,7 @@ use core::net::SocketAddr;
 use super::Node;
 use super::extensions::check_one;
 use crate::context::Sender;
-use crate::seal::Dropped;
+use crate::seal::{Dropped, SealDrop};
 use crate::types::{BootId, ClusterKey, DropReason, Phase};
 use crate::wire::{Binding, Datagram, Header, Kind, MAX_MAX_DATAGRAM};
 
@@ -48,8 +48,15 @@ impl Node {
         let (cluster, receiver) = self.accept_header(from, &datagram, room)?;
         let (mut sender, counter) = self.members.identify(&mut self.cx, from, &datagram)?;
         let binding = Binding { cluster, sender: sender.boot, receiver, counter_high: (counter >> 32) as u32 };
-        let opened = self.members.open(&mut self.cx, &datagram, (&sender, counter, &binding), room, check_one)?;
-        let Some(sections) = opened else { return Ok(()) };
+        let opened = self.members.open(&mut self.cx, &datagram, (&sender, counter, &binding), room, check_one);
+        if let (Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)), Some(slot)) =
+            (&opened, sender.slot)
+            && self.members.table.get(slot).may_have_outrun_counter(self.cx.now(), self.cx.params.probe_interval)
+        {
+            // The member has heard as little of this node, so it may be unable to verify the whois.
+            self.members.introduce_to(&mut self.cx, slot);
+        }
+        let Some(sections) = opened? else { return Ok(()) };
         self.members.admit_sender(&mut self.cx, &datagram, (&sender, counter), sections)?;
         let is_fast = self.dispatch(&datagram, &mut sender, sections);
         // Repairs and probes are paced for a few datagrams a second from a neighbour, so fast pings take no part in them.
