@@ -271,6 +271,11 @@ impl Readiness {
         is_new.then_some(waited)
     }
 
+    /// Notes that the asked member still waits for a former cluster. That wait is bounded, so it is no stall.
+    pub const fn note_founding_member(&mut self, now: Instant) {
+        self.since = now;
+    }
+
     /// Ends the tour, and returns whether it has made the member ready. A node that is behind stays unready, unless it `has_folder`
     /// with stored state: it could have become ready alone, too.
     pub fn end_tour(&mut self, has_folder: bool) -> bool {

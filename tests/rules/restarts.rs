@@ -161,6 +161,16 @@ fn a_new_cluster_takes_writes_once_it_is_ready() {
 }
 
 #[test]
+fn a_joiner_that_waits_with_its_founder_has_not_stalled() {
+    let config = Config { revive_interval: core::time::Duration::from_millis(200), ..Config::default() };
+    let specs = (0..2).map(|nth| Spec::new(&name(nth), params_with(&config, &limits())));
+    let mut world = World::new(1);
+    let hosts = start_all(&mut world, Build::default(), specs);
+    run_until_ready(&mut world);
+    assert!(!has_given_up(&world, hosts[1]));
+}
+
+#[test]
 fn a_seed_with_a_new_disk_is_found_however_long_it_was_away() {
     for (seed, (n, pause)) in (0..).zip([(2, 3), (3, 10), (3, 45), (5, 900), (12, 45), (12, 900)]) {
         let (mut world, hosts, first) = with_one_seed(seed, n, (false, false));

@@ -186,7 +186,8 @@ impl Node {
                 asks_now = readiness.is_founder && !readiness.tour.has_gap && !readiness.awaits_cluster();
                 asked = None;
             }
-            Some((_, ReadyStatus::Founding | ReadyStatus::Starting | ReadyStatus::Behind)) => {}
+            Some((_, ReadyStatus::Founding)) => readiness.note_founding_member(now),
+            Some((_, ReadyStatus::Starting | ReadyStatus::Behind)) => {}
             None => asked = asked.filter(|slot| !self.passes_over(readiness, *slot)),
         }
         match asked.or_else(|| self.next_of_tour(readiness)) {
