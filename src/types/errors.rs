@@ -193,7 +193,7 @@ impl fmt::Display for Refusal {
             ),
             Self::SeatsNotLost => f.write_str(
                 "the node sees a majority of the voters, or they are still agreeing on their first seats; if some have just \
-                 failed, try again when it is in the minority",
+                 failed, try again when they are declared dead",
             ),
             Self::NoVoterIsUp => {
                 f.write_str("the node sees no voter that could take a seat; declare the voters, and start one of them")
