@@ -4,7 +4,7 @@
 //! one, all members may have been replaced, or have restarted without folders, and then an encryption key or a name must
 //! show that this is the same cluster.
 
-/// What a node and a cluster have in common, from the least to the most.
+/// The link between a node and a cluster, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Acquaintance {
     #[default]
@@ -26,7 +26,7 @@ pub(crate) enum KeyMatch {
     Other,
 }
 
-/// What is known about a cluster that a restored node has found.
+/// The facts about a cluster that a restored node has found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     pub acquaintance: Acquaintance,

@@ -26,7 +26,7 @@ pub(crate) const STALLED_AFTER: u32 = 5;
 /// A node has stalled after this many intervals, even if entries still arrive.
 const CATCH_UP_MAX: u32 = 60;
 
-/// What a founder knows about the processes that ran in its place before.
+/// A founder's knowledge of the processes that ran in its place before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Past {
     /// The system has just chosen its port, so nobody will look for it.

@@ -26,7 +26,7 @@ pub(super) struct Origin {
     keys: ArrayVec<u64, KEYS_MAX>,
     /// Whether the node has not been in a cluster with others since.
     is_unconfirmed: bool,
-    /// What the member through which this node joins has shown.
+    /// The facts from the member through which this node joins.
     supplier: Found,
     /// The time of the first and of the last hello from a cluster that may be another one.
     greeted: Option<(Instant, Instant)>,
