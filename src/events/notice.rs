@@ -223,6 +223,9 @@ pub enum Notice {
         /// The name of the file in the folder.
         file: &'static str,
     },
+    /// A key in memory no longer matches its hash. The node has stopped as if it had crashed, and keeps its last good
+    /// snapshot. This notice is not repeated.
+    MemoryDamaged,
     /// A write to a shared key has no effect, or an unset has not removed all that it should, because the cluster has
     /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member
     /// was away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was
@@ -366,6 +369,7 @@ impl Notice {
             Self::StoreFailed { .. } => "store_failed",
             Self::StoreRecovered { .. } => "store_recovered",
             Self::FileDamaged { .. } => "file_damaged",
+            Self::MemoryDamaged => "memory_damaged",
             Self::Stranded(_) => "stranded",
             Self::StrandingEnded => "stranding_ended",
             Self::LongRounds { .. } => "long_rounds",

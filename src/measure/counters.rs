@@ -254,11 +254,8 @@ counters! {
     state_removals_forgotten,
     /// Entries of the replicated state refused or evicted because the store was full, or refused as too long.
     state_refused,
-    /// Pages (consecutive entries that one member has written) dropped because an entry in them was damaged, and
-    /// damaged entries dropped from this node's own memory.
+    /// Pages (consecutive entries that one member has written) dropped because an entry in them was damaged.
     state_corrupt,
-    /// Sums of the state fingerprint that a memory error had changed, and that were computed again.
-    state_sums_mended,
     /// How often this node dropped all entries of other members, because the replicated state of the cluster was reset
     /// by command. The members that wrote the entries then send them again.
     state_resets,

@@ -64,7 +64,9 @@ impl Node {
             self.states.survey.continue_round(&mut self.cx, &self.members);
             self.with_fences(Fences::take_step);
         }
-        if has_work {
+        if self.states.is_damaged {
+            self.stop_after_damage();
+        } else if has_work {
             let has_majority = self.minority().is_none();
             self.states.on_work_timer(&mut self.cx, &self.members, has_majority);
         }

@@ -123,7 +123,7 @@ pub(crate) struct RawLog {
     pub generation: U32,
     pub floor: RawSequence,
     pub partial: u8,
-    pub lost: u8,
+    pub unused: u8,
 }
 
 /// Removes an entry of an earlier page or, with the version 0, an empty log.

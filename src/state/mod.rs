@@ -116,6 +116,8 @@ pub(crate) struct States {
     reconciling: spread::reconciling::Reconciling,
     pub resets: Resets,
     scrub: Scrub,
+    /// Whether an entry no longer matches its hash.
+    pub is_damaged: bool,
     /// The slot at which the search for an empty log continues.
     next_released: LogSlot,
     /// The last time at which that search has found none.
@@ -209,6 +211,7 @@ impl States {
             reconciling: spread::reconciling::Reconciling::new(),
             resets: Resets::default(),
             scrub: Scrub::new(),
+            is_damaged: false,
             next_released: LogSlot::FIRST,
             searched_logs_at: Instant::EARLIEST,
             generations: Generations::default(),

@@ -91,6 +91,7 @@ impl Notice {
             | Self::SeedUnresolved { .. }
             | Self::StoreFailed { .. }
             | Self::FileDamaged { .. }
+            | Self::MemoryDamaged
             | Self::Fence { valid: false } => Severity::Warn,
         }
     }
@@ -383,6 +384,10 @@ impl fmt::Display for Notice {
                 f,
                 "the file {file} of the data folder is damaged, and is kept as {file}.damaged; this node has started from \
                  the other file, and gets newer keys from the members; check the disk"
+            ),
+            Self::MemoryDamaged => f.write_str(
+                "a key has changed in memory by itself, so this node has stopped, and its data folder is as it was; check \
+                 the memory of the host, and start the node again",
             ),
             Self::LongRounds { count, longest, job } => write!(
                 f,

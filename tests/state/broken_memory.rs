@@ -1,9 +1,9 @@
-//! Tests that a changed bit in memory does no lasting harm (R20 in `docs/rules.md`). Two nodes run without a network
+//! Tests that a changed bit in memory stops the node, and reaches no other one (R20 in `docs/rules.md`). Two nodes run without a network
 //! between them, and one bit is flipped at a time.
 
 use bruit::extensions::state_fetch::{StateFetch, StateRange};
-use bruit::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, STATE_BUCKETS, Section, Writer};
-use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Span, Write};
+use bruit::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, Section, State, Writer};
+use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Notice, Phase, Span, Write};
 
 use crate::common::pair::{Pair, addr};
 use crate::common::params::params_with;
@@ -12,9 +12,6 @@ const KEY: &[u8] = b"load";
 const VALUE: &[u8] = b"0.75";
 /// The number of bits that are flipped in turn: those of an entry, its key and its value.
 const BITS: usize = Node::STATE_ENTRY_BITS + (KEY.len() + VALUE.len()) * 8;
-
-/// The bit that says whether the entry outlives its owner.
-const DURABLE: usize = 64 + 8 + 2;
 
 /// Returns the slot in which a node holds the entry of an owner for [`KEY`].
 fn slot_of(node: &Node, owner: NodeId) -> u32 {
@@ -74,46 +71,30 @@ impl Replicas {
         nodes.iter().all(holds) && roots[0] == roots[1] && roots[0].0 == roots[0].1
     }
 
-    fn corrupt(&self, node: usize) -> u64 {
-        self.0.nodes[node].counters().state_corrupt
+    /// Flips a bit in the first node's copy of an entry. `owner` is the node that has written the entry.
+    fn flip(&mut self, owner: usize, bit: usize) {
+        let owner = self.id(owner);
+        let node = &mut self.0.nodes[0];
+        node.flip_state_bit(slot_of(node, owner), bit);
     }
 
-    fn step(&mut self) {
-        self.0.step(|_, _| ());
-    }
-
-    /// Runs until both nodes agree again. Returns `false` if that takes too long.
-    fn heals(&mut self) -> bool {
-        let until = self.0.now + Span::secs(120);
-        while self.0.now < until {
-            self.step();
-            if self.agrees() {
-                return true;
+    /// Checks that the first node stops and says why, and that the other one takes that for no farewell.
+    fn assert_stops_within(&mut self, span: Span) {
+        let (until, id) = (self.0.now + span, self.id(0));
+        let [node, other] = &mut self.0.nodes;
+        let mut buf = [0; MIN_MAX_DATAGRAM];
+        while let Some(due) = node.poll_timeout().filter(|due| *due <= until) {
+            self.0.now = self.0.now.max(due);
+            node.handle_input(self.0.now, Input::Tick).expect("a tick is never refused");
+            while let Some(sent) = node.poll_transmit(self.0.now, &mut buf) {
+                other
+                    .handle_input(self.0.now, Input::Datagram { from: addr(0), bytes: &buf[..sent.len] })
+                    .expect("taken");
             }
         }
-        false
-    }
-
-    /// Checks that the periodic check of the memory (the scrub) corrects exactly one of the sums that make up the
-    /// fingerprint, and that both nodes agree from then on.
-    fn mends_sums(&mut self, bit: usize) {
-        let until = self.0.now + Span::secs(2 * STATE_BUCKETS as u64);
-        while self.0.nodes[0].counters().state_sums_mended == 0 {
-            self.step();
-            assert!(self.0.now < until, "bit {bit}");
-        }
-        assert!(self.heals(), "bit {bit}");
-        run(&mut self.0, Span::secs(2 * STATE_BUCKETS as u64));
-        let mended = self.0.nodes.each_ref().map(|node| node.counters().state_sums_mended);
-        assert!(self.agrees() && mended == [1, 0], "bit {bit}: {mended:?}");
-        assert_eq!((self.corrupt(0), self.corrupt(1)), (0, 0), "bit {bit}");
-    }
-
-    /// Flips a bit in the copy that `node` holds of an entry. `owner` is the node that has written the entry.
-    fn flip(&mut self, node: usize, owner: usize, bit: usize) {
-        let owner = self.id(owner);
-        let node = &mut self.0.nodes[node];
-        node.flip_state_bit(slot_of(node, owner), bit);
+        assert_eq!((node.phase(), node.poll_timeout()), (Phase::Left, None));
+        assert!(core::iter::from_fn(|| node.poll_notice()).any(|notice| notice == Notice::MemoryDamaged));
+        assert!(other.members().any(|member| member.id == id && member.state != State::Left));
     }
 
     /// Returns the entries that the first node sends when the second one asks for one datagram of an owner's log: the
@@ -157,125 +138,35 @@ impl Replicas {
 
 #[test]
 fn damaged_entries_are_never_sent() {
-    for owner in 0..2 {
-        for bit in 0..BITS {
-            let mut replicas = Replicas::in_step();
-            replicas.flip(0, owner, bit);
-            let told = replicas.told(owner, 1);
-            // The entry before the damaged one may be sent, unless the damage makes the order of the two uncertain.
-            assert!(told.is_empty() || told == [(1, true)], "owner {owner}, bit {bit}: {told:?}");
-            assert_eq!(replicas.corrupt(0), 1, "owner {owner}, bit {bit}");
-            // The entries after the damaged one are not sent until that one is restored. Otherwise receivers would take
-            // it for superseded.
-            let again = replicas.told(owner, 2);
-            assert!(owner == 0 || again.is_empty(), "owner {owner}, bit {bit}: {again:?}");
-            assert!(replicas.heals(), "owner {owner}, bit {bit}");
-            assert_eq!((replicas.corrupt(0), replicas.corrupt(1)), (1, 0), "owner {owner}, bit {bit}");
-        }
-    }
-}
-
-#[test]
-fn the_scrub_repairs_damaged_entries() {
-    for owner in 0..2 {
-        for bit in 0..BITS {
-            let mut replicas = Replicas::in_step();
-            replicas.flip(0, owner, bit);
-            while replicas.corrupt(0) == 0 {
-                replicas.step();
-            }
-            assert!(replicas.heals(), "owner {owner}, bit {bit}");
-            assert_eq!((replicas.corrupt(0), replicas.corrupt(1)), (1, 0), "owner {owner}, bit {bit}");
-        }
-    }
-}
-
-#[test]
-fn the_scrub_repairs_damaged_sums() {
-    // The fingerprint of the state (the root), the sum of a bucket and the two sums of a log have 64 bits each. Flip
-    // every ninth of these bits, one at a time.
-    for bit in (0..4 * 64).step_by(9) {
+    for (owner, bit) in (0..2).flat_map(|owner| (0..BITS).map(move |bit| (owner, bit))) {
         let mut replicas = Replicas::in_step();
-        let owner = replicas.id(1);
-        replicas.0.nodes[0].flip_state_sum(owner, 1, bit);
-        // Only a damaged root makes the fingerprints differ at once. A damaged sum of a bucket or a log has no effect
-        // until it is compared, or subtracted from the root.
-        assert_eq!(replicas.agrees(), bit >= 64);
-        replicas.mends_sums(bit);
+        replicas.flip(owner, bit);
+        let told = replicas.told(owner, 1);
+        // The entry before the damaged one may be sent, unless the damage makes the order of the two uncertain.
+        assert!(told.is_empty() || told == [(1, true)], "owner {owner}, bit {bit}: {told:?}");
+        replicas.assert_stops_within(Span::millis(1));
     }
 }
 
 #[test]
-fn damaged_ghosts_leave_no_wrong_sums() {
-    // Flip the bits that decide what the entry adds to the fingerprint: those of its checksum, and the one that says
-    // whether it outlives its owner.
-    for bit in (0..64).step_by(7).chain([DURABLE]) {
+fn the_scrub_stops_a_damaged_node() {
+    for (owner, bit) in (0..2).flat_map(|owner| (0..BITS).map(move |bit| (owner, bit))) {
         let mut replicas = Replicas::in_step();
-        let owner = replicas.id(1);
-        let pair = &mut replicas.0;
-        let ghost = slot_of(&pair.nodes[0], owner);
-        let write = Write { key: KEY, value: Some(VALUE), class: Class::Urgent, durable: true, ttl: None };
-        pair.nodes[1].handle_input(pair.now, Input::Write(write)).expect("room");
-        pair.deliver(|_, _| ());
-        assert_ne!(slot_of(&pair.nodes[0], owner), ghost, "the old entry is superseded");
-        pair.nodes[0].flip_state_bit(ghost, bit);
-        run(pair, Span::secs(5));
-        replicas.mends_sums(bit);
+        replicas.flip(owner, bit);
+        replicas.assert_stops_within(Span::secs(20));
     }
 }
 
-/// Writes many keys at the node `owner`, damages one of them at node 0, and checks that both nodes hold all of them again
-/// after a while. `value_len` is the length of each value in bytes.
-fn repairs_one_of_many(owner: usize, forgets_tombstone: bool, value_len: usize) {
-    let limits = Limits { members: 4, state_keys: 512, state_value: 4_000, events: 64, ..Limits::for_members(4) };
-    let config = Config { tombstone_retention: core::time::Duration::from_secs(5), ..Config::default() };
-    let params = params_with(&config, &limits);
-    let mut pair = Pair::joined(&params, 0, Instant::ZERO, |_| ());
-    run(&mut pair, Span::secs(3));
-    let (value, keys) = (vec![b'v'; value_len], 30_000 / value_len);
-    let key = |nth: usize| if nth == keys * 5 / 6 { KEY.to_vec() } else { format!("key {nth}").into_bytes() };
-    let write = |pair: &mut Pair, key: &[u8], value: Option<&[u8]>| {
-        let write = Write { key, value, class: Class::Normal, durable: true, ttl: None };
-        pair.nodes[owner].handle_input(pair.now, Input::Write(write)).expect("room");
-    };
-    (0..keys).for_each(|nth| write(&mut pair, &key(nth), Some(&value)));
-    if forgets_tombstone {
-        write(&mut pair, b"short-lived", Some(b""));
-        write(&mut pair, b"short-lived", None);
-    }
-    run(&mut pair, Span::secs(20));
-    let id = pair.nodes[owner].me().id;
-    let agrees = |pair: &Pair| {
-        let holds = |node: &Node, nth| node.state(pair.now, id, &key(nth)).map(|view| view.value) == Some(&value[..]);
-        let holds_all = pair.nodes.iter().all(|node| (0..keys).all(|nth| holds(node, nth)));
-        holds_all && pair.nodes[0].state_root() == pair.nodes[1].state_root()
-    };
-    let case = format!("owner {owner}, forgets a tombstone: {forgets_tombstone}, {value_len} bytes");
-    assert!(agrees(&pair), "{case}");
-    let slot = slot_of(&pair.nodes[0], id);
-    pair.nodes[0].flip_state_bit(slot, BITS);
-    while pair.nodes[0].counters().state_corrupt == 0 {
-        pair.step(|_, _| ());
-    }
-    run(&mut pair, Span::secs(120));
-    assert!(agrees(&pair), "{case}");
-    assert_eq!(pair.nodes[0].counters().state_corrupt, 1, "{case}");
-}
-
 #[test]
-fn damage_in_long_logs_is_repaired() {
-    repairs_one_of_many(1, false, 100);
-    repairs_one_of_many(0, false, 100);
-}
-
-#[test]
-fn damage_before_a_forgotten_tombstone_is_repaired() {
-    repairs_one_of_many(1, true, 100);
-    repairs_one_of_many(0, true, 100);
-}
-
-#[test]
-fn damaged_long_entries_are_repaired() {
-    repairs_one_of_many(1, false, 3_000);
-    repairs_one_of_many(0, false, 3_000);
+fn no_snapshot_ends_after_damage() {
+    let mut replicas = Replicas::in_step();
+    replicas.flip(0, Node::STATE_ENTRY_BITS);
+    let Pair { nodes: [node, _], now } = &mut replicas.0;
+    node.keep_snapshots();
+    node.request_snapshot();
+    let parts: Vec<_> = core::iter::from_fn(|| node.poll_snapshot(*now, 1, &mut [0; 64])).take(1_000).collect();
+    assert!(!parts.is_empty() && parts.iter().all(|part| !part.is_last));
+    node.request_last_snapshot();
+    assert_eq!(node.snapshot_due(), None);
+    replicas.assert_stops_within(Span::millis(1));
 }

@@ -1,5 +1,4 @@
-//! No call grows with the former generations of an owner, or with the store in which a memory error is repaired. Both are
-//! counted in the entries and logs that the calls touch.
+//! No call grows with the former generations of an owner, as counted in the entries and logs that the calls touch.
 
 use core::time::Duration;
 
@@ -128,8 +127,7 @@ fn an_owner_of_many_generations_comes_is_compared_and_goes() {
         nodes.run_until(|[_, other]| other.members().count() == 1);
         let is_forgotten = nodes.end_phase("it is forgotten");
         nodes.run(Span::secs(600));
-        assert!(nodes.pair.nodes.iter().all(|node| node.counters().state_sums_mended == 0));
-        [comes, is_compared, fails, is_forgotten, nodes.end_phase("the sums are checked")]
+        [comes, is_compared, fails, is_forgotten, nodes.end_phase("the store is scrubbed")]
     }));
 }
 
@@ -148,25 +146,5 @@ fn no_old_generation_starves() {
             nodes.agree();
             assert_eq!(nodes.pair.nodes[0].me().incarnation.generation(), generation, "{mode:?}");
         }
-    }
-}
-
-#[test]
-fn a_damaged_entry_is_removed_in_steps() {
-    // A bit of the hash, the one that says whether the entry is durable, and one of the key.
-    for bit in [0, 64 + 8 + 2, Node::STATE_ENTRY_BITS] {
-        assert_bounded([300, 3_000].map(|keys| {
-            let mut nodes = Counted::new(Mode::PushPull);
-            (0..keys).for_each(|nth| nodes.write(&nth.to_string()));
-            nodes.agree();
-            nodes.is_cut = true;
-            nodes.end_phase("");
-            nodes.pair.nodes[1].flip_state_bit(200, bit);
-            nodes.run_until(|[_, other]| other.counters().state_corrupt == 1);
-            nodes.run(Span::millis(10));
-            let other = &nodes.pair.nodes[1];
-            assert_eq!((other.state_root(), other.state_used().0), (other.state_root_anew(), keys - 1));
-            [nodes.end_phase("the scrub finds it")]
-        }));
     }
 }

@@ -55,9 +55,6 @@ const FOLDS: [&str; 7] = [
     "notice write_dropped",
 ];
 
-/// The only counter that may stay at zero: it counts repaired memory errors, which no input can cause.
-const BEYOND_INPUTS: &str = "counter state_sums_mended";
-
 #[test]
 fn inputs_allocate_nothing() {
     let _cores = crate::CORES.read();
@@ -73,7 +70,7 @@ fn inputs_allocate_nothing() {
     let mut never = Vec::new();
     for (what, times) in &seen {
         report += &format!("{times:>10}  {what}\n");
-        if *times == 0 && what != BEYOND_INPUTS {
+        if *times == 0 {
             never.push(what.clone());
         }
     }

@@ -1,9 +1,8 @@
-//! Changes single bits of the replicated state, as a memory error would. Only tests of the repair do this.
+//! Changes single bits of the replicated state, as a memory error would. Only tests do this.
 
 use crate::bounded::EntrySlot;
 use crate::node::Node;
 use crate::state::store::PROTECTED_BITS;
-use crate::types::NodeId;
 
 impl Node {
     /// The number of bits of an entry that its hash protects, not counting the bits of its key and its value.
@@ -15,14 +14,5 @@ impl Node {
     #[doc(hidden)]
     pub fn flip_state_bit(&mut self, slot: u32, bit: usize) {
         self.states.store.flip(EntrySlot::new(slot), bit);
-    }
-
-    /// Flips one bit of the hash sums that make up the fingerprint of the state. There are four sums of 64 bits: the
-    /// fingerprint itself, the sum over the range of node ids that includes the owner, and two sums over the owner's
-    /// writes.
-    #[doc(hidden)]
-    pub fn flip_state_sum(&mut self, owner: NodeId, generation: u32, bit: usize) {
-        let log = self.states.store.find_log(owner, generation).expect("the owner has written in this generation");
-        self.states.store.flip_sum(log, bit);
     }
 }

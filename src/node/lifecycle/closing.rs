@@ -1,10 +1,26 @@
 //! The last work of a node that has left: it accounts for the rumors that it misses, and then reports the leave.
 
-use crate::events::Event;
+use crate::events::{Event, Notice};
 use crate::node::Node;
 use crate::types::Phase;
 
 impl Node {
+    /// Stops a node whose memory has failed. It sends no farewell, so the others take that for a crash.
+    #[cold]
+    pub(in crate::node) fn stop_after_damage(&mut self) {
+        if self.cx.phase() != Phase::Left {
+            self.cx.notify(Notice::MemoryDamaged);
+            self.members.set_phase(&mut self.cx, Phase::Left);
+        }
+        self.cx.disarm_all();
+    }
+
+    /// Whether the node has stopped with [`Notice::MemoryDamaged`].
+    #[cfg(feature = "net")]
+    pub(crate) const fn has_stopped_after_damage(&self) -> bool {
+        self.states.is_damaged && matches!(self.cx.phase(), Phase::Left)
+    }
+
     /// Whether the node has left, and [`Event::LeaveDone`] is still to come.
     pub(crate) fn is_closing(&self) -> bool {
         self.cx.phase() == Phase::Left && !self.is_closed

@@ -241,7 +241,8 @@ impl Node {
     /// waits for the next one.
     #[must_use]
     pub fn snapshot_due(&self) -> Option<Instant> {
-        let snapshots = self.snapshots.as_ref()?;
+        // The last good snapshot must stay.
+        let snapshots = self.snapshots.as_ref().filter(|_| !self.states.is_damaged)?;
         match snapshots.stage {
             Stage::Idle => {}
             Stage::Writing(_) => return Some(self.cx.now()),

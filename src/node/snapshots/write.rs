@@ -148,7 +148,7 @@ impl Node {
             if taken < rest.len() || writing.step == Step::Ended {
                 break taken == rest.len();
             }
-            if budget.left() == 0 {
+            if budget.left() == 0 || self.states.is_damaged {
                 // The search for changes can be outrun too.
                 writing.discarded += u64::from(allowed).saturating_sub(len as u64);
                 break false;
@@ -250,7 +250,7 @@ impl Node {
                 if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {
                     put(out, Kind::Clock, &[&wall_ms.to_le_bytes()]);
                 }
-                if !self.states.copy_next(&mut self.cx, &self.members, out, budget) {
+                if !self.states.copy_next(&mut self.cx, out, budget) {
                     self.write_last_records(snapshots, writing);
                 }
             }

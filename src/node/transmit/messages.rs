@@ -112,14 +112,14 @@ impl Node {
             }
             Message::StateWant { .. } => self.states.write_state_wants(&mut self.cx, outgoing, writer),
             Message::StateReply { .. } | Message::OwnWrites { .. } => {
-                self.states.write_state_reply(&mut self.cx, &self.members, outgoing, writer);
+                self.states.write_state_reply(&mut self.cx, outgoing, writer);
             }
-            Message::StatePart { index } => self.states.write_state_part(&mut self.cx, &self.members, index, writer),
+            Message::StatePart { index } => self.states.write_state_part(&mut self.cx, index, writer),
             Message::StateWalk { from, datagrams } => {
                 self.states.write_state_walk(&mut self.cx, (from, datagrams), writer)
             }
             Message::StateSpan { nonce, from, part, parts } => {
-                self.states.write_state_span(&mut self.cx, &self.members, outgoing, (nonce, from, part, parts), writer)
+                self.states.write_state_span(&mut self.cx, outgoing, (nonce, from, part, parts), writer)
             }
             Message::Survey { nonce } => self.states.write_survey(&mut self.cx, nonce, writer),
             Message::Surveyed { nonce, complete } => {
@@ -148,7 +148,7 @@ impl Node {
         let range = self.states.survey.overwrites.next_before(&mut question)?;
         let log = self.states.store.find_log(range.owner, range.life)?;
         let versions = (range.after, range.upto.min(self.states.store.log(log).complete));
-        let page = self.states.write_state_page(&mut self.cx, &self.members, writer, log, versions, None)?;
+        let page = self.states.write_state_page(&mut self.cx, writer, log, versions, None)?;
         self.cx.push(Outgoing { message: Question { sent_upto: page.upto.into(), ..question }.into(), ..*outgoing });
         Some(())
     }

@@ -50,11 +50,6 @@ impl Watch {
         self.has_new_writes |= log.kind().is_of_writer() && log.era() <= self.era;
     }
 
-    /// Notes that a memory error has destroyed an entry.
-    pub const fn note_damage(&mut self) {
-        self.has_new_writes = true;
-    }
-
     /// Notes a contribution that has just taken effect.
     pub fn note_contribution(&mut self, held: &Held<'_>) {
         match held.stamp.log().kind() {

@@ -332,18 +332,6 @@ mod tests {
         );
     }
 
-    #[cfg(feature = "sim")]
-    #[test]
-    fn a_damaged_key_does_not_keep_a_fold_from_ending() {
-        for damaged in 0..4 {
-            let mut keys = Keys::new(64);
-            (0..4).for_each(|_| _ = keys.write_log(1, [(0, 1)]));
-            keys.store.flip(EntrySlot::new(damaged), crate::state::store::PROTECTED_BITS);
-            assert_ne!(keys.store.key(EntrySlot::new(damaged)), Keys::key(0).as_bytes());
-            assert_eq!(keys.make(1).seal.lines, 4);
-        }
-    }
-
     #[test]
     fn a_long_manifest_takes_several_entries() {
         for count in [LINES_IN_ENTRY_MAX - 1, LINES_IN_ENTRY_MAX, LINES_IN_ENTRY_MAX + 1] {

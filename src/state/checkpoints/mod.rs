@@ -174,13 +174,6 @@ impl Folds {
         }
     }
 
-    /// Notes that a memory error has destroyed an entry.
-    pub(super) const fn note_damage(&mut self) {
-        if let Some(watch) = self.watch() {
-            watch.note_damage();
-        }
-    }
-
     pub const fn status(&self) -> Folding {
         self.status
     }

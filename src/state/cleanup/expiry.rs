@@ -1,44 +1,36 @@
 //! Marks entries as [settled](crate::state), removes expired ones, and scrubs the store, since memory can fail.
 
-use crate::bounded::EntrySlot;
-use crate::context::Context;
-use crate::members::{LOCAL_SLOT, Members};
+use crate::bounded::{EntrySlot, LogSlot};
+use crate::context::{Context, Timer};
+use crate::members::Members;
 use crate::state::States;
 use crate::state::chores::Chore;
 use crate::state::reader::Reader;
 use crate::state::repair::missing_versions::Gaps;
-use crate::state::store::{Budget, Entry, EntryStage, LogKind, OMITTED, Store, SumCheck};
+use crate::state::store::{Budget, Entry, EntryStage, LogKind, OMITTED, Store};
 use crate::types::{Instant, Span};
-use crate::wire::STATE_BUCKETS;
+
+/// The number of logs that a scrub may put to [rest](Store::rest_if_old).
+const LOGS_PER_SCRUB: usize = 16;
 
 /// The progress of the periodic check for memory errors.
 #[derive(Debug)]
 pub(in crate::state) struct Scrub {
-    /// The [bucket](crate::state) whose sums the next check for memory errors recomputes.
-    bucket: usize,
-    sums: Option<SumCheck>,
-    /// The entry slot at which the next check for memory errors continues.
     slot: EntrySlot,
+    log: LogSlot,
 }
 
 impl Scrub {
     pub const fn new() -> Self {
-        Self { bucket: 0, sums: None, slot: EntrySlot::FIRST }
+        Self { slot: EntrySlot::FIRST, log: LogSlot::FIRST }
     }
 
-    /// Begins to check the sums of the next bucket, unless the last check is still running.
-    fn begin_next_sums(&mut self) {
-        if self.sums.is_none() {
-            self.sums = Some(SumCheck::new(self.bucket));
-            self.bucket = (self.bucket + 1) % STATE_BUCKETS;
-        }
-    }
-
-    /// Continues the check of the sums, and counts it if a memory error had changed them.
-    fn continue_sums(&mut self, store: &mut Store, cx: &mut Context, budget: &mut Budget) {
-        if let Some(was_wrong) = self.sums.as_mut().and_then(|sums| sums.step(store, budget)) {
-            self.sums = None;
-            cx.counters.state_sums_mended += u64::from(was_wrong);
+    fn rest_old_logs(&mut self, store: &mut Store) {
+        for _ in 0..LOGS_PER_SCRUB {
+            let log = store.first_log_from(self.log);
+            self.log = log.map_or(LogSlot::FIRST, LogSlot::next);
+            let Some(log) = log else { return };
+            store.rest_if_old(log);
         }
     }
 
@@ -169,8 +161,6 @@ impl States {
                 self.deadlines.set(cx.now(), slot, cx.now());
             }
         }
-        self.store.continue_recounts(budget);
-        self.scrub.continue_sums(&mut self.store, cx, budget);
     }
 
     /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
@@ -186,24 +176,17 @@ impl States {
         }
     }
 
-    /// Checks one entry and the sums of one [bucket](crate::state) for memory errors (rule R20 in `docs/rules.md`).
-    /// Called periodically. A damaged entry is dropped, and then fetched again.
+    /// Checks one entry for memory errors (rule R20 in `docs/rules.md`). Called periodically.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        let root = self.root();
-        self.scrub.begin_next_sums();
-        self.scrub.continue_sums(&mut self.store, cx, &mut self.jobs.budget);
-        self.note_root_change(now, root);
-        if self.scrub.sums.is_some() || self.store.is_recounting() {
-            self.jobs.wake(cx);
-        }
+        self.scrub.rest_old_logs(&mut self.store);
         let store = &self.store;
         let Some(slot) = self.scrub.next_entry(store) else { return };
         let log = store.get(slot).log();
         let record = store.log(log);
         let is_unknown = record.owner != cx.me.id && members.table.find(record.owner).is_none();
         if !self.store.is_intact(slot) {
-            self.drop_corrupt(cx, members, slot);
+            self.note_damage(cx);
         } else if is_unknown && !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention {
             // The owner has been down for longer than dead members are remembered, so drop its ephemeral entries.
             if record.id().kind() == LogKind::Named {
@@ -215,36 +198,11 @@ impl States {
         }
     }
 
-    /// Removes an entry that a memory error has damaged. If the entry is another member's, the whole log counts as
-    /// missing from now on, so that the entry is fetched again. This node's own log keeps its watermark, which is the
-    /// version of the last write. With a lower one, the next writes would use the same versions again. Instead, its
-    /// pages say that entries may be missing ([`Log::lost`](crate::state::store::Log::lost)).
-    pub(in crate::state) fn drop_corrupt(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
-        let now = cx.now();
-        cx.counters.state_corrupt += 1;
-        let log = self.store.get(slot).log();
-        let root = self.root();
-        self.deadlines.cancel(slot);
-        self.store.remove_corrupt(slot);
-        self.jobs.wake(cx);
-        self.folds.note_damage();
-        self.note_root_change(now, root);
-        self.gaps.forget_log(self.store.log(log).id());
-        // The lost entry may have been this node's running total for a key. The next write to the same log would
-        // replace it without the earlier additions, so use a new log.
-        self.writers.finish(self.store.log(log).id());
-        let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
-        let record = self.store.log_mut(log);
-        let is_own = record.owner == cx.me.id && record.generation == generation;
-        if is_own {
-            record.lost = true;
-        } else if record.id().kind() != LogKind::Named {
-            // Marking the log as incomplete would hide its other entries. To accept the lost entry again, it suffices
-            // to stop counting missing versions as removed.
-            record.floor = 0;
-        } else {
-            (record.complete, record.complete_before_refetch, record.floor) = (0, 0, 0);
-        }
+    /// Notes that a memory error has changed an entry. No snapshot ends from now on, and the next tick stops the node.
+    #[cold]
+    pub(in crate::state) fn note_damage(&mut self, cx: &mut Context) {
+        self.is_damaged = true;
+        cx.arm(Timer::StateWork, cx.now());
     }
 }
 

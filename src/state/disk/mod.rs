@@ -60,16 +60,10 @@ impl States {
 
     /// Takes one step of copying the store, which appends at most one record to `out`. Returns `false` if the snapshot
     /// is up to date.
-    pub(crate) fn copy_next(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        out: &mut Vec<u8>,
-        budget: &mut Budget,
-    ) -> bool {
+    pub(crate) fn copy_next(&mut self, cx: &mut Context, out: &mut Vec<u8>, budget: &mut Budget) -> bool {
         let step = Copier { store: &mut self.store, estimates: &self.estimates, now: cx.now(), budget }.step(out);
-        step.unwrap_or_else(|corrupt| {
-            self.drop_corrupt(cx, members, corrupt);
+        step.unwrap_or_else(|_| {
+            self.note_damage(cx);
             true
         })
     }

@@ -76,8 +76,7 @@ impl Copier<'_> {
     /// Appends the next record of a log. Returns `Ok(false)` if the log is fully copied, and `Err` with the slot of an
     /// entry that a memory error has damaged.
     fn copy_log(&mut self, log: LogSlot, copied: &mut CopiedLog, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
-        let Log { owner, generation, complete, complete_before_refetch, floor, partial, lost, .. } =
-            *self.store.log(log);
+        let Log { owner, generation, complete, complete_before_refetch, floor, partial, .. } = *self.store.log(log);
         // A log that is being fetched again lacks only ephemeral entries.
         let watermark = complete.max(complete_before_refetch);
         if watermark > copied.complete {
@@ -96,10 +95,10 @@ impl Copier<'_> {
         }
         copied.has_gap &= self.store.last_version(log) > complete;
         let partial = partial || complete < watermark || copied.has_skipped || copied.partial;
-        let wanted = CopiedLog { floor: floor.max(copied.floor), partial, lost, ..*copied };
+        let wanted = CopiedLog { floor: floor.max(copied.floor), partial, ..*copied };
         if core::mem::replace(copied, wanted) != wanted {
             let (owner, generation, floor) = (owner.as_u64().into(), generation.into(), RawSequence::new(wanted.floor));
-            let raw = RawLog { owner, generation, floor, partial: partial.into(), lost: lost.into() };
+            let raw = RawLog { owner, generation, floor, partial: partial.into(), unused: 0 };
             put(out, Kind::Log, &[raw.as_bytes()]);
         }
         Ok(false)
@@ -238,7 +237,7 @@ impl States {
         if let Some(log) = self.store.find_log(NodeId::from_u64(raw.owner.get()), raw.generation.get()) {
             let record = self.store.log_mut(log);
             record.floor = record.floor.max(raw.floor.get());
-            (record.partial, record.lost) = (raw.partial != 0, raw.lost != 0);
+            record.partial = raw.partial != 0;
         }
     }
 

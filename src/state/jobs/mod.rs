@@ -90,8 +90,7 @@ impl States {
         let mut budget = Budget::new(whole.div_ceil(2));
         self.handle_deadlines(cx, members, &mut budget);
         budget = Budget::new(budget.left() + whole / 2);
-        // Any removal of an entry may have found it damaged.
-        if core::mem::take(&mut self.jobs.is_pending) || self.store.is_recounting() {
+        if core::mem::take(&mut self.jobs.is_pending) {
             self.continue_visible_jobs(cx, members, &mut budget);
             self.continue_fold(cx, members, has_majority, &mut budget);
             self.continue_cleanup(cx, members, &mut budget);

@@ -40,7 +40,6 @@ impl States {
     pub(crate) fn write_state_span(
         &mut self,
         cx: &mut Context,
-        members: &Members,
         outgoing: &Outgoing,
         (nonce, from, part, parts): (u64, StatePoint, u8, u8),
         writer: &mut Writer<'_>,
@@ -58,7 +57,7 @@ impl States {
         while at < to {
             let Some((log, after)) = next_log_after(&self.store, at) else { break };
             let complete = self.store.log(log).complete;
-            let Some(page) = self.write_state_page(cx, members, writer, log, (after, complete), None) else {
+            let Some(page) = self.write_state_page(cx, writer, log, (after, complete), None) else {
                 break;
             };
             let record = self.store.log(log);

@@ -470,17 +470,6 @@ impl Gaps {
             self.forget(index);
         }
     }
-
-    /// Requests all of this node's own damaged log from the sender of a page, unless it is being requested already.
-    pub fn request_damaged_log(&mut self, sender: Sender, log: &Log) {
-        let &Log { owner, generation, complete, .. } = log;
-        if self.find(owner, generation).is_none() {
-            // If the table of missing versions is full, nothing is requested now. The next page of this log leads to
-            // another attempt.
-            let _is_recorded =
-                self.add_missing((owner, generation), (0, complete), sender.slot.unwrap_or(MemberSlot::NONE));
-        }
-    }
 }
 
 #[cfg(test)]

@@ -61,10 +61,10 @@ impl States {
     }
 
     /// Writes the next datagram of the transfer at an index: pages from as many ranges as fit.
-    pub(crate) fn write_state_part(&mut self, cx: &mut Context, members: &Members, index: u8, writer: &mut Writer<'_>) {
+    pub(crate) fn write_state_part(&mut self, cx: &mut Context, index: u8, writer: &mut Writer<'_>) {
         let index = usize::from(index);
         while let Some(cursor) = self.serving.cursor(index) {
-            let Some(sent) = self.write_range(cx, members, writer, (index, cursor)) else { break };
+            let Some(sent) = self.write_range(cx, writer, (index, cursor)) else { break };
             if !self.serving.advance(index, sent) {
                 break;
             }
@@ -74,20 +74,14 @@ impl States {
     }
 
     /// Writes as much of a requested range as fits. Returns `None` if the range has to begin the next datagram.
-    fn write_range(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        writer: &mut Writer<'_>,
-        (index, at): (usize, Cursor),
-    ) -> Option<Sent> {
+    fn write_range(&mut self, cx: &mut Context, writer: &mut Writer<'_>, (index, at): (usize, Cursor)) -> Option<Sent> {
         let StateRange { owner, life, after, upto } = at.range;
         let Some(log) = self.store.find_log(owner, life) else { return Some(Sent::All) };
         let upto = upto.min(self.store.log(log).complete);
         if upto <= after {
             return Some(Sent::All);
         }
-        let page = self.write_state_page(cx, members, writer, log, (after, upto), at.last_entry);
+        let page = self.write_state_page(cx, writer, log, (after, upto), at.last_entry);
         let complete = self.store.log(log).complete;
         let is_young = |slot| self.store.get(slot).stage() == EntryStage::Settling;
         let has_holes = page.map_or_else(|| self.store.find_version(log, after + 1).is_none(), |page| page.has_holes);
@@ -127,13 +121,7 @@ impl States {
     /// Writes the entries of a log that a peer lacks. If the next messages in the outbox send entries of other logs to
     /// the same peer, writes these entries into the same datagram. If the entries of a log do not fit into one
     /// datagram, the peer gets only the latest ones. It then requests the earlier ones as fast as it can receive them.
-    pub(crate) fn write_state_reply(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        outgoing: &Outgoing,
-        writer: &mut Writer<'_>,
-    ) {
+    pub(crate) fn write_state_reply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
         if matches!(outgoing.message, Message::StateReply { .. }) && !cx.budgets.repair.spend(cx.now(), 1) {
             cx.counters.budget_held += 1;
             return;
@@ -143,7 +131,7 @@ impl States {
             next.map(|next| next.message)
         {
             if let Some(log) = self.store.find_log(want.owner, want.life)
-                && !self.write_reply_pages(cx, members, writer, log, want.after)
+                && !self.write_reply_pages(cx, writer, log, want.after)
             {
                 // The page needs a datagram of its own. It is queued again, after the messages that already wait.
                 push_answer(cx, Outgoing { message, ..*outgoing });
@@ -155,14 +143,7 @@ impl States {
 
     /// Writes the entries of a log after the version `after`. If they do not even fit into an empty datagram, writes
     /// only the last ones. Returns `false` if they do not fit beside the other content of this datagram.
-    fn write_reply_pages(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        writer: &mut Writer<'_>,
-        log: LogSlot,
-        after: u64,
-    ) -> bool {
+    fn write_reply_pages(&mut self, cx: &mut Context, writer: &mut Writer<'_>, log: LogSlot, after: u64) -> bool {
         let now = cx.now();
         let complete = self.store.log(log).complete;
         if complete <= after {
@@ -178,7 +159,7 @@ impl States {
             let first = self.store.first_of_last_that_fit(now, earliest, complete, room);
             base = first.map_or(after, |slot| self.store.previous_version(slot).max(after));
         }
-        if self.write_state_page(cx, members, writer, log, (base, complete), None).is_none() {
+        if self.write_state_page(cx, writer, log, (base, complete), None).is_none() {
             // The entry is too long for one datagram. Its first piece shows the peer that there is a version to
             // request.
             if let Some(slot) = self.store.first_after(log, base) {

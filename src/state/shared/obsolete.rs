@@ -121,8 +121,7 @@ impl<'a> Reader<'a> {
     {
         let time = (held.head.clock, held.stamp);
         let lists = self.store.by_time(held.key, is_wanted, move |other| other >= time);
-        // A memory error may have changed the order.
-        lists.flatten().filter(move |(_, other)| *other < time).filter_map(move |(slot, _)| self.held_at(slot))
+        lists.flatten().filter_map(move |(slot, _)| self.held_at(slot))
     }
 
     /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes

@@ -80,8 +80,7 @@ impl<'a> Reader<'a> {
         head: ContributionHead,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
         let timed = self.slots_ahead(key, head).filter_map(move |slot| self.held_at(slot));
-        // A memory error may have changed the key of an entry, which no retraction could then overwrite.
-        let ahead = timed.filter(move |held| held.key == key).filter_map(move |held| self.counted(held));
+        let ahead = timed.filter_map(move |held| self.counted(held));
         let all = self.each_counting(key, move |shape| must_name(&head, shape)).chain(ahead);
         all.filter(move |held| held.stamp.log() != log)
     }

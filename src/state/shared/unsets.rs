@@ -155,9 +155,6 @@ impl Unsets {
         if written.is_err() {
             cx.counters.state_refused += 1;
             states.store.unmark_key(key.as_bytes());
-        } else if states.store.is_marked(first) {
-            // A memory error has changed its key, so the retraction has not found it.
-            states.store.unmark(first);
         }
         states.store.for_unsets = used_max.saturating_sub(states.store.used());
         NAME * count

@@ -302,9 +302,8 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
-        // A memory error may have changed the key of an entry, which no retraction could then overwrite.
         let all = self.store.contributions_left(key, is_wanted).filter_map(move |slot| self.held_at(slot));
-        all.filter(move |held| held.key == key).filter_map(move |held| self.counted(held))
+        all.filter_map(move |held| self.counted(held))
     }
 
     /// Whether an entry unsets a plain value, and its key has one. A conflict may end when it goes, even if it is hidden.

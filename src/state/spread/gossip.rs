@@ -115,7 +115,7 @@ impl States {
             if extent.upto < upto && !continues && skip_older_changes(&mut self.store, cx, members, log) {
                 continue;
             }
-            let Some(page) = self.write_page_extent(cx, members, writer, log, base, extent) else {
+            let Some(page) = self.write_page_extent(cx, writer, log, base, extent) else {
                 // Too little room for a short entry only means that the datagram is full.
                 self.gossip.needs_own_datagram |= room > writer.datagram_len() / 8;
                 return false;
@@ -167,7 +167,6 @@ impl States {
     pub(crate) fn write_state_page(
         &mut self,
         cx: &mut Context,
-        members: &Members,
         writer: &mut Writer<'_>,
         log: LogSlot,
         (base, upto): (u64, u64),
@@ -177,14 +176,13 @@ impl States {
         let room = writer.remaining().checked_sub(STATE_PAGE_HEAD)?;
         let extent = self.store.page_extent(now, log, (base, upto), at_base, room);
         self.store.note_unfitting_entry(now, writer, base, &extent);
-        self.write_page_extent(cx, members, writer, log, base, extent)
+        self.write_page_extent(cx, writer, log, base, extent)
     }
 
     /// Writes the part of a log that [`Store::page_extent`](crate::state::store::Store::page_extent) has found to fit.
     fn write_page_extent(
         &mut self,
         cx: &mut Context,
-        members: &Members,
         writer: &mut Writer<'_>,
         log: LogSlot,
         base: u64,
@@ -193,8 +191,8 @@ impl States {
         let now = cx.now();
         let is_complete = extent.upto <= base || self.gaps.has_all_between(self.store.log(log), (base, extent.upto));
         debug_assert!(is_complete, "receivers drop what a page omits");
-        if let Some(slot) = extent.corrupt {
-            self.drop_corrupt(cx, members, slot);
+        if extent.corrupt.is_some() {
+            self.note_damage(cx);
         }
         let record = self.store.log(log);
         let &Log { owner, generation, partial, .. } = record;

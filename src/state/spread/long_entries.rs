@@ -126,10 +126,6 @@ impl States {
             Err(result) => return result,
         };
         wake_for(sender, &mut self.store, cx, log);
-        if self.store.log(log).lost && is_own_present_log(cx, members, owner, generation) {
-            // A memory error has destroyed an entry somewhere in this log.
-            self.gaps.request_damaged_log(sender, self.store.log(log));
-        }
         if !self.gaps.needs_long_page(self.store.log(log), versions) {
             cx.counters.state_known += 1;
             return PageResult::Done;

@@ -1,21 +1,19 @@
 //! Handles pages of this node's own log, which other members send back to it.
 //!
-//! Usually such a page has nothing new. But it can show that another process has written under this node's name, that
-//! the sender has dropped or ignored an entry, or it can supply an entry that a memory error has destroyed here.
+//! Usually such a page has nothing new. But it can show that another process has written under this node's name, or that
+//! the sender has dropped or ignored an entry.
 
-use super::receive_pages::source_of;
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::EntrySlot;
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::store::{Log, LogCursor};
+use crate::state::store::LogCursor;
 use crate::state::{States, named_log};
 use crate::wire::{StateEntry, WholePage};
 
 impl States {
     /// Handles a page of this node's present generation. If it has other writes than this node has made, another process
     /// with the same name has made them, and no member remembered that when this node joined. This node then takes a
-    /// higher generation and writes its entries again (rules R1 and R9 in `docs/rules.md`). Otherwise the page can only
-    /// restore entries lost to a memory error (rule R20).
+    /// higher generation and writes its entries again (rules R1 and R9 in `docs/rules.md`).
     pub(super) fn on_own_generation(
         &mut self,
         cx: &mut Context,
@@ -31,8 +29,6 @@ impl States {
         };
         if page.entries().any(is_of_other_process) {
             self.requests.raise_above = Some(head.life);
-        } else if let Some(log) = own_log.filter(|log| self.store.log(*log).lost) {
-            self.restore_own_entries(cx, members, sender, log, page);
         } else {
             self.on_page_from(cx, members, sender.slot);
             self.gaps.note_compared((head.owner, head.life), (head.base, head.upto));
@@ -64,39 +60,6 @@ impl States {
             self.requests.raise_above = Some(generation);
         }
         is_unwritten
-    }
-
-    /// Takes back entries of this node's own log that a memory error has destroyed (rule R20 in `docs/rules.md`).
-    fn restore_own_entries(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        log: LogSlot,
-        page: &WholePage<'_>,
-    ) {
-        self.on_page_from(cx, members, sender.slot);
-        let source = source_of(members, sender, page);
-        for entry in page.entries() {
-            let _result = self.apply_entry(cx, members, log, &entry, &source);
-        }
-        self.note_restored(sender, log, (page.head().base, page.head().upto));
-    }
-
-    /// Records which entries of this node's own damaged log have been restored: those after the version `base` and up
-    /// to `upto`. The destroyed entry may be anywhere in the log. So this requests the whole log, which counts as
-    /// damaged ([`Log::lost`]) until all of it has arrived.
-    fn note_restored(&mut self, sender: Sender, log: LogSlot, (base, upto): (u64, u64)) {
-        let &Log { owner, generation, .. } = self.store.log(log);
-        self.gaps.request_damaged_log(sender, self.store.log(log));
-        let gaps = &mut self.gaps;
-        let Some(index) = gaps.find(owner, generation) else { return };
-        gaps.fill(index, (base, upto), 0);
-        let requested = *gaps.get(index);
-        if gaps.complete_upto(index) == requested.known_upto {
-            gaps.forget(index);
-            self.store.log_mut(log).lost = requested.held_upto > 0;
-        }
     }
 
     /// Handles the entries of this node's own log that a peer's page of this log omits. Drops two kinds of them:

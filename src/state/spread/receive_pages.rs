@@ -45,9 +45,6 @@ pub(in crate::state) struct PageSource {
     sender: Sender,
     /// The estimated time for which the page was on its way: half of the round-trip time, or 0 if that is unknown.
     transit: Span,
-    /// The floor of the page: the version up to which the sender may have forgotten tombstones. 0 if the sender may
-    /// have dropped ephemeral entries.
-    floor: u64,
 }
 
 /// The result of applying a page.
@@ -133,7 +130,7 @@ impl States {
             Ok(log) => {
                 wake_for(sender, &mut self.store, cx, log);
                 if self.estimates.is_in_doubt() && !self.first_copy.is_restoring() {
-                    self.compare_ages(cx, members, (sender, source_of(members, sender, page).transit), page);
+                    self.compare_ages(cx, members, (sender, source_of(members, sender).transit), page);
                 }
                 let result = self.apply_to_log(cx, members, sender, log, page);
                 self.install_if_complete(cx, log);
@@ -289,7 +286,7 @@ impl States {
     ) -> Option<PageResult> {
         let now = cx.now();
         let head = page.head();
-        let source = source_of(members, sender, page);
+        let source = source_of(members, sender);
         let mut any_new = false;
         let advances = watermark == Watermark::Advances;
         let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
@@ -461,14 +458,10 @@ fn refused_by_checkpoint(
 /// Whether a version that is not stored was superseded or removed. The floor shows this only up to the watermark, because
 /// later versions may not have arrived yet.
 fn is_gone(log: &Log, draft: &Draft<'_>, is_settled: bool, source: &PageSource) -> bool {
-    // An entry of this node's own may also be missing here because a memory error has destroyed it. If the sender has
-    // forgotten the same tombstones and still holds the entry, the entry was not removed.
-    let may_be_lost = log.lost && source.floor >= log.floor;
     // A log is fetched again only for its ephemeral entries. But another process may have reused the generation, so a
     // recent write counts, and all that the owner sends.
     let was_known = draft.nature.durable && is_settled && source.sender.id != log.owner;
-    draft.version <= log.floor.min(log.complete) && !may_be_lost
-        || was_known && draft.version <= log.complete_before_refetch && !log.lost
+    draft.version <= log.floor.min(log.complete) || was_known && draft.version <= log.complete_before_refetch
 }
 
 /// Wakes a dormant log of which a page has arrived, and sends it back. No listing has shown the sender that it is empty, and
@@ -487,10 +480,9 @@ pub(in crate::state) fn is_expired(cx: &Context, draft: &Draft<'_>, age: Span) -
 }
 
 /// Returns the facts about a page that are needed to apply each of its entries.
-pub(super) fn source_of(members: &Members, sender: Sender, page: &WholePage<'_>) -> PageSource {
+pub(super) fn source_of(members: &Members, sender: Sender) -> PageSource {
     let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
-    let floor = if page.head().partial { 0 } else { page.head().floor };
-    PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2, floor }
+    PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2 }
 }
 
 /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if

@@ -39,8 +39,7 @@ impl Reconciling {
 
     /// Whether the pages of a log must have the flag LOST. A key may have moved into a range that the peer already has.
     pub fn may_omit_keys(&self, now: Instant, log: &Log) -> bool {
-        log.lost
-            || !log.owner_is_up && log.id().kind() == LogKind::Named && now < self.changes_until[group_of(log.owner)]
+        !log.owner_is_up && log.id().kind() == LogKind::Named && now < self.changes_until[group_of(log.owner)]
     }
 }
 

@@ -102,15 +102,7 @@ impl Store {
         self.mark_changed(slot);
     }
 
-    /// Notes that a damaged entry is about to be removed. Its key is not known, and a [recount](super::recount) corrects the
-    /// plain sum if its hash is wrong.
-    pub(super) fn note_damage(&mut self, slot: EntrySlot) {
-        self.update_plain_sum(slot, u64::wrapping_sub);
-        self.mark_all_changed();
-    }
-
     fn update_plain_sum(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
-        self.recount_plain_sum(slot, apply);
         let Some((log, sum)) = self.summed else { return };
         if self.get(slot).log() == log && self.is_plain(slot) {
             self.summed = Some((log, apply(sum, self.get(slot).check)));

@@ -3,17 +3,17 @@
 //! Each restart and each change of tags leaves such a log. It has to stay, since only its floor shows a returning member
 //! that its keys are gone. But there may be thousands, so all but the latest are *dormant*: only their whole id finds them.
 //! Joiners and snapshots still copy them. A page of a dormant log wakes it, and so does a request. It rests again with
-//! the next generation of its owner, or the next [check of its sums](super::SumCheck).
+//! the next generation of its owner, or when the scrub reaches it.
 
 use arrayvec::ArrayVec;
 
-use super::{LogId, Store};
+use super::{LogId, LogKind, Store};
 use crate::bounded::LogSlot;
 use crate::types::NodeId;
 
 /// The latest logs of an owner stay awake. A listing tells twice as many generations apart.
 const AWAKE: usize = 8;
-/// A new generation looks at this many logs before those. The check of the sums finds the others.
+/// A new generation looks at this many logs before those. The scrub finds the others.
 const RESTED_AT_ONCE: usize = 24;
 
 impl Store {
@@ -26,8 +26,9 @@ impl Store {
     }
 
     /// Makes a log dormant if it is empty, and not among the latest ones of its owner.
-    pub(super) fn rest_if_old(&mut self, at: LogSlot) {
-        if self.may_rest(at) && !self.is_hidden(at) && self.later_logs(at).nth(AWAKE - 1).is_some() {
+    pub fn rest_if_old(&mut self, at: LogSlot) {
+        let is_named = self.log(at).id().kind() == LogKind::Named;
+        if is_named && self.may_rest(at) && !self.is_hidden(at) && self.later_logs(at).nth(AWAKE - 1).is_some() {
             self.set_dormant(at, true);
         }
     }

@@ -127,10 +127,6 @@ impl Store {
         self.hidden.doomed_logs.contains(log)
     }
 
-    pub(super) fn has_doomed_logs(&self) -> bool {
-        !self.hidden.doomed_logs.is_empty()
-    }
-
     pub fn set_doomed(&mut self, slot: EntrySlot, is_doomed: bool) {
         debug_assert!(!self.hidden.hides_doomed && self.get(slot).is_held(), "all are hidden together");
         let doomed = &mut self.hidden.doomed_entries;
@@ -185,7 +181,7 @@ impl Store {
 mod tests {
     use super::*;
     use crate::config::Limits;
-    use crate::state::store::{Budget, LogId, LogKind, SumCheck};
+    use crate::state::store::{LogId, LogKind};
     use crate::types::{Instant, NodeId};
 
     #[test]
@@ -201,10 +197,5 @@ mod tests {
         assert!(store.logs_in(first, last).eq([kept]));
         assert!(store.logs_after(LogId { owner: first, generation: 0 }).eq([kept]));
         assert_eq!(store.touched() - before, 3);
-
-        let mut check = SumCheck::new(0);
-        assert_eq!(check.step(&mut store, &mut Budget::new(64)), None, "it waits for the sweep");
-        doomed.iter().for_each(|log| store.release_log(*log));
-        assert_eq!((check.step(&mut store, &mut Budget::new(64)), store.bucket_log_count(0)), (Some(false), 1));
     }
 }

@@ -28,7 +28,6 @@ impl KeyWalk {
     pub fn next(&mut self, store: &Store) -> Option<EntrySlot> {
         let (key, siblings) = (self.key.as_bytes(), &store.records.siblings);
         // Another entry of the list may have taken the slot. That is no harm, since new entries come before the old ones.
-        // The stored hash tells the list even if a memory error has changed the key.
         let is_there = |slot: &EntrySlot| siblings[slot.index()].is_in(self.hash, self.shape);
         let next_list = || {
             let lowest = self.shape.map_or(0, |shape| shape.rank() + u32::from(self.next.is_none()));

@@ -24,9 +24,6 @@ pub struct Log {
     /// Whether ephemeral entries may be missing, because they were dropped when the owner had gone. If the owner turns
     /// out to be up, the whole log is requested again.
     pub partial: bool,
-    /// Whether a memory error has destroyed an entry that this node itself had written. Until the log is restored, a
-    /// missing entry does not prove that its key was removed.
-    pub lost: bool,
     /// Whether the slot holds a log.
     pub(in crate::state) in_use: bool,
     /// The part of `sum` that comes from ephemeral entries. While the owner is down, `sum` does not include it, but it
@@ -77,7 +74,6 @@ impl Log {
         first_to_gossip: 0,
         owner_is_up: false,
         partial: false,
-        lost: false,
         in_use: false,
         first: 0,
         complete_before_refetch: 0,

@@ -156,9 +156,6 @@ impl Store {
 
     /// Removes a log that has no entries, not even superseded ones.
     pub fn release_log(&mut self, at: LogSlot) {
-        if self.recounts.has(at) {
-            self.set_sums(at, Log::NONE);
-        }
         let log = self.records.logs[at.index()];
         assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
@@ -169,7 +166,6 @@ impl Store {
         self.arriving.take_if(|(log, _)| *log == at);
         self.archived_as[at.index()] = 0;
         self.hidden.forget_log(at);
-        self.checked.take_if(|log| *log == at);
         self.records.logs[at.index()] = Log { first: self.free_log, ..Log::NONE };
         self.free_log = at.number() + 1;
         self.log_count -= 1;

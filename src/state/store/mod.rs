@@ -2,7 +2,7 @@
 //! `logs` and `dormant` manage the logs, `order` links the entries of a log, `siblings`,
 //! `overwritten`, `aside`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
-//! [jobs](crate::state::jobs). `room` counts the entries, and `recount` does so again after a memory error. `queries`, `pages` and `writers` only interpret the entries.
+//! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
 //! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
 //! with the highest version. Its successor may be `waiting` beside it, and `omitted` keeps it until that arrives. A
@@ -32,7 +32,6 @@ mod order;
 mod overwritten;
 mod pages;
 mod queries;
-mod recount;
 mod room;
 mod siblings;
 mod sizes;
@@ -61,7 +60,6 @@ pub(crate) use omitted::{AHEAD, MAYBE_REMOVED, OMITTED};
 pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};
 pub(crate) use siblings::{Aside, FEW, Rules, Shape};
-pub(crate) use sums::SumCheck;
 pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;
 pub(crate) use writers::HEADER_KEY;
@@ -190,11 +188,6 @@ pub struct Store {
     pub mark_count: u64,
     /// The log for which [`Store::plain_sum`] was called last, and its present sum.
     summed: Option<(LogSlot, u64)>,
-    /// The log whose sums a [`SumCheck`] is computing, until they change.
-    checked: Option<LogSlot>,
-    /// The last log that the [`SumCheck`] has reached, and the present sum of the logs of its bucket up to that one.
-    checked_logs: Option<(LogId, u64)>,
-    recounts: recount::Recounts,
     /// The number of entries and logs that were visited or changed. Simulations check by it that no call does too much.
     #[cfg(feature = "sim")]
     touched: core::sync::atomic::AtomicU64,
@@ -252,9 +245,6 @@ impl Store {
             read: None,
             mark_count: 0,
             summed: None,
-            checked: None,
-            checked_logs: None,
-            recounts: recount::Recounts::new(logs),
             #[cfg(feature = "sim")]
             touched: 0.into(),
         };

@@ -91,7 +91,7 @@ pub(super) struct Names {
     all: Vec<Name>,
     anchors: Index,
     trees: Forest,
-    /// The link to the first name of each entry. With it, the names can be removed even if a memory error has changed the entry.
+    /// The link to the first name of each entry.
     of_entry: Box<[u32]>,
     free: u32,
     len: usize,

@@ -28,26 +28,11 @@ impl Store {
 
     /// Notes that an entry is about to go, or to be hidden.
     pub fn release_targets(&mut self, slot: EntrySlot) {
-        if !self.is_namer(slot) {
-            return;
-        }
-        if self.is_intact(slot) {
+        if self.is_namer(slot) {
             let is_free =
                 |store: &Self, target| store.may_move(target, true) && !store.has_lasting_superseder(target, slot);
             self.move_targets(slot, 0, is_free);
-        } else {
-            self.recounts.add(self.get(slot).log());
         }
-    }
-
-    /// Moves an entry back unless another one supersedes it, because a memory error may have changed what an entry lists.
-    /// Returns whether it was in a list of overwritten entries.
-    pub(super) fn release_if_free(&mut self, slot: EntrySlot) -> bool {
-        let is_overwritten = self.may_move(slot, true);
-        if is_overwritten && !self.has_lasting_superseder(slot, slot) {
-            self.regroup(slot, 0);
-        }
-        is_overwritten
     }
 
     /// Moves the entries that the entry in `slot` supersedes to a group, if `must_move` accepts them.

@@ -140,8 +140,7 @@ pub(super) struct Sibling {
     /// In the first entry, [`FIRST`] plus the number of entries that follow it.
     previous: u32,
     pub next: u32,
-    /// The upper half of the hash of the key, which is all that an index uses. With it, an entry can be removed even
-    /// if a memory error has changed its key.
+    /// The upper half of the hash of the key, which is all that an index uses.
     hash: u32,
     /// `None` unless the slot has an entry of a shared key.
     pub shape: Option<Shape>,
@@ -257,10 +256,8 @@ impl Store {
     pub(super) fn lists<'a>(&'a self, hash: NodeId, key: &'a [u8]) -> impl Iterator<Item = (EntrySlot, Shape)> + 'a {
         self.first_siblings.alike(hash, u32::BITS).filter_map(move |first| {
             let sibling = &self.records.siblings[first.index()];
-            // A memory error in the key of the first entry must not hide the others.
-            let has_key =
-                || self.key(first) == key || sibling.next != 0 && self.key(EntrySlot::new(sibling.next - 1)) == key;
-            (u64::from(sibling.hash) == hash.as_u64() >> 32 && has_key()).then_some((first, sibling.shape?))
+            (u64::from(sibling.hash) == hash.as_u64() >> 32 && self.key(first) == key)
+                .then_some((first, sibling.shape?))
         })
     }
 
@@ -274,7 +271,7 @@ impl Store {
         let (siblings, sibling) = (&self.records.siblings, self.records.siblings[slot.index()]);
         let alike = self.first_siblings.alike(sibling.key_hash(), u32::BITS);
         let firsts = alike.filter(|first| siblings[first.index()].is_in(sibling.key_hash(), sibling.shape));
-        // The keys decide only between equal hashes, since a memory error may have changed one.
+        // The keys decide only between equal hashes.
         firsts.reduce(|first, other| if self.key(other) == self.key(slot) { other } else { first })
     }
 

@@ -1,7 +1,7 @@
 //! Puts entries into slots and takes them out, and keeps all indexes and counts of the store in step with that.
 
 use super::siblings::Sibling;
-use super::{Born, Entry, EntryStage, Full, HEADER_KEY, LogKind, Records, Store, Used};
+use super::{Born, Entry, EntryStage, Full, HEADER_KEY, Records, Store, Used};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::wire::{Draft, key_hash};
 
@@ -77,7 +77,7 @@ impl Store {
         }
         self.held.insert(slot);
         self.count_arriving(slot, usize::saturating_add);
-        self.count_durable(slot, u32::saturating_add);
+        self.durable_count += u32::from(draft.nature.durable);
         self.track_stored(slot);
         self.note_stored(slot);
         self.held_count += 1;
@@ -167,9 +167,8 @@ impl Store {
         for set in [&mut self.held, &mut self.removals, &mut self.hidden.doomed_entries] {
             set.remove(slot);
         }
-        self.checked.take_if(|log| *log == entry.log());
         self.held_count -= 1;
-        self.count_durable(slot, u32::saturating_sub);
+        self.durable_count -= u32::from(!entry.is_ephemeral());
         self.settling_count -= u32::from(entry.stage() == EntryStage::Settling);
         debug_assert!(self.settling_count <= self.held_count);
     }
@@ -183,30 +182,5 @@ impl Store {
         if self.supersede(slot) {
             self.release_ghost(slot);
         }
-    }
-
-    /// Removes an entry that a memory error has damaged. Its key, its flags and its hash cannot be trusted. So the stored
-    /// hash of its key finds it in the indexes, and a [recount](super::recount) follows.
-    pub fn remove_corrupt(&mut self, slot: EntrySlot) {
-        let (entry, hash) = (*self.get(slot), self.records.siblings[slot.index()].key_hash());
-        debug_assert!(entry.is_held());
-        self.note_damage(slot);
-        let is_shared = self.shape_of(slot).is_some();
-        let records = &self.records;
-        self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
-        self.take_out(slot);
-        let describes_log = !is_shared && self.log(entry.log()).id().kind() != LogKind::Named;
-        let has_key = |first: EntrySlot| self.records.siblings[first.index()].key_hash() == hash;
-        let has_siblings = is_shared && self.first_siblings.alike(hash, u32::BITS).any(has_key);
-        self.shared_count = self.shared_count.saturating_sub((is_shared || describes_log).into());
-        self.extra_count = self.extra_count.saturating_sub((has_siblings || describes_log).into());
-        if entry.stage() == EntryStage::Settled {
-            // Usually another part of the entry is damaged, and the sums are right at once.
-            self.update_sums(slot, u64::wrapping_sub);
-        }
-        self.records.arena.remove(entry.text_offset);
-        self.free_slot(slot);
-        self.track_loss(entry.log());
-        self.recounts.add(entry.log());
     }
 }

@@ -351,24 +351,6 @@ fn matches_a_plain_model() {
 }
 
 #[test]
-fn broken_entries_leave_all_counts() {
-    let mut store = Store::new(&Limits::default());
-    let log = store.add_log(NodeId::from_u64(5), 1, Instant::ZERO).expect("the first");
-    let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
-    for (key, settles) in [(b"a", false), (b"b", true)] {
-        let draft = Draft { version: 1, check: 7, nature, ttl_ms: 0, key, value: b"" };
-        let slot = store.insert(log, &draft, Born::ago(Instant::ZERO, Span::ZERO)).expect("room");
-        if settles {
-            store.settle(slot);
-        }
-        store.flip(slot, 0);
-        store.remove_corrupt(slot);
-        store.continue_recounts(&mut Budget::new(8));
-        assert_eq!((store.len(), store.settling_count(), store.root()), (0, 0, 0));
-    }
-}
-
-#[test]
 fn only_a_full_store_refuses_writes() {
     let writes = if cfg!(debug_assertions) { 200_000 } else { 10_000_000_u32 };
     let limits = Limits { state_owners: 4, ..Limits::default() };

@@ -32,8 +32,6 @@ pub struct CopiedLog {
     pub floor: u64,
     /// Whether the copy is marked as lacking ephemeral entries.
     pub partial: bool,
-    /// Whether the copy is marked as lacking an entry that a memory error has destroyed.
-    pub lost: bool,
     /// Whether an ephemeral entry was left out.
     pub has_skipped: bool,
     /// Whether the copy has a page of the log.
@@ -148,7 +146,7 @@ impl Store {
         let Some(slot) = unvisited.or_else(|| tracker.touched.pop()) else { return false };
         let (log, copied) = (&self.records.logs[slot.index()], tracker.log(slot));
         let has_changed = core::mem::take(&mut copied.has_changed) || copied.has_gap || !copied.has_page;
-        let has_same_marks = log.floor <= copied.floor && log.lost == copied.lost && (copied.partial || !log.partial);
+        let has_same_marks = log.floor <= copied.floor && (copied.partial || !log.partial);
         // Otherwise every member that changes an ephemeral attribute would add a page to each addition.
         let has_only_ephemeral_news =
             !has_changed && has_same_marks && log.id().kind() == LogKind::Named && log.complete >= copied.complete;
@@ -249,7 +247,7 @@ impl Store {
         }
     }
 
-    /// Notes that a log is discarded, or that one of its entries is lost to a memory error.
+    /// Notes that a log is discarded.
     pub(super) fn track_loss(&mut self, log: LogSlot) {
         if let Some(tracker) = self.tracker.as_mut().filter(|tracker| tracker.is_copying) {
             tracker.is_spoiled |= core::mem::take(tracker.log(log)).has_page;

@@ -198,8 +198,12 @@ impl Endpoint {
     }
 
     /// Whether the event loop has to remove the node. This is the case if a handle has stopped the node. It is also the
-    /// case if a handle has told the node to leave and then to end, and the node has left.
+    /// case if a handle has told the node to leave and then to end, and the node has left, and if its memory has failed.
     pub(crate) fn is_over(&self) -> bool {
+        if self.node.has_stopped_after_damage() {
+            // That also ends the loops for rumors.
+            self.shared.stop();
+        }
         let departs = self.shared.departure.is_requested();
         let has_left = self.node.phase() == Phase::Left && !self.node.is_closing();
         self.shared.is_stopping() || departs && has_left && !self.node.is_listing_after_leave()

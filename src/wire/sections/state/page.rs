@@ -30,8 +30,7 @@
 //!
 //! - 1, PARTIAL: the sender has dropped ephemeral entries, because it considered the owner gone. So ephemeral entries
 //!   may be missing.
-//! - 2, LOST: the sender is the owner, and a memory error has destroyed one of its entries. Or the owner has
-//!   gone, and the sender is still collecting its last writes. So any entry may be missing.
+//! - 2, LOST: the owner has gone, and the sender is still collecting its last writes. So any entry may be missing.
 
 use core::mem::{offset_of, size_of};
 

@@ -188,6 +188,9 @@ fn name_lost(theirs: SocketAddr) -> Failure {
 }
 
 fn loop_ended(result: &io::Result<()>) -> Failure {
-    let why = result.as_ref().err().map_or_else(|| "it gave no reason".to_owned(), ToString::to_string);
+    let why = result
+        .as_ref()
+        .err()
+        .map_or_else(|| "the last notice in the log has the cause".to_owned(), ToString::to_string);
     Failure::new(Code::Failed, format_args!("the node's loop has ended: {why}"))
 }
