@@ -1,21 +1,19 @@
-//! A model of shared keys with eras and checkpoints, for the model checker `stateright`. `README.md` in this package
-//! has the promises, the rules, the bounds, and what the model leaves out. It takes the outcome of the votes as given:
-//! `tests/folds` checks the engine's own code for them.
+//! A model of shared keys: how writers clean up, and how folds replace the logs of processes that have ended. It shares
+//! no code with the engine. `README.md` in this package has the promises, the rules, and what the model leaves out.
 //!
 //! - `rule`: the rules of the design. Each can be switched off, to show that it is needed.
-//! - `records`: writes and checkpoints, and the value that follows from them.
-//! - `set`: the small sets from which all states are made.
-//! - `replica`: what one member holds, and how it writes, pledges, folds and reports.
-//! - `cluster`: three members, the network between them, restarts and disks.
-//! - `promises`: the properties that the checker verifies in every state.
+//! - `log`: the entries of one writer, and how a page brings them to another member.
+//! - `replica`: what one member holds, and how it reads, writes and cleans.
+//! - `fold`: how a checkpoint is made and installed.
+//! - `cluster`: a random history of writes, partitions, crashes and folds.
+//! - `promises`: the verdict on a history.
 
 mod cluster;
+mod fold;
+mod log;
 mod promises;
-mod records;
 mod replica;
 mod rule;
-mod set;
 
-pub use cluster::{Bounds, Cluster, Design, Step};
-pub use promises::Promise;
+pub use promises::{Promise, Verdict, play};
 pub use rule::Rule;

@@ -1,109 +1,111 @@
-//! The properties that the checker verifies in every state.
+//! The verdict on a history.
 
-use stateright::{Model, Property};
+use std::collections::BTreeSet;
 
-use crate::cluster::{Cluster, Design, Step};
-use crate::records::Records;
-use crate::replica::Replica;
-use crate::set::Set;
+use crate::cluster::{Cluster, Host, RETENTION, SETTLE};
+use crate::log::COUNTERS;
+use crate::replica::Reports;
+use crate::rule::{Rule, Rules};
 
 /// A guarantee that the design gives to users.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Promise {
-    /// No addition counts twice, whatever happens.
+    /// No addition ever counts twice, or is subtracted without having counted.
     NothingTwice,
-    /// An addition that has reached a member counts there, unless it was unset or somebody is told.
+    /// Members that are in sync read the same.
+    Agreement,
+    /// A write that has reached a member counts, unless it was unset or is reported.
     NothingLost,
-    /// An addition does not count at a member that an unset of it has reached, unless somebody is told.
+    /// A write does not count after its unset has reached a member, unless that is reported.
     NothingBack,
-    /// Nobody is told of a dropped write, unless there was an [accident](crate::Bounds::has_accidents).
-    NoNeedlessNotice,
+    /// Nothing is reported, unless there was an accident.
+    NoNeedlessReport,
+    /// Unset accounts of running writers go at once, and all other dead entries and logs go with a fold.
+    RoomReturns,
 }
 
-impl Promise {
-    /// Returns the name under which the checker reports a violation.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::NothingTwice => "nothing counts twice",
-            Self::NothingLost => "nothing is lost untold",
-            Self::NothingBack => "nothing comes back untold",
-            Self::NoNeedlessNotice => "no needless notice",
+/// The result of one history.
+#[derive(Debug)]
+pub struct Verdict {
+    /// The promises that the history has broken.
+    pub broken: BTreeSet<Promise>,
+    /// Whether a fold has passed an absent member, a leader has made a rival checkpoint, or a backup was restored.
+    pub has_had_accident: bool,
+}
+
+/// Plays the history of a seed with all rules, or `without` one, and judges it.
+#[must_use]
+pub fn play(seed: u64, without: Option<Rule>) -> Verdict {
+    let rules = Rules { without };
+    let mut cluster = Cluster::new(seed, rules);
+    let mut broken = BTreeSet::new();
+    // A later unset would hide a fault, so histories have many lengths.
+    for _ in 0..30 + seed % 90 {
+        cluster.tick();
+        let mut values = cluster.hosts.iter().flat_map(|host| (0..COUNTERS).map(|key| host.replica.value(rules, key)));
+        if values.any(|value| value.0.iter().any(|times| !matches!(times, 0 | 1))) {
+            broken.insert(Promise::NothingTwice);
+        }
+        if cluster.is_in_sync() {
+            judge_values(&cluster, &mut broken);
         }
     }
-}
-
-/// The expected effect of an unset. Members never look at this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Unset {
-    /// The additions that counted at its member. It must remove them.
-    seen: Set,
-    /// The writes that had reached its member.
-    reached: Set,
-    /// The writes that had reached a member whose pledge its member had inherited. It may remove them too.
-    heard_of: Set,
-}
-
-impl Unset {
-    pub fn at(replica: &Replica, records: &Records) -> Self {
-        Self { seen: replica.value(records), reached: replica.reached, heard_of: replica.heard_of - replica.reached }
+    cluster.heal();
+    judge_values(&cluster, &mut broken);
+    if cluster.cx.reports != Reports::default() && !cluster.has_had_accident {
+        broken.insert(Promise::NoNeedlessReport);
     }
+    let has_had_accident = cluster.has_had_accident;
+    // A winning rival may keep a log that its writer has dropped. That one stays until the process ends.
+    if !cluster.cx.reports.is_rival_lost && !can_be_emptied(cluster) {
+        broken.insert(Promise::RoomReturns);
+    }
+    Verdict { broken, has_had_accident }
 }
 
-fn nothing_twice(_: &Design, Cluster { records, members, .. }: &Cluster) -> bool {
-    members.iter().map(|member| &member.replica).all(|replica| {
-        let in_accounts: u32 = replica.counting(records).iter().map(|entry| records.write(entry).account.len()).sum();
-        replica.sum(records).len() + in_accounts == replica.value(records).len()
-    })
-}
-
-fn nothing_lost(_: &Design, Cluster { records, members, unsets, is_told, .. }: &Cluster) -> bool {
-    let removed = unsets.iter().flatten().fold(Set::EMPTY, |removed, unset| removed | unset.reached | unset.heard_of);
-    let additions = |writes: Set| writes.filter(|write| unsets[usize::from(write)].is_none());
-    let has_all = |replica: &Replica| additions(replica.reached - removed).is_within(replica.value(records));
-    *is_told || members.iter().all(|member| has_all(&member.replica))
-}
-
-fn nothing_back(_: &Design, cluster: &Cluster) -> bool {
-    let records = &cluster.records;
-    let stays_removed = |replica: &Replica| {
-        // A write that the unset had not seen keeps its writer's whole account.
-        let removed = |seen: Set, reached: Set| seen - records.accounts(replica.reached - reached);
-        let by_unsets = replica.reached.flat_map(|write| {
-            cluster.unsets[usize::from(write)].map_or(Set::EMPTY, |unset| removed(unset.seen, unset.reached))
-        });
-        // After an accident, only a member that holds the unset can report it.
-        let absent = if cluster.has_had_accident { Set::EMPTY } else { replica.seen_gone };
-        let by_absence = absent.flat_map(|write| removed(records.write(write).account, records.write(write).versions));
-        ((by_unsets | by_absence) & replica.value(records)).is_empty()
+fn judge_values(cluster: &Cluster, broken: &mut BTreeSet<Promise>) {
+    let (rules, reports) = (cluster.cx.rules, &cluster.cx.reports);
+    let mut judge = |promise, is_kept: bool| {
+        let is_excused = reports.is_rival_lost && promise != Promise::Agreement;
+        broken.extend((!is_kept && !is_excused).then_some(promise));
     };
-    cluster.is_told || cluster.members.iter().all(|member| stays_removed(&member.replica))
+    let first = &cluster.hosts[0].replica;
+    for Host { replica, .. } in &cluster.hosts {
+        for key in 0..COUNTERS {
+            let value = replica.value(rules, key);
+            let of_key = cluster.additions.iter().rev().fold(0, |bits, &added| bits << 1 | u64::from(added == key));
+            let must_count = replica.seen.added & of_key & !cluster.unset;
+            judge(Promise::Agreement, value == first.value(rules, key));
+            judge(Promise::NothingLost, must_count & !value.additions() & !reports.additions == 0);
+            judge(Promise::NothingBack, replica.seen.unset & value.additions() & !reports.additions == 0);
+        }
+        let elements = replica.elements();
+        judge(Promise::Agreement, elements == first.elements());
+        judge(
+            Promise::NothingLost,
+            (&(&replica.seen.inserted - &cluster.removed) - &elements).is_subset(&reports.elements),
+        );
+        judge(Promise::NothingBack, replica.seen.removed.is_disjoint(&elements));
+    }
 }
 
-impl Model for Design {
-    type State = Cluster;
-    type Action = Step;
-
-    fn init_states(&self) -> Vec<Cluster> {
-        vec![self.start()]
+/// Unsets everything at one member, and returns whether all room returns.
+fn can_be_emptied(mut cluster: Cluster) -> bool {
+    cluster.cx.now += 1;
+    let replica = &mut cluster.hosts[0].replica;
+    for key in 0..COUNTERS {
+        replica.unset(&mut cluster.cx, key);
     }
-
-    fn actions(&self, cluster: &Cluster, steps: &mut Vec<Step>) {
-        self.list_steps(cluster, steps);
-    }
-
-    fn next_state(&self, cluster: &Cluster, step: Step) -> Option<Cluster> {
-        Some(self.after(cluster, step))
-    }
-
-    fn properties(&self) -> Vec<Property<Self>> {
-        vec![
-            Property::always(Promise::NothingTwice.name(), nothing_twice),
-            Property::always(Promise::NothingLost.name(), nothing_lost),
-            Property::always(Promise::NothingBack.name(), nothing_back),
-            Property::always(Promise::NoNeedlessNotice.name(), |_, cluster: &Cluster| {
-                !cluster.is_told || cluster.has_had_accident
-            }),
-        ]
-    }
+    replica.elements().into_iter().for_each(|element| replica.remove(element));
+    cluster.settle();
+    let mut open = cluster.hosts.iter().filter_map(|host| Some(&host.replica.logs[&host.replica.open?]));
+    let have_writers_cleaned = open.all(|log| log.accounts().next().is_none());
+    cluster.hosts.iter_mut().for_each(|host| host.replica.finish_log(cluster.cx.now));
+    cluster.settle();
+    cluster.cx.now += RETENTION + SETTLE;
+    cluster.fold(0);
+    cluster.settle();
+    have_writers_cleaned
+        && cluster.hosts.iter().all(|host| host.replica.logs.is_empty())
+        && cluster.hosts[0].replica.checkpoint.totals.iter().all(|total| total.checksum == 0)
 }

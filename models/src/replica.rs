@@ -1,221 +1,240 @@
-//! One member's copy of the key: it writes, takes the writes of others, pledges, folds and reports.
+//! What one member holds, and how it reads, writes and cleans.
 
-use crate::records::{Checkpoint, Era, NO_CHECKPOINT, Records, Write};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use crate::fold::{Checkpoint, Total};
+use crate::log::{Account, Amount, Entry, Key, Log, LogId, Mark, Part, Share, Target, Tick, Version};
 use crate::rule::{Rule, Rules};
-use crate::set::Set;
 
-/// Whether a member has reported that a write of the key was dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use]
-pub enum Notice {
-    None,
-    Dropped,
+/// What all members have in common.
+pub struct Context {
+    pub rules: Rules,
+    pub now: Tick,
+    pub reports: Reports,
 }
 
-impl Notice {
-    const fn when(is_dropped: bool) -> Self {
-        if is_dropped { Self::Dropped } else { Self::None }
-    }
+/// What any member has reported. The engine names only a key, but here a report excuses only the writes that caused it.
+#[derive(Default, PartialEq, Eq)]
+pub struct Reports {
+    pub additions: u64,
+    pub elements: BTreeSet<Element>,
+    /// Whether a checkpoint has lost to a rival that lacks something. This excuses all writes.
+    pub is_rival_lost: bool,
 }
 
-/// The state of the key at one member. A disk stores the same.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// An element of the set: the log and the version that inserted it.
+pub type Element = (LogId, Version);
+
+/// The parts of one unset that a member holds.
+pub struct Unset<'a> {
+    pub log: LogId,
+    pub parts: Vec<&'a Part>,
+}
+
+/// What has ever reached a member. Only the verdict looks at this.
+#[derive(Clone, Default)]
+pub struct Seen {
+    pub added: u64,
+    pub unset: u64,
+    pub inserted: BTreeSet<Element>,
+    pub removed: BTreeSet<Element>,
+}
+
+/// The state of a member, in memory or in a data folder.
+#[derive(Clone, Default)]
 pub struct Replica {
-    pub checkpoint: u8,
-    /// The versions up to which it has the logs that are not void.
-    pub known: Set,
-    /// The versions whose entries it has dropped. Their logs show the absence.
-    pub dropped: Set,
-    /// The last write of the log that this process may continue.
-    pub open: Option<u8>,
-    /// The checkpoints that it has pledged, or whose pledges it has inherited.
-    pub pledges: Set,
-    /// All writes that have reached it, by themselves or in a checkpoint. Only the checker may look at this.
-    pub reached: Set,
-    /// All entries that it has ever dropped as overwritten. Only the checker may look at this.
-    pub seen_gone: Set,
-    /// The writes that had reached the members whose pledges it has inherited. Only the checker may look at this.
-    pub heard_of: Set,
+    pub logs: BTreeMap<LogId, Log>,
+    pub checkpoint: Rc<Checkpoint>,
+    /// The number of the process. It writes only logs of its own.
+    pub process: usize,
+    /// The log that it writes. It never returns to one that it has dropped, even if a rival checkpoint keeps that.
+    pub open: Option<LogId>,
+    pub seen: Seen,
 }
 
 impl Replica {
-    pub fn entries(&self, records: &Records) -> Set {
-        records.latest(self.known) - self.dropped
+    pub fn elements(&self) -> BTreeSet<Element> {
+        self.logs.iter().flat_map(|(&id, log)| log.elements().map(move |version| (id, version))).collect()
     }
 
-    /// Returns the sum of the checkpoint, unless it was unset.
-    pub fn sum(&self, records: &Records) -> Set {
-        let unset = self.entries(records).flat_map(|index| records.write(index).named_checkpoints());
-        if unset.has(self.checkpoint) { Set::EMPTY } else { records.checkpoint(self.checkpoint).sum }
-    }
-
-    /// Returns the entries that no other one overwrites.
-    pub fn counting(&self, records: &Records) -> Set {
-        let entries = self.entries(records);
-        entries - records.named(entries)
-    }
-
-    /// Returns the additions that count.
-    pub fn value(&self, records: &Records) -> Set {
-        self.sum(records) | records.accounts(self.counting(records))
-    }
-
-    /// Returns the lowest era in which it may write.
-    pub fn lowest_era(&self, records: &Records) -> Era {
-        (self.pledges | Set::of(self.checkpoint))
-            .iter()
-            .map(|index| records.checkpoint(index).through)
-            .fold(0, Era::max)
-            + 1
-    }
-
-    /// Finishes the open log if a new pledge or checkpoint demands it.
-    fn finish_log(&mut self, rules: Rules, records: &Records) {
-        let Some(last) = self.open.map(|index| records.write(index)) else { return };
-        if last.era < self.lowest_era(records) || last.has_unset() && rules.has(Rule::PledgeEndsLogWithUnset) {
-            self.open = None;
+    pub fn unsets(&self) -> Vec<Unset<'_>> {
+        let mut unsets = Vec::new();
+        for (&id, log) in &self.logs {
+            let parts: Vec<_> = log.parts().map(|(_, part)| part).collect();
+            let groups = parts.chunk_by(|a, b| a.versions == b.versions);
+            unsets.extend(groups.map(|parts| Unset { log: id, parts: parts.to_vec() }));
         }
+        unsets
     }
 
-    /// Adds to the counter or unsets it, in a new log of the given era or else in the open one.
-    pub fn write(&mut self, rules: Rules, records: &mut Records, unsets: bool, new_log: Option<Era>) {
-        let index = records.writes.len() as u8;
-        let mut write = match new_log {
-            Some(era) => Write { era, ..Write::default() },
-            None => records.write(self.open.expect("only an open log is continued")),
-        };
-        if unsets {
-            let others = self.entries(records) - write.versions;
-            write.names = write.names | others.flat_map(|other| records.write(other).versions);
-            (write.account, write.base) = (Set::EMPTY, self.checkpoint);
-            if rules.has(Rule::UnsetNamesPledges) {
-                write.pledges = self.pledges - Set::of(self.checkpoint);
+    /// Returns all shares that the member's unsets name.
+    fn named(&self) -> Vec<Share> {
+        self.logs.values().flat_map(Log::parts).filter_map(|(_, part)| part.share()).collect()
+    }
+
+    /// Returns the checkpoint's total unless it is cancelled, and the shares of the accounts that count.
+    pub fn read(&self, rules: Rules, key: Key) -> (Total, Vec<Share>) {
+        let named = self.named();
+        let mut shares = Vec::new();
+        for (&log, copy) in &self.logs {
+            for (_, account) in copy.accounts().filter(|(_, account)| account.key == key) {
+                let (Account { first, last, .. }, cut) = (*account, cut_of(log, account, &named));
+                if cut.version < last.version {
+                    shares.push(Share { log, first, last, amount: last.total - cut.total });
+                }
             }
-        } else {
-            write.account = records.accounts(self.counting(records) & write.versions) | Set::of(index);
         }
-        write.versions = write.versions | Set::of(index);
-        records.writes.push(write);
-        self.open = Some(index);
-        self.add_versions(records, index);
+        let cancels = |unset: &Unset| unset.parts[0].key == key && self.checkpoint.is_cancelled(rules, unset);
+        (if self.unsets().iter().any(cancels) { Total::default() } else { self.checkpoint.totals[key] }, shares)
     }
 
-    fn add_versions(&mut self, records: &Records, index: u8) {
-        let versions = records.write(index).versions;
-        (self.known, self.reached) = (self.known | versions, self.reached | versions);
-        self.dropped = self.dropped & records.latest(self.known);
+    pub fn value(&self, rules: Rules, key: Key) -> Amount {
+        let (total, shares) = self.read(rules, key);
+        shares.iter().fold(total, Total::with).amount
     }
 
-    /// Returns the entries that it may drop without asking anybody.
-    pub fn droppable(&self, rules: Rules, records: &Records) -> Set {
-        let entries = self.entries(records);
-        let drops = |index| records.write(index).pledges.is_empty() || !rules.has(Rule::PledgedUnsetsDropNothing);
-        let overwritten = entries & records.named(entries.filter(drops));
-        overwritten.filter(|index| !(records.write(index).has_unset() && rules.has(Rule::UnsetsStay)))
+    /// Returns the log that this process writes. It opens one if it has finished the last, or a fold has taken it.
+    fn own_log(&mut self, now: Tick) -> &mut Log {
+        self.logs.entry(*self.open.get_or_insert(LogId { era: now, process: self.process })).or_default()
     }
 
-    /// Drops an entry, because it is overwritten or because another member's copy of its log shows the absence.
-    pub fn drop_entry(&mut self, records: &Records, index: u8) {
-        self.add_versions(records, index);
-        let entry = Set::of(index) & records.latest(self.known);
-        (self.dropped, self.seen_gone) = (self.dropped | entry, self.seen_gone | entry);
-    }
-
-    /// Returns those of the writes that it does not refuse as void.
-    pub fn not_void(&self, rules: Rules, records: &Records, writes: Set) -> Set {
-        let void = records.void(records.checkpoint(self.checkpoint), writes);
-        if rules.has(Rule::FoldedLogsAreVoid) { writes - void } else { writes }
-    }
-
-    /// Takes a write that is not void, unless it has to wait for a checkpoint.
-    pub fn take_write(&mut self, rules: Rules, records: &Records, index: u8) -> Notice {
-        let era_of = |checkpoint| records.checkpoint(checkpoint).through;
-        if era_of(records.write(index).base) > era_of(self.checkpoint) && rules.has(Rule::CheckpointBeforeUnset) {
-            return Notice::None;
-        }
-        self.add_versions(records, index);
-        Notice::when(self.holds_a_late_unset(rules, records))
-    }
-
-    /// Returns whether it may pledge a proposal, as far as the state of the key is concerned.
-    ///
-    /// A request can be old. So the leader may have more unsets, and may have dropped more, than its request shows.
-    pub fn agrees(&self, rules: Rules, records: &Records, leader: &Self, proposal: u8) -> bool {
-        let old = |writes| records.up_to(records.checkpoint(proposal).through, writes);
-        let unsets = records.unsets_before(proposal, self.entries(records));
-        self.checkpoint == leader.checkpoint
-            && old(self.known) == old(leader.known)
-            && (unsets.is_within(leader.known) || !rules.has(Rule::SameUnsets))
-            && (old(self.dropped).is_within(leader.dropped) || !rules.has(Rule::SameEntries))
-    }
-
-    pub fn pledge(&mut self, rules: Rules, records: &Records, proposal: u8) {
-        self.pledges = self.pledges | Set::of(proposal);
-        self.finish_log(rules, records);
-    }
-
-    /// Takes over the pledges of a member that it meets for the first time.
-    pub fn inherit(&mut self, rules: Rules, records: &Records, other: &Self) {
-        let through = records.checkpoint(self.checkpoint).through;
-        let new = (other.pledges - self.pledges).filter(|pledge| records.checkpoint(pledge).through >= through);
-        if !new.is_empty() {
-            (self.pledges, self.heard_of) = (self.pledges | new, self.heard_of | other.reached | other.heard_of);
-            self.finish_log(rules, records);
+    /// Ends the open log, so that a fold can take it while its writer runs.
+    pub fn finish_log(&mut self, now: Tick) {
+        if let Some(log) = self.open.take().and_then(|id| self.logs.get_mut(&id)) {
+            log.write(now, None);
+            log.is_finished = true;
         }
     }
 
-    /// Returns the checkpoint that adds up all that it holds of the eras up to `through`.
-    pub fn fold(&self, rules: Rules, records: &Records, through: Era) -> Checkpoint {
-        let mut new = Checkpoint { through, parent: self.checkpoint, listed: self.known, ..Checkpoint::default() };
-        let old_entries = records.up_to(through, self.entries(records));
-        // A log that is kept can be the target of another one, so each round may keep more.
-        for _ in old_entries.iter().filter(|_| rules.has(Rule::KeepUnsetsOfLiveLogs)) {
-            let names_a_live_log = |index| records.void(new, records.write(index).names) != records.write(index).names;
-            new.kept = old_entries.filter(names_a_live_log).flat_map(|index| records.write(index).versions);
+    pub fn add(&mut self, cx: &mut Context, key: Key, amount: Amount) {
+        let log = self.own_log(cx.now);
+        let version = log.version + 1;
+        let cut = Mark { version: version - 1, total: Amount::ZERO };
+        let held = log.accounts().find(|(_, account)| account.key == key).map(|(at, account)| (at, *account));
+        let (replaced, mut account) = held.unwrap_or((0, Account { key, first: version, last: cut, cut }));
+        account.last = Mark { version, total: account.last.total + amount };
+        log.entries.remove(&replaced);
+        log.write(cx.now, Some(Entry::Account(Rc::new(account))));
+        self.clean(cx);
+    }
+
+    /// Unsets a counter, and returns the additions that this removes.
+    pub fn unset(&mut self, cx: &mut Context, key: Key) -> u64 {
+        let removes = self.value(cx.rules, key).additions();
+        let (total, shares) = self.read(cx.rules, key);
+        let total = (total.checksum != 0).then_some(Target::Total(total.checksum));
+        let targets: Vec<_> = total.into_iter().chain(shares.into_iter().map(Target::Account)).collect();
+        let log = self.own_log(cx.now);
+        let versions = log.version + 1..=targets.iter().fold(log.version, |version, _| version + 1);
+        for target in targets {
+            log.write(cx.now, Some(Entry::Part(Rc::new(Part { key, versions: versions.clone(), target, removes }))));
         }
-        new.sum = self.sum(records) | records.accounts(records.void(new, self.counting(records)));
-        new.folded = records.checkpoint(self.checkpoint).folded | records.void(new, self.known);
-        new
+        self.clean(cx);
+        removes
     }
 
-    /// Returns whether a checkpoint would replace the one of this replica.
-    pub fn prefers(&self, rules: Rules, records: &Records, index: u8) -> bool {
-        let is_higher = records.rank(index) > records.rank(self.checkpoint);
-        is_higher || index != self.checkpoint && !rules.has(Rule::HigherCheckpointWins)
+    pub fn insert(&mut self, cx: &mut Context) {
+        self.own_log(cx.now).write(cx.now, Some(Entry::Element));
+        self.clean(cx);
     }
 
-    /// Replaces the checkpoint by a complete other one, and drops the logs that are void then.
-    pub fn install(&mut self, rules: Rules, records: &Records, index: u8) -> Notice {
-        let new = records.checkpoint(index);
-        let void = records.void(new, self.known);
-        let drops_a_write = !void.is_within(new.listed) && rules.has(Rule::TellBeyondManifest);
-        let drops_a_rival = self.loses_by(rules, records, index) && rules.has(Rule::TellRivals);
-
-        self.pledges = self.pledges.filter(|pledge| {
-            pledge == index
-                || records.checkpoint(pledge).through >= new.through && rules.has(Rule::PledgesOutliveRivals)
-        });
-        (self.checkpoint, self.known, self.dropped) = (index, self.known - void, self.dropped - void);
-        self.reached = self.reached | new.folded;
-        self.finish_log(rules, records);
-        Notice::when(drops_a_write || drops_a_rival || self.holds_a_late_unset(rules, records))
+    /// Removes an element. The pages of this member omit it from now on.
+    pub fn remove(&mut self, element @ (log, version): Element) {
+        self.logs.get_mut(&log).expect("the element is held").entries.remove(&version);
+        self.seen.removed.insert(element);
     }
 
-    /// Returns whether its checkpoint may have folded a write that another one lacks.
-    fn loses_by(&self, rules: Rules, records: &Records, index: u8) -> bool {
-        let (old, new) = (records.checkpoint(self.checkpoint), records.checkpoint(index));
-        let is_covered =
-            old.parent == new.parent && records.void(old, old.listed).is_within(records.void(new, new.listed));
-        let is_harmless = self.checkpoint == NO_CHECKPOINT
-            || self.checkpoint == new.parent
-            || (old.sum | new.sum).is_empty()
-            || is_covered && rules.has(Rule::CoveredRivalIsNoLoss);
-        !is_harmless
+    /// Takes the other member's checkpoint, and a page of each log. `upto` says where a page ends, if it arrives.
+    pub fn pull(&mut self, cx: &mut Context, other: &Self, mut upto: impl FnMut(Version) -> Option<Version>) {
+        if other.checkpoint.rank > self.checkpoint.rank {
+            self.install(cx, other.checkpoint.clone());
+        }
+        let elements = self.elements();
+        for (&id, theirs) in &other.logs {
+            if self.checkpoint.is_void(id) && cx.rules.has(Rule::FoldedLogsAreVoid) {
+                continue;
+            }
+            if let Some(upto) = upto(theirs.version) {
+                self.logs.entry(id).or_default().take_page(cx.rules, cx.now, theirs, upto);
+            }
+        }
+        self.seen.removed.extend(elements.difference(&self.elements()));
+        self.clean(cx);
     }
 
-    fn holds_a_late_unset(&self, rules: Rules, records: &Records) -> bool {
-        let Checkpoint { sum, listed, .. } = records.checkpoint(self.checkpoint);
-        let late = records.unsets_before(self.checkpoint, self.entries(records) - listed);
-        !sum.is_empty() && !late.is_empty() && rules.has(Rule::TellLateUnsets)
+    /// Returns whether this member's copy shows that the writer has cleaned the named account.
+    pub fn shows_effect(&self, share: &Share) -> bool {
+        self.logs.get(&share.log).is_some_and(|log| {
+            let is_named = |account: &Account| account.first == share.first && account.cut.version < share.last.version;
+            log.whole >= share.last.version && !log.accounts().any(|(_, account)| is_named(account))
+        })
+    }
+
+    /// Reports late unsets, and drops all that no longer has an effect. It runs after each change.
+    pub fn clean(&mut self, cx: &mut Context) {
+        self.seen.inserted.extend(self.elements());
+        let mut removed = 0;
+        for unset in self.unsets() {
+            let Part { versions, removes, .. } = unset.parts[0];
+            if unset.parts.len() == versions.clone().count() {
+                removed |= removes;
+            }
+            let has_all = self.logs[&unset.log].version >= *versions.end() || !cx.rules.has(Rule::LateOnlyWithAllParts);
+            if has_all && self.checkpoint.is_late(cx.rules, &unset) && cx.rules.has(Rule::TellLateUnsets) {
+                cx.reports.additions |= removes;
+            }
+        }
+        self.seen.unset |= removed;
+        let named = self.named();
+        for (&id, log) in &mut self.logs {
+            self.seen.added |= log.accounts().fold(0, |all, (_, account)| all | account.last.total.additions());
+            if Some(id) == self.open && cx.rules.has(Rule::WritersClean) {
+                clean_own_log(cx, id, log, &named);
+            } else if !cx.rules.has(Rule::OnlyWritersClean) {
+                let is_unset = |account: &Account| cut_of(id, account, &named).version >= account.last.version;
+                log.entries.retain(|_, entry| !matches!(entry, Entry::Account(account) if is_unset(account)));
+            }
+        }
+        let parts = self.logs.iter().flat_map(|(&id, log)| log.parts().map(move |(version, part)| (id, version, part)));
+        let spent: Vec<_> = parts
+            .filter(|&(id, _, part)| self.is_spent(cx.rules, id, part))
+            .map(|(id, version, _)| (id, version))
+            .collect();
+        for (id, version) in spent {
+            self.logs.get_mut(&id).expect("the part is held").entries.remove(&version);
+        }
+    }
+
+    /// Returns whether a part can go before its log does.
+    fn is_spent(&self, rules: Rules, log: LogId, part: &Part) -> bool {
+        match part.share().filter(|share| !self.checkpoint.is_void(share.log)) {
+            Some(share) => self.shows_effect(&share),
+            None => !rules.has(Rule::AppliedUnsetsStay) && self.checkpoint.has_applied(log, part),
+        }
+    }
+}
+
+/// Returns the last write to an account that is unset.
+fn cut_of(log: LogId, account: &Account, named: &[Share]) -> Mark {
+    let shares = named.iter().filter(|share| (share.log, share.first) == (log, account.first));
+    shares.fold(account.cut, |cut, share| if share.last.version > cut.version { share.last } else { cut })
+}
+
+/// Drops the accounts that are wholly unset, and records the cut in those that have grown since.
+fn clean_own_log(cx: &Context, id: LogId, log: &mut Log, named: &[Share]) {
+    let accounts: Vec<_> = log.accounts().map(|(version, account)| (version, *account)).collect();
+    for (version, mut account) in accounts {
+        let cut = cut_of(id, &account, named);
+        if cut.version == account.cut.version {
+            continue;
+        }
+        account.cut = cut;
+        if !cx.rules.has(Rule::CutIsRecorded) {
+            (account.last.total, account.cut.total) = (account.last.total - cut.total, Amount::ZERO);
+        }
+        log.entries.remove(&version);
+        log.write(cx.now, (cut.version < account.last.version).then(|| Entry::Account(Rc::new(account))));
+        log.floors.push((log.version, cut.total.additions()));
     }
 }

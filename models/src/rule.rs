@@ -1,71 +1,68 @@
 //! The rules of the design.
 
-/// One rule of the design. The comment of each variant says what members do if it is switched off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rule {
-    /// A process goes on writing a log that it finds on its disk.
-    WriterIsProcess,
-    /// A member that has met nobody may write in any era.
-    FounderUsesClock,
-    /// A member drops an overwritten entry even if that entry names others.
-    UnsetsStay,
-    /// A member takes writes of a log that its checkpoint has folded.
-    FoldedLogsAreVoid,
-    /// A member installs any checkpoint that arrives.
-    HigherCheckpointWins,
-    /// A member takes an unset before it has a checkpoint as late as that of the writer.
-    CheckpointBeforeUnset,
-    /// A member takes late datagrams of a process whose successor it knows.
-    RefuseFormerProcesses,
-    /// A member confirms although it holds an unset of a later era that the leader lacks.
-    SameUnsets,
-    /// A member confirms although it has dropped an entry that the leader holds.
-    SameEntries,
-    /// A leader keeps its votes when it gets another version of a log to be folded.
-    NewLogsVoidVotes,
-    /// A checkpoint folds a log with an unset whose target it does not fold.
-    KeepUnsetsOfLiveLogs,
-    /// A member replaces an entry with an unset from before a pledge or a checkpoint.
-    PledgeEndsLogWithUnset,
-    /// An unset does not name the checkpoints that its writer has pledged.
-    UnsetNamesPledges,
-    /// A member forgets its other pledges when it installs a checkpoint.
-    PledgesOutliveRivals,
-    /// A member drops an entry because of an unset that names a pledge.
-    PledgedUnsetsDropNothing,
-    /// A member silently drops a write that the manifest does not list.
-    TellBeyondManifest,
-    /// A member does not report an unset that came too late for its checkpoint.
-    TellLateUnsets,
-    /// A member silently drops a checkpoint that is not the parent of the new one.
-    TellRivals,
-    /// A member reports a rival although the manifest of the winner lists all that the rival has folded.
-    CoveredRivalIsNoLoss,
+use crate::promises::Promise;
+
+/// Declares each rule with a promise that is broken without it, and a seed that shows this.
+macro_rules! rules {
+    ($($(#[$doc:meta])* $rule:ident => $promise:ident in $seed:literal,)*) => {
+        /// One rule of the design. The comment of each variant says what members do if it is switched off.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Rule {
+            $($(#[$doc])* $rule,)*
+        }
+
+        impl Rule {
+            /// All rules, each with a promise that needs it, and the seed at which the search for a proof begins.
+            pub const ALL: &[(Self, Promise, u64)] = &[$((Self::$rule, Promise::$promise, $seed),)*];
+        }
+    };
 }
 
-impl Rule {
-    /// All rules.
-    pub const ALL: [Self; 19] = [
-        Self::WriterIsProcess,
-        Self::FounderUsesClock,
-        Self::UnsetsStay,
-        Self::FoldedLogsAreVoid,
-        Self::HigherCheckpointWins,
-        Self::CheckpointBeforeUnset,
-        Self::RefuseFormerProcesses,
-        Self::SameUnsets,
-        Self::SameEntries,
-        Self::NewLogsVoidVotes,
-        Self::KeepUnsetsOfLiveLogs,
-        Self::PledgeEndsLogWithUnset,
-        Self::UnsetNamesPledges,
-        Self::PledgesOutliveRivals,
-        Self::PledgedUnsetsDropNothing,
-        Self::TellBeyondManifest,
-        Self::TellLateUnsets,
-        Self::TellRivals,
-        Self::CoveredRivalIsNoLoss,
-    ];
+rules! {
+    /// A running writer keeps an account that was unset.
+    WritersClean => RoomReturns in 0,
+    /// Any member drops an unset account of a writer that has ended.
+    OnlyWritersClean => NothingBack in 7,
+    /// A writer subtracts the unset amount from its running total.
+    CutIsRecorded => NothingTwice in 654,
+    /// A member drops an unset because a page omits it.
+    OwnCopyShowsEffect => NothingBack in 2825,
+    /// A member keeps an element that a page omits.
+    AnyMemberDropsElements => Agreement in 3,
+    /// A fold takes a log that has elements.
+    ElementsKeepTheirLog => NothingLost in 15,
+    /// A member silently drops a void log that its writer has cleaned beyond the manifest.
+    TellFloor => NothingBack in 938,
+    /// A leader ignores absences.
+    Horizon => NoNeedlessReport in 0,
+    /// An absence ends as soon as the member is back.
+    AbsentUntilInSync => NoNeedlessReport in 219,
+    /// A fold takes a log that has changed at the leader since the horizon.
+    OnlyQuietLogs => NoNeedlessReport in 568,
+    /// A fold takes a log with an unset that is still needed for a log that stays.
+    NeededUnsetsKeepTheirLog => NothingBack in 262,
+    /// A fold keeps logs that have no entries.
+    EmptyLogsRetire => RoomReturns in 0,
+    /// An unset cancels a total only if all of its void targets are in it.
+    SomeTargetsSuffice => NoNeedlessReport in 545,
+    /// An unset cancels any total of which it names a part.
+    ChecksumMustMatch => NothingLost in 10,
+    /// Each part of an unset must match a total alone.
+    PartsCountTogether => NoNeedlessReport in 10,
+    /// A member reports an unset of which parts are still on their way.
+    LateOnlyWithAllParts => NoNeedlessReport in 79,
+    /// A member drops an unset as soon as a checkpoint has applied it.
+    AppliedUnsetsStay => NothingBack in 873,
+    /// A member takes entries of a log that its checkpoint has folded.
+    FoldedLogsAreVoid => NothingTwice in 5,
+    /// A member silently drops an entry that the manifest does not list.
+    TellBeyondManifest => NothingLost in 18,
+    /// A manifest repeats its parent's lines about logs that the parent has not folded.
+    OnlyFoldedLinesAreInherited => NothingLost in 7898,
+    /// A member does not report an unset that fails to cancel a total.
+    TellLateUnsets => NothingBack in 29,
+    /// A member silently drops a checkpoint that has more than the winner.
+    TellRivals => NothingLost in 86,
 }
 
 /// The rules that members follow: all, or all but one.
