@@ -43,6 +43,9 @@ pub struct Args {
     /// The seed for all random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Let shared keys come and go, with a job each second and a crash each minute; no write may be refused
+    #[arg(long, conflicts_with_all = ["all", "mix", "with", "zones", "fault_every"])]
+    churn: bool,
     /// Turn all features and faults on
     #[arg(long, conflicts_with_all = ["mix", "with"])]
     all: bool,
@@ -82,6 +85,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
         fault_every: args.fault_every,
         seed: args.seed,
         features: args.features(),
+        has_churn: args.churn,
         journal: args.journal.clone(),
     };
     let outcome = soak(&plan, &Line::direct())?;
@@ -165,7 +169,13 @@ impl Findings<'_> {
         let Self { outcome, features, .. } = self;
         let Outcome { rumors, false_deaths, fence_overlaps, differences, .. } = outcome;
         let (names, zones) = (features.names(), features::name(&features.layout));
-        let on = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        let on = if self.args.churn {
+            "churn".to_owned()
+        } else if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(", ")
+        };
         report.line(&format!("features: {on}; zones: {zones}"));
         let acts: Vec<String> = outcome.acts.iter().map(|(act, times)| format!("{act} {times}")).collect();
         report.line(&format!("done: {}", acts.join(", ")));
@@ -196,6 +206,8 @@ impl Findings<'_> {
             .require(false_deaths.is_empty(), format_args!("{} living members were declared dead", false_deaths.len()));
         report.require(fence_overlaps.is_empty(), "fences were valid on different sides of a cut");
         report.require(agreed_after.is_some(), "the agents do not agree");
+        let refused: u64 = outcome.refusals.values().sum();
+        report.require(!self.args.churn || refused == 0, format_args!("{refused} requests were refused"));
         let counts = !judges_counter || counted.iter().all(|value| (counter.0..=counter.1).contains(value));
         report.require(counts, format_args!("the counter has {}, not {} to {}", spread(counted), counter.0, counter.1));
         report.require(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
@@ -154,15 +154,8 @@ impl<'a> Fleet<'a> {
     /// Writes the configuration file of an agent.
     fn configure(&self, seat: usize) -> Result<(), Failure> {
         let (agent, features) = (&self.agents[&seat], &self.plan.features);
-        let mut settings = vec![
-            ("cluster", json!(format!("bruit-soak-{}", std::process::id()))),
-            ("bind", json!(agent.addr)),
-            ("join", json!(agent.seeds)),
-            ("key_file", json!(self.file(seat, "key").to_string_lossy())),
-            ("in_memory", json!(true)),
-            ("loops", json!(agent.loops)),
-            ("tags.round", json!(agent.rounds.to_string())),
-        ];
+        let mut settings = vec![("loops", json!(agent.loops)), ("tags.round", json!(agent.rounds.to_string()))];
+        settings.extend(basic_settings(&agent.addr, &agent.seeds, &self.file(seat, "key")));
         settings.extend(features.layout.zone(features.layout.site(seat)).map(|zone| ("zone", json!(zone))));
         // The memory of the first agent must not grow, and an agent with a page keeps the history of all members.
         if features.has(Feature::Rolling) || features.has(Feature::Pages) && seat > 0 {
@@ -185,12 +178,14 @@ impl<'a> Fleet<'a> {
             settings.push(("protocol.tombstone_retention", json!("60s")));
             settings.push(("zones.down_after", json!("15s")));
         }
-        // An agent that reloads meanwhile must not read half a file.
-        let (draft, file) = (self.file(seat, "draft"), self.file(seat, "toml"));
-        // JSON's strings, numbers and lists are TOML too.
-        let config: String = settings.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
-        let written = fs::write(&draft, config);
-        written.and_then(|()| fs::rename(&draft, &file)).map_err(Failure::doing(file.display()))
+        write_settings(&self.file(seat, "toml"), &settings)
+    }
+
+    /// Writes the configuration file of an agent that has no seat, and returns its path.
+    pub fn configure_guest(&self, name: &str, seeds: &[String]) -> Result<PathBuf, Failure> {
+        let file = self.folder.path().join(format!("{name}.toml"));
+        write_settings(&file, &basic_settings(&format!("{}:0", ip(FIRST)), seeds, &self.file(FIRST, "key")))?;
+        Ok(file)
     }
 
     /// Declares another number of voters in the files of all agents, and makes them reload.
@@ -343,4 +338,23 @@ impl<'a> Fleet<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the settings that make an agent a member of the test's cluster.
+fn basic_settings(addr: &str, seeds: &[String], key_file: &Path) -> [(&'static str, Value); 5] {
+    [
+        ("cluster", json!(format!("bruit-soak-{}", std::process::id()))),
+        ("bind", json!(addr)),
+        ("join", json!(seeds)),
+        ("key_file", json!(key_file.to_string_lossy())),
+        ("in_memory", json!(true)),
+    ]
+}
+
+fn write_settings(file: &Path, settings: &[(&str, Value)]) -> Result<(), Failure> {
+    // An agent that reloads meanwhile must not read half a file.
+    let draft = file.with_extension("draft");
+    // JSON's strings, numbers and lists are TOML too.
+    let config: String = settings.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
+    fs::write(&draft, config).and_then(|()| fs::rename(&draft, file)).map_err(Failure::doing(file.display()))
 }

@@ -4,13 +4,14 @@
 //!
 //! ```text
 //! features, fleet, process              what the agents are, and their processes
-//! requests, faults/, cut                what happens to them
+//! requests, churn, faults/, cut         what happens to them
 //! record, presence                      what has happened
 //! ledger, deaths, fences, agreement     the checks
 //! ```
 //! An instance of an agent is one run of its process. This file runs the loop of the test, and feeds the checks.
 
 mod agreement;
+mod churn;
 mod cut;
 mod deaths;
 mod faults;
@@ -35,6 +36,7 @@ use serde_json::{Value, json};
 
 use crate::interrupt;
 use agreement::View;
+use churn::Churn;
 use deaths::Party;
 use faults::Schedule;
 use features::{Feature, Features};
@@ -78,6 +80,8 @@ pub struct Plan {
     pub seed: u64,
     /// The features of the agents, and the faults besides crashes, pauses and departures.
     pub features: Features,
+    /// Whether shared keys come and go, and short jobs run, in place of the random writes and faults.
+    pub has_churn: bool,
     /// A file for the faults and the lines of the agents' logs, in the order of time.
     pub journal: Option<PathBuf>,
 }
@@ -130,6 +134,8 @@ pub struct Outcome {
 }
 
 struct Soak<'a> {
+    /// Its jobs must end before the fleet's folder is removed.
+    churn: Option<Churn>,
     fleet: Fleet<'a>,
     record: Record,
     requests: Requests,
@@ -150,6 +156,7 @@ pub fn run(plan: &Plan, progress: &Line) -> Result<Outcome, Failure> {
     let mut record = Record::new(plan)?;
     let mut soak = Soak {
         fleet: Fleet::start(plan, report, &mut record)?,
+        churn: plan.has_churn.then(|| Churn::new(plan.rng("churn"), record.now())),
         requests: Requests::new(plan, record.now()),
         record,
         schedules: Vec::new(),
@@ -178,7 +185,11 @@ impl Soak<'_> {
             self.read_reports();
             let now = self.record.now();
             self.fleet.resume_and_restart(now, &mut self.record)?;
-            if self.schedules.is_empty() && (self.record.ledger.have_all_subscribed() || now >= began + JOINED_WITHIN) {
+            if let Some(churn) = &mut self.churn {
+                churn.step(&mut self.fleet, &mut self.record)?;
+            } else if self.schedules.is_empty()
+                && (self.record.ledger.have_all_subscribed() || now >= began + JOINED_WITHIN)
+            {
                 self.schedules = Schedule::all(plan, now + FIRST_FAULT_AFTER);
             }
             self.requests.step(&mut self.fleet, &mut self.record)?;
@@ -298,6 +309,9 @@ impl Soak<'_> {
             let counter = process.ask(&json!({ "cmd": "get", "key": COUNTER }))?;
             let value = counter["value"].as_str().and_then(|value| value.parse().ok());
             self.outcome.counted.push(value.unwrap_or_default());
+        }
+        if let Some(churn) = &mut self.churn {
+            differences.extend(churn.differences(&mut self.fleet, &mut self.record)?);
         }
         let kept = self.requests.kept(&self.record.ledger);
         self.outcome.kept_keys = kept.len();

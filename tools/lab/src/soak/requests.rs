@@ -77,7 +77,7 @@ impl Requests {
             self.rumor_at += Duration::from_secs_f64(1.0 / self.rate.0);
             self.publish(fleet, record)?;
         }
-        if now >= self.write_at {
+        if now >= self.write_at && !fleet.plan.has_churn {
             self.write_at += WRITE_EVERY;
             self.write(fleet, record)?;
         }
