@@ -106,6 +106,14 @@ impl<S: Slot> CompactTimers<S> {
         );
     }
 
+    /// Like [`Self::set`], but keeps an earlier deadline.
+    pub fn bring_forward(&mut self, now: Instant, key: S, at: Instant) {
+        let tick = self.ticks[key.to_number() as usize];
+        if tick == NEVER || self.millis(tick) > at.as_nanos().div_ceil(NANOS) {
+            self.set(now, key, at);
+        }
+    }
+
     /// Removes the deadline of `key`.
     pub fn cancel(&mut self, key: S) {
         self.set_tick(key.to_number() as usize, NEVER);

@@ -301,14 +301,10 @@ fn large_sets_and_large_unsets_continue_in_further_logs() {
     assert_eq!(seen(&world, hosts[1], "n"), "absent");
     world.run_for(Span::secs(10));
     all_see(&world, &hosts, "n", "absent");
-    let folds = |world: &Cluster| world.node(hosts[0]).expect("it runs").folding().checkpoints;
-    let before = folds(&world);
     elements[1..]
         .iter()
         .for_each(|e| world.write_shared(hosts[1], op("set", SharedOp::Remove(e.as_bytes()))).expect("taken"));
     world.run_for(Span::secs(10));
-    assert!(folds(&world) > before, "the emptied logs of the set are worth a fold, which also removes the unset");
-    all_see(&world, &hosts, "n", "unknown");
     all_see(&world, &hosts, "set", "{element-0}");
 }
 

@@ -356,7 +356,7 @@ fn with_little_room<'a>(meter: &'a mut Entries, keys: &[&str], values: u32, spar
 fn an_overwrite_takes_steps_in_a_store_that_is_nearly_full() {
     for (has_room, reason) in [(true, "the retractions just fit"), (false, "they do not")] {
         let [small, large] = [60, 600].map(|values| {
-            let (mut meter, spare) = (Entries, if has_room { values + 6 } else { values - 6 });
+            let (mut meter, spare) = (Entries, if has_room { values / 2 + 6 } else { values / 2 - 6 });
             let mut network = with_little_room(&mut meter, &["leader"], values, spare);
             network.share(0, "leader", SharedOp::Set(b"settled"));
             network.run(100);
@@ -371,7 +371,7 @@ fn an_overwrite_takes_steps_in_a_store_that_is_nearly_full() {
 #[test]
 fn a_later_write_leaves_the_room_for_retractions() {
     let (mut meter, keys) = (Entries, ["leader", "deputy"]);
-    let mut network = with_little_room(&mut meter, &keys, 300, 500);
+    let mut network = with_little_room(&mut meter, &keys, 300, 250);
     keys.into_iter().for_each(|key| network.share(0, key, SharedOp::Set(b"settled")));
     network.run(100);
     assert_eq!((keys.map(|key| counting(&network, 0, key)), network.refused), ([1, 300], 1));

@@ -5,6 +5,7 @@ mod alike;
 mod broken_memory;
 mod bulk;
 mod busy;
+mod churn;
 mod clocks;
 mod continued;
 mod fold_restarts;

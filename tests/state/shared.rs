@@ -82,10 +82,14 @@ fn the_unset_of_a_counter_does_not_return_as_a_conflict() {
     for (host, write) in hosts.iter().zip(writes) {
         world.write_shared(*host, write).expect("taken");
         world.run_for(Span::secs(20));
+        if *host == hosts[0] {
+            // The unset stays, since nobody cleans up for this writer.
+            world.crash(*host, Death::Refusing);
+        }
     }
-    let held = world.node(hosts[0]).expect("it runs").shared_contributions(b"k");
+    let held = world.node(hosts[1]).expect("it runs").shared_contributions(b"k");
     assert_eq!(held.filter(|held| held.absent && !held.dominated).count(), 1, "no value names the unset any more");
-    all_see(&world, &hosts, "k", &long);
+    all_see(&world, &hosts[1..], "k", &long);
 }
 
 #[test]

@@ -118,7 +118,6 @@ impl States {
             self.garbage.report_later(log);
         }
         cx.counters.state_refused += 1;
-        self.writers.finish(evicted);
         self.gaps.forget_log(evicted);
         self.store.discard(log);
         self.jobs.wake(cx);

@@ -10,7 +10,7 @@ use crate::measure::Counters;
 use crate::state::installed::replaces;
 use crate::state::manifest::{Checkpoint, Line};
 use crate::state::reader::Reader;
-use crate::state::shared::values::{Held, has_element_upto, is_set};
+use crate::state::shared::values::{Held, is_set};
 use crate::state::store::{FEW, LogId, LogKind, Stamp, Store};
 use crate::types::{BootId, Instant, NodeId};
 
@@ -148,7 +148,7 @@ impl Dropped {
     }
 
     /// Reports the write in a slot as dropped.
-    fn report(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
+    pub(in crate::state) fn report(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
         let writer = keys.store.writer_of(keys.store.stamp_of(slot).log()).map(|writer| writer.id);
         self.push(keys.store.key(slot), writer);
         counters.state_writes_dropped += 1;
@@ -187,8 +187,6 @@ impl Dropped {
     /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:
     ///
     /// - It unsets [totals](crate::state::shared) that the checkpoint has merged without this unset.
-    /// - It changes a set in a [closed](super) log, and repeats an element from an entry that may have been dropped here.
-    ///   The removal of that element may be gone too.
     /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
     pub(in crate::state) fn report_if_late(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
         let Some((installed, held)) = keys.installed.get().zip(keys.held_at(slot)) else { return };
@@ -201,10 +199,7 @@ impl Dropped {
                     && keys.contribution_in(installed.id, held.key).is_some()
                     && is_unknown()
             }
-            LogKind::Values => {
-                let was_dropped = || id.at(record.floor.min(installed.version_of(keys.store, id)));
-                is_set(&held) && keys.installed.closes(id) && is_unknown() && has_element_upto(&held, &was_dropped())
-            }
+            LogKind::Values => false,
             LogKind::Named | LogKind::Checkpoint => return,
         };
         let comes_back =

@@ -6,7 +6,6 @@
 use super::Job;
 use super::dropped::Installer;
 use super::need::Change;
-use super::spent_sets::SpentSets;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::Members;
@@ -35,12 +34,10 @@ enum Stage {
     Compare(Ancestry),
     /// Reports the writes that are lost, and dooms the logs and entries that the checkpoint replaces.
     Doom(Tour, LogPlan),
-    /// Removes all that is doomed, and then reviews the store if `reviews` is set.
-    Sweep { reviews: bool },
+    /// Removes all that is doomed.
+    Sweep,
     /// Rechecks the entries of shared keys from this slot on.
     Review(EntrySlot),
-    /// Dooms the entries of sets that have no effect any more.
-    Sets(SpentSets),
 }
 
 /// The work for the entries of one log, before the checkpoint counts.
@@ -83,7 +80,7 @@ impl States {
     /// Takes the next steps of the installation, if there is one.
     pub(in crate::state) fn continue_install(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         while let Some(mut install) = self.folds.install.filter(|_| budget.left() > 0) {
-            let next = self.install_step(cx, members, &mut install, budget);
+            let next = self.install_step(cx, &mut install, budget);
             self.folds.install = next.map(|stage| Install { stage, ..install });
             if next.is_none() {
                 self.note_need(cx, members, Change::Other);
@@ -98,13 +95,7 @@ impl States {
     }
 
     /// Works until the budget is spent or the stage ends. Returns the stage to continue with.
-    fn install_step(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        install: &mut Install,
-        budget: &mut Budget,
-    ) -> Option<Stage> {
+    fn install_step(&mut self, cx: &mut Context, install: &mut Install, budget: &mut Budget) -> Option<Stage> {
         Some(match install.stage {
             Stage::Compare(mut ancestry) => {
                 if let Some(former) = self.installed.get().filter(|_| install.me.doubts_former()) {
@@ -120,9 +111,9 @@ impl States {
                     return Some(Stage::Doom(tour, plan));
                 }
                 self.switch_to(cx, install);
-                Stage::Sweep { reviews: true }
+                Stage::Sweep
             }
-            Stage::Sweep { reviews } => {
+            Stage::Sweep => {
                 self.sweep_logs(cx, budget);
                 while let Some(slot) = self.store.first_doomed_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
                     budget.spend_on(&self.store, slot);
@@ -135,19 +126,9 @@ impl States {
                     return Some(install.stage);
                 }
                 self.store.end_doom();
-                reviews.then_some(Stage::Review(EntrySlot::FIRST))?
+                Stage::Review(EntrySlot::FIRST)
             }
-            Stage::Review(from) => match self.review_entries(cx, install, from, budget) {
-                Some(rest) => Stage::Review(rest),
-                None => Stage::Sets(SpentSets::new(&mut self.folds.marks)),
-            },
-            Stage::Sets(mut sets) => {
-                let (store, rest) = (&mut self.store, (&self.estimates, &self.installed));
-                match sets.step(cx, members, (store, rest), &mut self.folds.marks, budget) {
-                    None => Stage::Sets(sets),
-                    Some(has_spent) => has_spent.then_some(Stage::Sweep { reviews: false })?,
-                }
-            }
+            Stage::Review(from) => Stage::Review(self.review_entries(cx, install, from, budget)?),
         })
     }
 
@@ -247,8 +228,8 @@ impl States {
     }
 
     /// Rechecks the entries of shared keys from a slot on. Reports those that came too late for the checkpoint, emits
-    /// change events if it was unexpected, schedules the removal of the writes that were unset, and dooms the entries of
-    /// sets that have no element left. Returns the slot at which to continue.
+    /// change events if it was unexpected, and schedules the removal of the writes that were unset.
+    /// Returns the slot at which to continue.
     fn review_entries(
         &mut self,
         cx: &mut Context,
@@ -265,11 +246,6 @@ impl States {
             budget.spend(1);
             if kind == LogKind::Values || is_unset {
                 budget.spend_on(&self.store, slot);
-            }
-            // A node that has not confirmed the fold may lack writes that still need a removal. It learns from the
-            // others what they have dropped.
-            if install.is_expected && self.reader().is_spent(cx, held) {
-                self.store.set_doomed(slot, true);
             }
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report_if_late(&mut cx.counters, keys, slot);

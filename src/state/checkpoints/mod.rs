@@ -36,7 +36,6 @@ mod lineage;
 mod make;
 mod need;
 mod removed;
-mod spent_sets;
 #[cfg(test)]
 mod tests;
 mod votes;

@@ -9,7 +9,7 @@ use crate::bounded::LogSlot;
 use crate::config::Limits;
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
-use crate::state::shared::values::{Held, is_set};
+use crate::state::shared::values::Held;
 use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};
 
 /// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so.
@@ -217,7 +217,7 @@ impl Check {
                 (Stop::Entry(slot), Stage::Gains { is_finished, may_be_empty }) => {
                     let Some(held) = keys.held_at(slot) else { continue };
                     let gain = &mut gains[store.get(slot).log().index()];
-                    *gain = *gain + u32::from(is_freed(keys, held, is_finished, budget)) - u32::from(may_be_empty);
+                    *gain = *gain + u32::from(is_freed(held, is_finished)) - u32::from(may_be_empty);
                     self.stage = Stage::Gains { is_finished, may_be_empty: false };
                 }
                 (Stop::Entry(_) | Stop::EndOfLog(_), _) => {}
@@ -228,16 +228,11 @@ impl Check {
 }
 
 /// Whether a fold that covers the log of an entry would free it.
-fn is_freed(keys: Reader<'_>, held: Held<'_>, is_finished: bool, budget: &mut Budget) -> bool {
+fn is_freed(held: Held<'_>, is_finished: bool) -> bool {
     let log = held.stamp.log();
     match log.kind() {
         LogKind::Totals => is_finished || held.head.absent,
         LogKind::Named if is_total(&held) => true,
-        // An entry of a set can be freed if it has no element left. A running writer leaves many, as it fills its logs.
-        _ if (is_finished || log.kind() == LogKind::Values) && is_set(&held) && !keys.installed.closes(log) => {
-            budget.spend_on(keys.store, held.slot);
-            keys.is_empty_part(held)
-        }
         LogKind::Named | LogKind::Values | LogKind::Checkpoint => false,
     }
 }

@@ -112,6 +112,12 @@ const fn with_writers(limit: u32) -> usize {
 }
 
 impl Reader<'_> {
+    /// Whether the store holds so much that the next writes may have to free their room.
+    pub(in crate::state) fn is_crowded(self, cx: &Context) -> bool {
+        let (limits, used) = (&cx.params.limits, self.store.used_by_writes());
+        used.entries * 4 >= limits.state_keys as usize * 3 || used.bytes * 4 >= limits.state_bytes as usize * 3
+    }
+
     /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
     /// takes, so the limits do not apply.
     fn overwrites_value(self, draft: &Draft<'_>) -> bool {
@@ -162,6 +168,16 @@ impl Reader<'_> {
 }
 
 impl States {
+    /// Takes a step of the cleaning if the store is crowded, so that no program can write faster than room returns.
+    pub(in crate::state) fn clean_before_write(&mut self, cx: &mut Context, members: &Members) {
+        if self.reader().is_crowded(cx) {
+            let root = self.root();
+            self.handle_deadlines(cx, members, &mut Budget::new(self.jobs.step().left().div_ceil(8)));
+            self.note_root_change(cx.now(), root);
+            self.jobs.arm(cx, self.deadlines.first());
+        }
+    }
+
     /// Makes room for one of this node's own writes, which will replace the entries in the slots `replaced`.
     ///
     /// # Errors
@@ -195,11 +211,13 @@ impl States {
         members: &Members,
         (key, value): (&[u8], &[u8]),
         (nature, ttl): (Nature, Option<Span>),
+        room: Room,
     ) -> Result<(), Refusal> {
         let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
-        self.make_room(cx, members, &draft, &Replaced::new(), Room::ToWrite)?;
+        self.make_room(cx, members, &draft, &Replaced::new(), room)?;
         self.release_old_logs(cx, members);
         if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
+            && room == Room::ToWrite
             && !self.reader().overwrites_value(&draft)
         {
             self.note_refusal(cx, members);

@@ -96,7 +96,6 @@ impl States {
 
     /// Releases a log that has no entries.
     pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
-        self.writers.finish(self.store.log(log).id());
         if !self.store.is_hidden(log) {
             self.folds.note_log(self.store.log(log).id());
         }

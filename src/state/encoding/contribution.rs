@@ -23,10 +23,18 @@
 //! - The writes that this contribution has overwritten.
 //!
 //! In a writer log, the content of a counter is the total and then the first version of the account, 8 bytes each. An
-//! unset of such an account puts a mark before its stamp: byte 0 is 2, and bytes 4 to 11 are the total.
+//! unset of such an account puts a mark before its stamp: byte 0 is 2, and bytes 4 to 11 are the total. After a *cut*,
+//! which is an unset of its earlier part, the account begins behind the cut, and 8 more bytes have the total at the cut.
+//!
+//! Flag 4 means that the entry is only its writer's [cleaned](crate::state::shared::cleaning) copy of an account. The
+//! content is then followed by the version of the program's last write, in 8 bytes.
 //!
 //! If another member took over the copies while the writer was paused, the ages show that the writer's copies are out
 //! of date.
+
+use core::num::NonZeroU64;
+
+use arrayvec::ArrayVec;
 
 use super::stamp::Stamp;
 use crate::types::MergeRule;
@@ -37,6 +45,7 @@ const HEAD: usize = 12;
 const STAMP_COUNT_AT: usize = 2;
 const ABSENT: u8 = 1;
 const RETRACTS: u8 = 2;
+const CLEANED: u8 = 4;
 /// The first byte of a pseudo-stamp that carries the counter's sum at the write listed after it. The value is even,
 /// because the lowest bit means [`Contribution::has_only_copies`].
 const TOTAL_MARK: u8 = 2;
@@ -93,6 +102,13 @@ pub struct Contribution<'a> {
     stamps: &'a [u8],
     /// The value, the amounts of a counter, or the elements of a set, depending on the merge rule.
     pub content: &'a [u8],
+    /// In a cleaned copy of an account, the version of the write that it stands for.
+    pub cleaned_from: Option<NonZeroU64>,
+}
+
+/// Encodes the content of a counter's account: its running total, its first version, and the total at a cut.
+pub fn counter_content(total: i64, since: u64, cut: Option<i64>) -> ArrayVec<u8, { 3 * AMOUNT }> {
+    [total.to_le_bytes(), since.to_le_bytes()].into_iter().chain(cut.map(i64::to_le_bytes)).flatten().collect()
 }
 
 impl<'a> Contribution<'a> {
@@ -100,7 +116,12 @@ impl<'a> Contribution<'a> {
     #[must_use]
     pub fn read(value: &'a [u8]) -> Option<Self> {
         let ([rule, flags, stamps, zero, clock @ ..], rest) = value.split_first_chunk::<HEAD>()?;
-        let (stamps, content) = rest.split_at_checked(usize::from(*stamps) * Stamp::LEN)?;
+        let (stamps, mut content) = rest.split_at_checked(usize::from(*stamps) * Stamp::LEN)?;
+        let mut cleaned_from = None;
+        if flags & CLEANED != 0 {
+            let (before, version) = content.split_last_chunk()?;
+            (content, cleaned_from) = (before, Some(NonZeroU64::new(u64::from_le_bytes(*version))?));
+        }
         let head = ContributionHead {
             rule: MergeRule::from_code(*rule)?,
             absent: flags & ABSENT != 0,
@@ -108,10 +129,10 @@ impl<'a> Contribution<'a> {
             clock: u64::from_le_bytes(*clock),
         };
         let is_valid = *zero == 0
-            && flags & !(ABSENT | RETRACTS) == 0
+            && flags & !(ABSENT | RETRACTS | CLEANED) == 0
             && (head.absent || !head.retracts)
             && (content.is_empty() || !head.absent);
-        is_valid.then_some(Self { head, stamps, content })
+        is_valid.then_some(Self { head, stamps, content, cleaned_from })
     }
 
     /// Returns the causal context: the stamps of the overwritten writes, and of the last write in each [`AccountCopy`].
@@ -203,8 +224,15 @@ impl<'a> Contribution<'a> {
     /// For a counter: returns the version of the first write in this running total. Only writer logs record it.
     #[must_use]
     pub fn since(&self) -> Option<u64> {
-        let since = self.content.get(AMOUNT..)?.try_into().ok().map(u64::from_le_bytes);
-        if self.head.rule == MergeRule::Counter && !self.has_stamps() { since } else { None }
+        let since = u64::from_le_bytes(*self.content.get(AMOUNT..)?.first_chunk()?);
+        (self.head.rule == MergeRule::Counter && !self.has_stamps()).then_some(since)
+    }
+
+    /// For a counter: returns the last version that was unset, and the running total at it, if the writer has recorded a cut.
+    #[must_use]
+    pub fn cut(&self) -> Option<(u64, i64)> {
+        let total = i64::from_le_bytes(self.content.get(2 * AMOUNT..)?.try_into().ok()?);
+        Some((self.since()?.checked_sub(1)?, total))
     }
 
     /// If the key is a counter: returns the sum of what the writer has added and of the amounts in all copies.
@@ -317,6 +345,19 @@ impl<'b> ContributionWriter<'b> {
         ((self.buf.len() - self.len()) / Stamp::LEN).min(usize::from(u8::MAX) - self.stamp_count())
     }
 
+    /// Returns the content.
+    pub fn content(&self) -> &[u8] {
+        &self.buf[self.content.0..self.content.1]
+    }
+
+    /// Ends a cleaned copy of the write with this version, and returns its length. Returns `None` if there is no room.
+    pub fn finish_cleaned(self, version: u64) -> Option<usize> {
+        let (len, version) = (self.len(), version.to_le_bytes());
+        *self.buf[len..].first_chunk_mut()? = version;
+        self.buf[1] |= CLEANED;
+        Some(len + version.len())
+    }
+
     /// Returns the number of bytes written.
     #[must_use]
     pub const fn len(&self) -> usize {
@@ -387,6 +428,16 @@ mod tests {
         let read = Contribution::read(&buf).expect("a contribution");
         assert_eq!(read.targets().collect::<Vec<_>>(), [targets[2], targets[1], targets[0]]);
         assert!(read.copied_stamps().next().is_none() && !read.has_only_copies());
+    }
+
+    #[test]
+    fn a_cleaned_counter_keeps_its_cut_and_its_last_write() {
+        let (head, mut buf) = (ContributionHead { rule: MergeRule::Counter, ..HEAD_OF_VALUE }, [0; 44]);
+        let writer = ContributionWriter::with(&head, &mut buf, &counter_content(9, 6, Some(-4))).expect("room");
+        assert_eq!(writer.finish_cleaned(7), Some(44));
+        let read = Contribution::read(&buf).expect("a contribution");
+        assert_eq!((read.total(), read.since(), read.cut()), (9, Some(6), Some((5, -4))));
+        assert_eq!(read.cleaned_from, NonZeroU64::new(7));
     }
 
     #[test]

@@ -78,12 +78,6 @@ impl<'a> Elements<'a> {
             _ => Self { left: 0, rest: &[] },
         }
     }
-
-    /// Returns the number of elements that the content says it has.
-    #[must_use]
-    pub fn count_in(content: &[u8]) -> u8 {
-        content.first().copied().unwrap_or(0)
-    }
 }
 
 impl<'a> Iterator for Elements<'a> {
@@ -143,6 +137,9 @@ pub struct ElementsWriter<'b> {
     buf: &'b mut [u8],
     len: usize,
 }
+
+/// An entry grows by at most this many bytes with one removal, or with one element besides its own bytes.
+pub const SET_GROWTH: usize = 2 + 16 + 1;
 
 /// Returns the length of the longest element that fits into a content of this many bytes, if it is the only one.
 pub fn element_len_max(content: usize) -> usize {

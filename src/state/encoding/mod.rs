@@ -6,8 +6,10 @@ mod greater;
 mod log_id;
 mod stamp;
 
-pub(crate) use contribution::{AccountCopy, Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, Target};
-pub(crate) use elements::{Dot, Elements, ElementsWriter, Removals, element_len_max, elements_of};
+pub(crate) use contribution::{
+    AccountCopy, Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, Target, counter_content,
+};
+pub(crate) use elements::{Dot, Elements, ElementsWriter, Removals, SET_GROWTH, element_len_max, elements_of};
 pub(crate) use greater::greater;
 pub(crate) use log_id::{LogId, LogKind};
 pub use stamp::Stamp;

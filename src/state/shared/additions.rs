@@ -10,7 +10,7 @@ use crate::bounded::{EntrySlot, scatter};
 use crate::members::Members;
 use crate::state::encoding::Dot;
 use crate::state::reader::Reader;
-use crate::state::store::{Budget, Mention, Stamp};
+use crate::state::store::{Budget, LogId, Mention, Stamp};
 use crate::wire::shared_hash;
 
 /// The number of additions that a removal takes at once. About as many fit into an entry.
@@ -46,6 +46,22 @@ impl<'a> Reader<'a> {
             }
         }
         (chunk, true)
+    }
+
+    /// Returns a log for which `is_own` holds, and whose entry has an element. Looks at `additions` and a few others.
+    pub(super) fn own_holder(
+        self,
+        key: &'a [u8],
+        element: &'a [u8],
+        additions: &[Dot],
+        is_own: impl Fn(LogId) -> bool,
+    ) -> Option<LogId> {
+        let holders = self.store.mentioning(key, Mention::Element(element)).take(CHUNK);
+        additions
+            .iter()
+            .map(|dot| dot.log())
+            .chain(holders.map(|slot| self.store.stamp_of(slot).log()))
+            .find(|log| is_own(*log))
     }
 
     /// Returns some additions of an element by writers that have gone. Each write looks at another sample, since entries

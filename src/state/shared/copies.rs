@@ -66,7 +66,8 @@ impl<'a> Reader<'a> {
     pub(in crate::state) fn counted_amount(self, held: &Held<'_>) -> i128 {
         debug_assert_eq!(held.head.rule, MergeRule::Counter);
         if !held.has_stamps() {
-            return i128::from(held.total()) - i128::from(held.unset_upto.and_then(|unset| unset.total).unwrap_or(0));
+            let unset = held.unset_upto.and_then(|unset| unset.total).or_else(|| held.cut().map(|(_, total)| total));
+            return i128::from(held.total()) - i128::from(unset.unwrap_or(0));
         }
         let left_out = held.copies(&held.stamp).filter(|copy| !self.copy_counts(held, copy));
         i128::from(held.total()) - left_out.map(|copy| i128::from(copy.amount)).sum::<i128>()

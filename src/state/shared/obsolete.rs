@@ -1,11 +1,13 @@
-//! Garbage-collects *obsolete* [contributions](super): superseded ones, and unsets whose targets are all gone.
+//! Garbage-collects *obsolete* values: superseded ones, and unsets whose targets are all gone. Accounts are
+//! [cleaned](super::cleaning) by stricter rules.
 //!
 //! This needs no agreement: the log stays, and its floor shows a returning member that the contribution is gone. A
-//! writer removes a contribution from an open log by a tombstone. From other logs, each member drops it locally, when
-//! the superseding contribution reaches a fixed age.
+//! running writer removes its value by a tombstone. Otherwise each member drops it locally, when the superseding
+//! contribution reaches a fixed age.
 
 use arrayvec::ArrayVec;
 
+use super::cleaning::{CATCH_UP_SETTLE_TIMES, is_cleaned_here};
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
@@ -15,21 +17,19 @@ use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::reader::Reader;
-use crate::state::store::{Born, Budget, EntryStage, FEW, LogKind, Shape, Stamp};
+use crate::state::store::{Budget, EntryStage, FEW, Shape, Stamp};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
-use crate::wire::{Nature, State};
+use crate::wire::State;
 
-/// The number of settle times within which a member that has come back should have compared its state with others.
-const CATCH_UP_SETTLE_TIMES: u32 = 8;
 /// If a running writer's entry is overwritten, members wait this many settle times for the writer to replace it by a
 /// tombstone. If none comes, the writer no longer writes that log.
 const TOMBSTONE_SETTLE_TIMES: u32 = 4;
 /// The number of settle times within which the smaller side of a partition is stranded, and later catches up.
 const CUT_NOTICED_SETTLE_TIMES: u32 = 16;
 
-/// Whether an entry unsets a counter, set, maximum or minimum. Only a compaction removes such entries.
-fn stays_until_folded(held: &Held<'_>) -> bool {
-    held.stamp.log().kind() == LogKind::Totals && held.head.absent
+/// Whether an entry never goes along with another: it is an account in a writer's log, or unsets accounts.
+fn goes_alone(held: &Held<'_>) -> bool {
+    held.stamp.log().kind().is_of_writer() && is_cleaned_here(held)
 }
 
 impl<'a> Reader<'a> {
@@ -60,9 +60,7 @@ impl<'a> Reader<'a> {
 
     /// Whether any member may drop an overwritten entry before those in `going`.
     fn may_go_with(self, held: &Held<'_>, going: &[EntrySlot]) -> bool {
-        !self.store.log(self.store.get(held.slot).log()).owner_is_up
-            && !going.contains(&held.slot)
-            && !stays_until_folded(held)
+        !self.store.log(self.store.get(held.slot).log()).owner_is_up && !going.contains(&held.slot) && !goes_alone(held)
     }
 
     /// Returns the first write of each [chain](crate::state::chains) that only the entries in `going` overwrite.
@@ -83,9 +81,15 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Returns the time of the oldest write that makes an entry obsolete. Looks only at a few, of which each one
-    /// leads to another check when it settles.
-    fn overwritten_since(self, cx: &Context, held: &Held<'a>) -> Option<Born> {
+    /// Whether all members should have a write that makes an entry obsolete.
+    pub(super) fn is_obsolete(self, cx: &Context, held: &Held<'a>) -> bool {
+        self.overwritten_by(cx, held).is_some()
+            || self.has_only_outdated_copies(held, |other| self.is_at_all_members(cx, other))
+    }
+
+    /// Returns the oldest write that makes an entry obsolete. Looks only at a few, of which each one leads to another
+    /// check when it settles.
+    fn overwritten_by(self, cx: &Context, held: &Held<'a>) -> Option<Held<'a>> {
         let settled = self.superseders_of(held).take(FEW).filter(|by| self.is_at_all_members(cx, by.slot));
         let mut settled: ArrayVec<_, FEW> = settled.map(|by| (self.store.get(by.slot).born, by.slot)).collect();
         settled.sort_unstable();
@@ -95,7 +99,7 @@ impl<'a> Reader<'a> {
             let lists = |target: Stamp| !self.is_unseen(&target) || by.supersedes(&target) || by.stamp.covers(&target);
             !self.awaits_fold(&by) && held.named_stamps().all(lists)
         };
-        settled.into_iter().find(|(_, slot)| self.held_at(*slot).is_some_and(replaces)).map(|(born, _)| born)
+        settled.into_iter().filter_map(|(_, slot)| self.held_at(slot)).find(|by| replaces(*by))
     }
 
     /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
@@ -107,7 +111,7 @@ impl<'a> Reader<'a> {
             by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
         let may_go = |_, shape: Shape| wins_by_time && (shape.has_value() || !shape.is_in_totals());
         let earlier = self.earlier_than(by, may_go).inspect(|_| budget.spend(1));
-        self.targets_of(by).chain(earlier).find(|held| !stays_until_folded(held)).map(|held| held.slot)
+        self.targets_of(by).chain(earlier).find(|held| !goes_alone(held)).map(|held| held.slot)
     }
 
     /// Returns the entries in the wanted lists of a key whose time is before that of `held`.
@@ -127,9 +131,12 @@ impl<'a> Reader<'a> {
     /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
     /// that it has overwritten or beaten by its time are gone.
     pub(in crate::state) fn is_removal(self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
-        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent && !stays_until_folded(held)) else {
+        let Some(unset) = self.held_at(slot).filter(|held| held.head.absent) else {
             return self.store.get(slot).is_tombstone();
         };
+        if is_cleaned_here(&unset) {
+            return self.store.removals.contains(slot);
+        }
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
         let has_outdated_copy = |held: Held<'_>| held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
         !unset.named_stamps().any(may_return)
@@ -189,26 +196,25 @@ impl States {
         budget: &mut Budget,
     ) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
-        let held = self
-            .reader()
-            .held_at(slot)
-            .filter(|held| entry.stage() == EntryStage::Settled && !stays_until_folded(held));
-        let Some(held) = held else { return false };
-        let wait = members.settle_time() * TOMBSTONE_SETTLE_TIMES;
-        let overwritten = self.reader().overwritten_since(cx, &held);
-        let overdue_at = overwritten.map(|born| born.at_age(wait));
-        let is_obsolete = overdue_at.is_some()
-            || self.reader().has_only_outdated_copies(&held, |other| self.reader().is_at_all_members(cx, other))
-            || entry.born.age(now) >= cx.params.tombstone_retention && self.reader().is_removal(now, members, slot);
         let keys = self.reader();
-        if !is_obsolete || keys.has_removals_unset_by_writer(&held) || keys.keeps_elements_out(cx, &held) {
+        let Some(held) = keys.held_at(slot) else { return false };
+        if is_cleaned_here(&held) {
+            return self.clean_up_account(cx, members, slot, budget);
+        }
+        let is_old_removal =
+            || entry.born.age(now) >= cx.params.tombstone_retention && keys.is_removal(now, members, slot);
+        if entry.stage() != EntryStage::Settled || !keys.is_obsolete(cx, &held) && !is_old_removal() {
             return false;
         }
-        if overwritten.is_some_and(|born| may_be_cut_off(cx, members, born.age(now))) {
+        let overwritten = keys.overwritten_by(cx, &held).map(|by| (self.store.get(by.slot).born, by.head));
+        let overdue_at = overwritten.map(|(born, _)| born.at_age(members.settle_time() * TOMBSTONE_SETTLE_TIMES));
+        // The loss of an unset would leave the key as the program wanted it, and no precaution may fill the store.
+        let new_value = overwritten.filter(|(_, by)| (!by.absent || by.retracts) && !keys.is_crowded(cx));
+        if new_value.is_some_and(|(born, _)| may_be_cut_off(cx, members, born.age(now))) {
             self.check_again_at(cx, slot, now + members.settle_time());
             return true;
         }
-        let is_own = self.writers.is_open(self.store.stamp_of(slot).log());
+        let is_own = self.writers.is_writable(&self.store, self.store.stamp_of(slot).log());
         let may_remove = if is_own { cx.is_member() } else { !self.store.log(entry.log()).owner_is_up };
         if !may_remove {
             return false;
@@ -269,7 +275,7 @@ impl States {
                 return false;
             }
             [slot, expired].into_iter().for_each(|slot| budget.spend_on(&self.store, slot));
-            let is_own = self.writers.is_open(self.store.stamp_of(slot).log());
+            let is_own = self.writers.is_writable(&self.store, self.store.stamp_of(slot).log());
             let going: &[EntrySlot] = if is_own { &[slot] } else { &[slot, expired] };
             if !Descent::drop_targets_within(self, cx, going, None, budget) {
                 return false;
@@ -310,14 +316,9 @@ impl States {
         cx.counters.state_refused += u64::from(written.is_err());
     }
 
-    /// Replaces a contribution in an open log of this node by a tombstone. Returns whether that was possible.
+    /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
-        let Some(key) = Key::new(self.store.key(slot)) else { return false };
-        let nature = Nature { class: self.store.get(slot).nature().class, durable: true, shared: true, removed: true };
-        let written =
-            self.write_to_log(cx, members, self.store.stamp_of(slot).log(), (key.as_bytes(), &[]), nature, None);
-        cx.counters.state_refused += u64::from(written.is_err());
-        written.is_ok()
+        Key::new(self.store.key(slot)).is_some_and(|key| self.rewrite_own(cx, members, slot, (key.as_bytes(), None)))
     }
 }
 

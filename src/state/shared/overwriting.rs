@@ -7,12 +7,13 @@
 use arrayvec::ArrayVec;
 
 use super::values::{Held, has_part_upto};
+use super::writer_logs::Role;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
-use crate::state::keys::write::value_len_max;
+use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, Target};
+use crate::state::keys::write::{Room, value_len_max};
 use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
 use crate::state::store::{Aside, LogId, LogKind, Shape, Stamp};
@@ -48,9 +49,10 @@ pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
 }
 
 /// Whether a write must name an entry to replace it. A value with the rule `Latest` can rely on its time instead. An unset
-/// cannot, since it is forgotten. An unset of a counter, set, maximum or minimum need not overwrite other unsets.
+/// cannot, since it is forgotten. An unset of a counter, set, maximum or minimum need neither overwrite other unsets, nor
+/// be overwritten.
 pub(super) fn must_name(head: &ContributionHead, shape: Shape) -> bool {
-    !(relies_on_time(head) && shape.has_clock()) && (head.rule.replaces() || shape.has_value())
+    !(relies_on_time(head) && shape.has_clock()) && (head.rule.replaces() && !shape.is_in_totals() || shape.has_value())
 }
 
 fn relies_on_time(head: &ContributionHead) -> bool {
@@ -221,7 +223,7 @@ impl Reader<'_> {
 
     /// Whether the store has the write `stamp` to a key or an earlier write of the same log, directly or as a copy.
     pub(super) fn holds_write(self, key: &[u8], stamp: &Stamp) -> bool {
-        self.contribution_in(stamp.log(), key).is_some_and(|held| stamp.covers(&held.stamp))
+        self.contribution_in(stamp.log(), key).is_some_and(|held| stamp.covers(&held.last_write()))
             || self.takers(key).any(|held| held.copied_stamps().any(|copy| stamp.covers(&copy)))
     }
 
@@ -243,7 +245,7 @@ impl Reader<'_> {
 }
 
 impl States {
-    /// Writes a *retraction* to a new log: an entry that only overwrites other writes. `name` lists these writes, and
+    /// Writes a *retraction* to the log of unsets: an entry that only overwrites other writes. `name` lists these writes, and
     /// returns `false` if none of them fits.
     pub(super) fn retract(
         &mut self,
@@ -261,14 +263,10 @@ impl States {
         });
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };
-            self.write_to_log(
-                cx,
-                members,
-                self.writers.new_log(cx, &self.store, LogKind::Totals),
-                (key, &scratch[..len]),
-                nature,
-                None,
-            )
+            let log = self.writers.log_to_write(cx, &self.store, Role::Unsets);
+            self.write_to_log(cx, members, log, (key, &scratch[..len]), (nature, None), Room::ToWrite)?;
+            self.writers.keep_log_open(&self.store, log, Contribution::read(&scratch[..len]));
+            Ok(())
         });
         self.scratch = scratch;
         written

@@ -1,23 +1,24 @@
 //! Computes the elements of a shared set (an observed-remove set), and writes this node's [contribution](super) to it.
 //!
 //! A contribution has the elements that its log has added, and removals of the elements of other logs. Each write
-//! repeats a removal until the element's log has dropped the element or is [closed](crate::state::checkpoints).
+//! repeats a removal until the element is [gone everywhere](super::cleaning).
 //!
 //! A removal counts even if its contribution is superseded. Otherwise an unset that has seen the removal, but not the
 //! addition, would bring the element back.
 
 use arrayvec::ArrayVec;
 
-use super::additions::{CHUNK, Chunk};
+use super::additions::Chunk;
 use super::values::{Bits, Held, is_set};
 use super::{SharedOp, SharedWrite};
+use crate::bounded::LogSlot;
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
+use crate::state::encoding::{Contribution, Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
 use crate::state::store::{FEW, LogId, LogKind, Mention, Shape, Stamp};
-use crate::types::NodeId;
-use crate::wire::shared_hash;
+use crate::types::{MergeRule, NodeId, Span};
+use crate::wire::{Draft, shared_hash};
 
 /// The maximum number of elements in one entry, rounded up.
 const ELEMENTS_MAX: usize = 256;
@@ -73,7 +74,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether an entry of a set counts, but has no element left.
-    pub(in crate::state) fn is_empty_part(self, held: Held<'a>) -> bool {
+    pub(super) fn is_empty_part(self, held: Held<'a>) -> bool {
         self.counted(held).is_some_and(|holder| self.elements_in(holder).next().is_none())
     }
 
@@ -151,9 +152,7 @@ impl<'a> Reader<'a> {
             writer.add_element((next.life, u32::try_from(next.version).ok()?), subject)?;
         }
         if let Some(former) = self.contribution_in(log, key).filter(is_set) {
-            for dot in Removals::of(former.content).filter(|dot| self.needs_removal(cx, members, key, *dot, |_| true)) {
-                writer.add_removal(dot)?;
-            }
+            self.needed_removals(cx, members, former).try_for_each(|dot| writer.add_removal(dot))?;
         }
         let holders = |dot: Dot| self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot));
         let is_left = |dot: &Dot| {
@@ -194,29 +193,55 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether the removal of `dot` is still needed to keep the element out. `stays` selects the contributions that
-    /// will remain in the store.
-    fn needs_removal(
-        self,
-        cx: &Context,
-        members: &Members,
-        key: &[u8],
-        dot: Dot,
-        stays: impl Fn(&Held<'_>) -> bool,
-    ) -> bool {
+    /// Encodes the content of an entry without the elements that are gone, and the removals that are no longer needed.
+    pub(super) fn encode_rest(self, cx: &Context, members: &Members, held: Held<'a>, buf: &mut [u8]) -> Option<usize> {
+        let mut writer = ElementsWriter::new(buf)?;
+        self.elements_left(held).try_for_each(|it| writer.add_element((it.dot.generation, it.dot.tag), it.element))?;
+        self.needed_removals(cx, members, held).try_for_each(|dot| writer.add_removal(dot))?;
+        Some(writer.finish())
+    }
+
+    fn needed_removals(self, cx: &Context, members: &Members, held: Held<'a>) -> impl Iterator<Item = Dot> {
+        let age = self.store.get(held.slot).born.age(cx.now());
+        Removals::of(held.content).filter(move |dot| self.needs_removal(cx, members, (held.key, *dot), age))
+    }
+
+    /// Whether a removal of this age is still needed to keep its element out.
+    pub(super) fn needs_removal(self, cx: &Context, members: &Members, (key, dot): (&[u8], Dot), age: Span) -> bool {
         let added = dot.log().at(dot.tag.into());
-        if self.is_unseen(&added) || self.holders_of(dot.log(), key).any(|held| stays(&held) && has_dot(&held, dot)) {
-            return true;
-        }
-        match self.contribution_in(dot.log(), key).filter(&stays) {
-            Some(rewritten) => !self.is_at_all_members(cx, rewritten.slot),
-            None if dot.log().kind() == LogKind::Named => self.may_have_missed_writes(cx.now(), members, &added),
-            None => !self.installed.closes(dot.log()),
-        }
+        self.is_unseen(&added)
+            || self.holders_of(dot.log(), key).any(|held| has_dot(&held, dot))
+            || !self.is_gone_everywhere(cx, members, (key, added), age)
+    }
+
+    /// Whether an entry that arrives brings back an element: this node has dropped the entry that had it, and has forgotten
+    /// the removal. That takes a writer that was away for `down_retention`.
+    pub(in crate::state) fn brings_element_back(self, log: LogSlot, draft: &Draft<'_>) -> bool {
+        let (key, record) = (draft.key, self.store.log(log));
+        let may_repeat = draft.nature.shared && record.floor > 0 && record.id().kind() == LogKind::Values;
+        let new = may_repeat.then(|| Contribution::read(draft.value)).flatten();
+        let Some(new) = new.filter(|new| new.head.rule == MergeRule::Set) else { return false };
+        let is_back = |dot: Dot| {
+            u64::from(dot.tag) <= record.floor
+                && self.mentioning(key, Mention::Removal(dot)).next().is_none()
+                && self.superseders(key, dot.log().at(dot.tag.into())).next().is_none()
+        };
+        self.store.contributions_by(record.id(), key).next().is_none()
+            && elements_of(record.owner, new.content).any(|(dot, _)| is_back(dot))
+    }
+
+    /// Whether an entry that was unset has to stay for its removals.
+    pub(super) fn needs_removals_after_unset(self, cx: &Context, members: &Members, held: &Held<'a>) -> bool {
+        // Nothing shows that another member has an unset by the entry's own process, which may have ended with it.
+        let process = |held: &Held<'_>| self.store.writer_of(held.stamp.log()).map(|writer| writer.boot);
+        let is_unset_by_writer =
+            process(held).is_some() && self.superseders_of(held).take(FEW).all(|by| process(&by) == process(held));
+        self.keeps_elements_out(cx, held)
+            || is_unset_by_writer && self.needed_removals(cx, members, *held).next().is_some()
     }
 
     /// Whether an element would count at some member without the removals in a superseded contribution.
-    pub(super) fn keeps_elements_out(self, cx: &Context, held: &Held<'_>) -> bool {
+    fn keeps_elements_out(self, cx: &Context, held: &Held<'_>) -> bool {
         /// Each unset leads to another check when it settles, so this one need not look at all of them.
         const TRIED: usize = 256;
         let is_other = |other: &Held<'_>| other.slot != held.slot;
@@ -239,48 +264,5 @@ impl<'a> Reader<'a> {
                 && (self.is_unseen(&added) || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it))
         };
         is_set(held) && Removals::of(held.content).any(would_count)
-    }
-
-    /// Whether an entry has removals, and only its own process has overwritten it. Nothing shows that another member has
-    /// that unset. If it ended with the process, the elements would return without these removals.
-    pub(super) fn has_removals_unset_by_writer(self, held: &Held<'a>) -> bool {
-        let process = |held: &Held<'_>| self.store.writer_of(held.stamp.log()).map(|writer| writer.boot);
-        is_set(held)
-            && Removals::of(held.content).next().is_some()
-            && process(held).is_some()
-            && self.superseders_of(held).take(FEW).all(|by| process(&by) == process(held))
-    }
-
-    /// Whether an entry of a set is *spent*: all its elements were removed, a checkpoint covers its log, and it keeps no
-    /// write overwritten.
-    pub(in crate::state) fn is_spent(self, cx: &Context, held: Held<'a>) -> bool {
-        is_set(&held)
-            && self.installed.closes(held.stamp.log())
-            && !self.store.log(self.store.get(held.slot).log()).owner_is_up
-            && !self.store.is_after_gap(cx.me.id, held.slot)
-            && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(held.key, &stamp))
-            && self.is_empty_part(held)
-    }
-
-    /// Whether an entry has a removal that is needed after the doomed entries have gone, and that no other one repeats.
-    ///
-    /// Only a later log counts as a repetition. Otherwise one member could drop this entry and another one the other, and
-    /// both drops would travel to all. Of very many removers only the first are asked. The logs that are later than
-    /// all of these keep their entries until another fold.
-    pub(in crate::state) fn has_needed_removals(self, cx: &Context, members: &Members, held: &Held<'a>) -> bool {
-        let stays = |other: &Held<'_>| !self.store.is_doomed(other.slot);
-        let rank = |held: &Held<'_>| (held.stamp.log().era(), held.stamp.log());
-        Removals::of(held.content).any(|dot| {
-            let repeats = |other: Held<'_>| {
-                is_set(&other)
-                    && stays(&other)
-                    && rank(&other) > rank(held)
-                    && self.is_at_all_members(cx, other.slot)
-                    && removes(&other, dot.owner, dot)
-                    && !self.is_superseded(&other)
-            };
-            self.needs_removal(cx, members, held.key, dot, stays)
-                && !self.mentioning(held.key, Mention::Removal(dot)).take(CHUNK).any(repeats)
-        })
     }
 }

@@ -82,17 +82,18 @@ impl<'a> Targets<'a> {
         };
         let lists = states.store.lists_left(self.key).filter(|(shape, _)| self.has_all(*shape));
         let ahead = self.ahead.filter(|count| *count > 0).map(|count| (1, count));
-        let (mut logs, mut stamps) = (0, 0);
+        let (mut entries, mut stamps) = (0, 0);
         for (each, len) in lists.map(|(shape, len)| (stamps_each(shape), len)).chain(ahead) {
             if each > stamps_max {
                 return Err(Refusal::ValueTooLong { got: max + 1, max });
             }
-            logs += len.div_ceil(stamps_max / each);
+            entries += len.div_ceil(stamps_max / each);
             stamps += len * each;
         }
-        let bytes = logs * (RETRACTION_LEN + self.key.len()) + (logs * proposals + stamps) * Stamp::LEN;
-        // Each log has a header and an entry.
-        Ok(LogRoom { logs, entries: 2 * logs, bytes })
+        let bytes = entries * (RETRACTION_LEN + self.key.len()) + (entries * proposals + stamps) * Stamp::LEN;
+        // The log of unsets may be new, and then needs a header.
+        let logs = entries.min(1);
+        Ok(LogRoom { logs, entries: entries + logs, bytes })
     }
 }
 
@@ -184,7 +185,8 @@ impl States {
         write: &SharedWrite<'_>,
     ) -> Result<(), Refusal> {
         let (key, store, keys) = (write.key, &self.store, self.reader());
-        let new = self.writers.last_contribution.and_then(|log| keys.contribution_in(log, key));
+        let log = self.writers.last_contribution.and_then(|log| store.find_log(log.owner, log.generation));
+        let new = log.and_then(|log| keys.held_at(store.last_up_to(log, u64::MAX)?));
         let Some((own, log, head)) = new.map(|new| (new.slot, new.stamp.log(), new.head)) else { return Ok(()) };
         let proposals = self.folds.open_proposals(&self.installed).collect();
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;

@@ -93,7 +93,7 @@ pub(in crate::state) struct Held<'a> {
     pub slot: EntrySlot,
     pub stamp: Stamp,
     pub key: &'a [u8],
-    /// The last addition in this entry that a concurrent unset has removed, if any. Later additions still count.
+    /// The last addition in this entry that an unset has removed, unless the writer has recorded that. Later ones still count.
     /// Only [`Reader::counting`] and [`Reader::counted`] set this field.
     pub unset_upto: Option<UnsetUpto>,
     contribution: Contribution<'a>,
@@ -117,13 +117,20 @@ impl<'a> Deref for Held<'a> {
     }
 }
 
+impl Held<'_> {
+    /// Returns the program's last write that the entry stands for. Its writer may have [cleaned](super::cleaning) it since.
+    pub fn last_write(&self) -> Stamp {
+        self.cleaned_from.map_or(self.stamp, |version| self.stamp.log().at(version.get().min(self.stamp.version)))
+    }
+}
+
 /// Converts to `i64`, saturating.
 pub(crate) fn clamped(amount: i128) -> i64 {
     i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
 }
 
 /// Whether an unset conflicts with a value that does not name it. That of a counter, set, maximum or minimum does not. It
-/// stays in a log of totals until a fold, and so outlives the values that have named it.
+/// may stay until a fold, and so outlive the values that have named it.
 pub(crate) fn is_conflicting_unset(unset: &Stamp) -> bool {
     unset.log().kind() != LogKind::Totals
 }
@@ -172,7 +179,7 @@ impl<'a> Reader<'a> {
     /// Returns the other entries that supersede `held`, some of them repeatedly.
     pub(in crate::state) fn superseders_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
         let slot = held.slot;
-        self.superseders(held.key, held.stamp).filter(move |other| other.slot != slot)
+        self.superseders(held.key, held.last_write()).filter(move |other| other.slot != slot)
     }
 
     /// Returns the last write to a key that a wanted entry names, among `last` and the earlier writes of its log. Looks
@@ -256,6 +263,9 @@ impl<'a> Reader<'a> {
                 (named, partly_unset) = self.named_in_batch(key, nth);
             }
             if partly_unset.get(nth) {
+                if held.cleaned_from.is_some() && self.is_superseded(&held) {
+                    return (held, true);
+                }
                 held.unset_upto = self.unset_upto(&held);
             }
             (held, named.get(nth) || self.store.is_marked(held.slot) || self.has_only_outdated_copies(&held, |_| true))
@@ -481,7 +491,7 @@ pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
 }
 
 /// Whether a writer's entry for a set has an element that its log added by `write` or before it.
-pub(in crate::state) fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
+fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
     is_set(held)
         && elements_of(held.stamp.owner, held.content).any(|(dot, _)| write.covers(&dot.log().at(dot.tag.into())))
 }

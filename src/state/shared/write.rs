@@ -8,10 +8,12 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, element_len_max};
-use crate::state::keys::write::{check_key, check_phase, value_len_max};
+use crate::state::encoding::{
+    Contribution, ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
+};
+use crate::state::keys::write::{Room, check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, LogKind, Rules, Stamp, Time};
+use crate::state::store::{LogId, Rules, Stamp, Time};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
@@ -96,7 +98,12 @@ impl<'a> Reader<'a> {
                 let amount =
                     account.map_or(0, |held| held.total()).checked_add(delta).ok_or(Refusal::CounterOverflow)?;
                 let since = account.and_then(|held| held.since()).unwrap_or(self.next_stamp(log).version);
-                ContributionWriter::with(&head, buf, [amount.to_le_bytes(), since.to_le_bytes()].as_flattened())
+                let recorded = counter_content(amount, since, account.and_then(|held| Some(held.cut()?.1)));
+                // Without room for a new cut, its unset stays.
+                let cut = account.and_then(|held| held.unset_upto);
+                let cut = cut.map(|cut| counter_content(amount, cut.version + 1, cut.total));
+                let content = cut.filter(|content| content.len() <= ContributionWriter::content_len_max(max, 0));
+                ContributionWriter::with(&head, buf, &content.unwrap_or(recorded))
             }
             SharedOp::Insert(_) | SharedOp::Remove(_) => ContributionWriter::new(&head, buf, |rest| {
                 let next = self.next_stamp(log);
@@ -122,9 +129,6 @@ impl<'a> Reader<'a> {
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
-        if !overwritten.has_all && log.kind() == LogKind::Totals && self.contribution_in(log, key).is_some() {
-            return Err(too_long(1));
-        }
         Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole, has_chains: overwritten.has_chains })
     }
 
@@ -144,7 +148,7 @@ impl<'a> Reader<'a> {
     /// Returns the entry with what a log has added to a shared key, unless it was unset.
     fn account(self, log: LogId, key: &'a [u8], rule: MergeRule) -> Option<Held<'a>> {
         let account = self.contribution_in(log, key).filter(|held| held.head.rule == rule && !held.head.absent);
-        account.filter(|held| !self.store.is_marked(held.slot) && !self.is_superseded(held))
+        self.counted(account?)
     }
 
     /// Returns the stamp that the next write to a log of this node will have.
@@ -163,6 +167,7 @@ impl SharedWrite<'_> {
         members: &Members,
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
+        states.clean_before_write(cx, members);
         let SharedOp::Remove(element) = self.op else { return states.on_write_shared(cx, members, (self, &[]), ttl) };
         // The loop ends, because each chunk is removed or refused.
         let (mut position, mut is_last) = (None, false);
@@ -176,7 +181,7 @@ impl SharedWrite<'_> {
 }
 
 impl States {
-    /// Writes a shared key. The removal of an element affects only this node's open log and `additions`, which are at most a
+    /// Writes a shared key. The removal of an element affects only one log of this process and `additions`, which are at most a
     /// [chunk](super::additions::CHUNK).
     pub(crate) fn on_write_shared(
         &mut self,
@@ -198,37 +203,45 @@ impl States {
         if role == Role::Unsets && self.folds.is_behind(cx, members, &self.installed, self.writers.ended_era) {
             return Err(Refusal::BehindFold);
         }
-        let (kind, log) = (role.kind(), self.writers.log_to_write(cx, &self.store, role));
-        let mut is_whole = match self.write_contribution(cx, members, log, (write, rule, additions), ttl) {
-            // A log has one entry for each key, which accumulates all additions. This key's entry is full, so put
-            // further additions into a new log. That also helps if the version of an element exceeds its 32 bits.
-            Err(Refusal::ValueTooLong { .. })
-                if !rule.replaces()
-                    && (self.reader().contribution_in(log, write.key).is_some()
-                        || self
-                            .store
-                            .find_log(log.owner, log.generation)
-                            .is_some_and(|log| self.store.log(log).complete >= u32::MAX.into())) =>
-            {
-                self.write_contribution(
-                    cx,
-                    members,
-                    self.writers.new_log(cx, &self.store, kind),
-                    (write, rule, additions),
-                    ttl,
-                )?
+        if let SharedOp::Insert(element) | SharedOp::Remove(element) = write.op {
+            return self.write_set(cx, members, (write, element), additions);
+        }
+        let log = self.writers.log_to_write(cx, &self.store, role);
+        let is_whole = self.write_contribution(cx, members, log, (write, rule, additions), ttl)?;
+        if is_whole { Ok(()) } else { self.retract_the_rest(cx, members, write) }
+    }
+
+    /// Inserts or removes an element: in the entry of this process that has it, or else in one that has room.
+    fn write_set(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (write, element): (&SharedWrite<'_>, &[u8]),
+        additions: &[Dot],
+    ) -> Result<(), Refusal> {
+        let (key, input) = (write.key, (write, MergeRule::Set, additions));
+        // The tag of an element has 32 bits.
+        let has_tags = |keys: Reader<'_>, log| keys.next_stamp(log).version <= u32::MAX.into();
+        let is_usable = |log| self.writers.is_writable(&self.store, log) && has_tags(self.reader(), log);
+        if let Some(log) = self.reader().own_holder(key, element, additions, is_usable) {
+            match self.write_contribution(cx, members, log, input, None) {
+                Ok(false) | Err(Refusal::ValueTooLong { .. }) => {}
+                written => return written.map(|_| ()),
             }
-            written => written?,
-        };
-        if !is_whole && !matches!(write.op, SharedOp::Remove(_)) {
-            return self.retract_the_rest(cx, members, write);
         }
+        let growth = SET_GROWTH + if matches!(write.op, SharedOp::Insert(_)) { element.len() } else { 0 };
         // The loop ends, because each iteration removes something or fails.
-        while !is_whole {
-            let log = self.writers.new_log(cx, &self.store, kind);
-            is_whole = self.write_contribution(cx, members, log, (write, rule, additions), ttl)?;
+        loop {
+            let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
+            let has_room = |log| {
+                let len = keys.contribution_in(log, key).map(|held| keys.store.value(held.slot).len());
+                len.is_none_or(|len| len + growth <= value_len_max(cx, key)) && has_tags(keys, log)
+            };
+            let log = self.writers.log_with_room(cx, &self.store, has_room);
+            if self.write_contribution(cx, members, log, input, None)? {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     /// Writes a value to a shared key without overwriting the present values, so that it is concurrent with them. Any
@@ -246,12 +259,8 @@ impl States {
             return write.apply(self, cx, members, ttl);
         };
         self.writers.note_clock(write.wall_ms);
-        let open = self.writers.log_to_write(cx, &self.store, Role::Values);
-        let log = if self.reader().contribution_in(open, write.key).is_some() {
-            self.writers.new_log(cx, &self.store, LogKind::Values)
-        } else {
-            open
-        };
+        let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
+        let log = self.writers.log_with_room(cx, &self.store, |log| keys.contribution_in(log, write.key).is_none());
         let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
         self.write_encoded(cx, members, (log, write), ttl, |_, _, buf| {
             let max = ContributionWriter::content_len_max(buf.len(), 0);
@@ -300,9 +309,13 @@ impl States {
                     .map_err(|stamps| too_long(write.op, room, stamps))?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
-            self.write_to_log(cx, members, log, (write.key, &scratch[..len]), nature, ttl)?;
+            // The removal of an element frees more than it takes.
+            let frees = matches!(write.op, SharedOp::Remove(_)) && self.reader().has_shared_value(write.key);
+            let room = if frees { Room::ToHold } else { Room::ToWrite };
+            self.write_to_log(cx, members, log, (write.key, &scratch[..len]), (nature, ttl), room)?;
+            self.writers.last_contribution = Some(log);
             let unset = if write.op == SharedOp::Unset { Contribution::read(&scratch[..len]) } else { None };
-            self.writers.keep_log_open(log, unset);
+            self.writers.keep_log_open(&self.store, log, unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

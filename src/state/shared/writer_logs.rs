@@ -1,4 +1,5 @@
-//! Opens and finishes the *writer logs*, in which this process writes shared keys. A finished log gets no more writes.
+//! Opens the *writer logs*, in which this process writes shared keys. A log has one account of each key, so a large set
+//! takes several logs. The process goes on writing to all of them, and uses their room again.
 //!
 //! A writer is a process, not a name: log ids derive from the boot id, so a restart, a clone or a restored backup
 //! cannot reuse a stamp. The first entry of a log is a *header*, which identifies the writer and keeps the log from
@@ -32,14 +33,15 @@ const CLOCK_ERA_MAX: u64 = 0xf000_0000;
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones. Earlier
 /// ones are [archived](Store::archive).
 pub(in crate::state) const RECENT_LOGS: usize = 14;
+/// A search for room looks at this many archived logs.
+const ARCHIVED_TRIED: usize = 32;
 
 /// The purpose of an open log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) enum Role {
     Values,
     Totals,
-    /// Unsets of counters, sets, maxima and minima. They have a separate log, because the writer's next addition to the
-    /// key must not replace them.
+    /// Unsets of counters, sets, maxima and minima, and retractions. Nothing replaces them.
     Unsets,
 }
 
@@ -71,6 +73,8 @@ pub(crate) struct WriterLogs {
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
     /// The number of logs that were archived.
     pub archived: u64,
+    /// The number after which the next search for room among them begins.
+    searched_upto: u64,
     /// The log of the last write, or `None` if that was this node's named log.
     pub last: Option<LogId>,
     /// The log of the program's last write to a shared key. The node's own cleanup writes do not count.
@@ -110,17 +114,18 @@ impl WriterLogs {
         }
     }
 
-    /// Finishes a log, so that later writes go to a new one.
-    pub(in crate::state) fn finish(&mut self, log: LogId) {
-        self.open = self.open.map(|open| open.filter(|open| *open != log));
+    /// Whether this process may write to a log that it has opened.
+    pub(in crate::state) fn is_writable(&self, store: &Store, log: LogId) -> bool {
+        log.era() > self.ended_era
+            && store.find_log(log.owner, log.generation).is_some_and(|at| store.log(at).is_writable)
     }
 
     pub(in crate::state) fn is_open(&self, log: LogId) -> bool {
         self.open.contains(&Some(log))
     }
 
-    const fn open_log(&self, role: Role) -> Option<LogId> {
-        self.open[role as usize]
+    fn open_log(&self, store: &Store, role: Role) -> Option<LogId> {
+        self.open[role as usize].filter(|log| self.is_writable(store, *log))
     }
 
     /// Records a write to a log of this process.
@@ -142,7 +147,24 @@ impl WriterLogs {
 
     /// Returns the log for this node's next write to a shared key. The log need not exist yet.
     pub(super) fn log_to_write(&self, cx: &Context, store: &Store, role: Role) -> LogId {
-        self.open_log(role).unwrap_or_else(|| self.new_log(cx, store, role.kind()))
+        self.open_log(store, role).unwrap_or_else(|| self.new_log(cx, store, role.kind()))
+    }
+
+    /// Returns a log of values for which `has_room` holds, or else a new one. Each search looks at other archived logs.
+    pub(super) fn log_with_room(&mut self, cx: &Context, store: &Store, has_room: impl Fn(LogId) -> bool) -> LogId {
+        let (after, mut searched_upto) = (self.searched_upto, self.searched_upto);
+        let archived = store.archived_after(cx.me.id, after);
+        let from_start = store.archived_after(cx.me.id, 0).take_while(|(number, _)| *number <= after);
+        let archived = archived.chain(from_start).take(ARCHIVED_TRIED).map(|(number, last)| {
+            searched_upto = number;
+            last.log()
+        });
+        let mut logs =
+            self.open[Role::Values as usize].into_iter().chain(self.recent.iter().rev().copied()).chain(archived);
+        let found = logs.find(|log| log.kind() == LogKind::Values && has_room(*log) && self.is_writable(store, *log));
+        drop(logs);
+        self.searched_upto = searched_upto;
+        found.unwrap_or_else(|| self.new_log(cx, store, LogKind::Values))
     }
 
     /// Returns the id that the next new log of this process will have.
@@ -158,9 +180,9 @@ impl WriterLogs {
         ids.find(|id| store.is_unused(*id)).unwrap_or(with_number(opened))
     }
 
-    /// Makes a log that was just written the open log for its [`Role`]. `unset` is the entry, if it is an unset.
-    pub(super) fn keep_log_open(&mut self, log: LogId, unset: Option<Contribution<'_>>) {
-        self.last_contribution = Some(log);
+    /// Makes a log that was just written the open log for its [`Role`], unless that has one. `unset` is the entry, if it is an
+    /// unset.
+    pub(super) fn keep_log_open(&mut self, store: &Store, log: LogId, unset: Option<Contribution<'_>>) {
         let role = match log.kind() {
             LogKind::Values => Role::Values,
             LogKind::Totals if unset.is_some() => Role::Unsets,
@@ -176,7 +198,7 @@ impl WriterLogs {
                 common.retain(|proposal| listed().any(|other| other == *proposal));
             }
         }
-        self.open[role as usize] = Some(log);
+        self.open[role as usize] = self.open_log(store, role).or(Some(log));
     }
 
     /// Whether a log is this node's named log, or a writer log of this process.
@@ -228,15 +250,17 @@ impl States {
         members: &Members,
         id: LogId,
         (key, value): (&[u8], &[u8]),
-        nature: Nature,
-        ttl: Option<Span>,
+        (nature, ttl): (Nature, Option<Span>),
+        room: Room,
     ) -> Result<(), Refusal> {
-        if let (Some(log), true) = (self.store.find_log(id.owner, id.generation), self.writers.is_open(id)) {
-            return self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite);
+        if let Some(log) = self.store.find_log(id.owner, id.generation) {
+            debug_assert!(self.store.log(log).is_writable, "the caller has chosen a writable log or an unused id");
+            return self.append(cx, members, log, (key, value), (nature, ttl), room);
         }
-        self.make_room_for_log(cx, members, (key, value), (nature, ttl))?;
+        self.make_room_for_log(cx, members, (key, value), (nature, ttl), room)?;
         self.writers.opened += 1;
         let log = self.log_of(cx, members, id.owner, id.generation).ok_or(no_log_refusal(cx))?;
+        self.store.log_mut(log).is_writable = true;
         let mut header = [0; 20];
         header[..16].copy_from_slice([cx.me.id.as_u64(), cx.me.boot.as_u64()].map(u64::to_le_bytes).as_flattened());
         header[16..].copy_from_slice(&named_log(cx, members).generation.to_le_bytes());

@@ -144,7 +144,7 @@ impl States {
         let (mut after, mut upto) = (0, complete);
         // This node may fetch its own log, to compare it with a peer's copy or to restore a destroyed entry. Its new
         // writes must spread nevertheless. So ignore the gaps in this case.
-        let is_own = owner == cx.me.id && owner_is_up || self.writers.is_open(self.store.log(log).id());
+        let is_own = owner == cx.me.id && owner_is_up || self.store.log(log).is_writable;
         // Neither does it matter if this node only fetches versions again that it holds.
         let gaps = if is_own { None } else { self.gaps.find(owner, generation) };
         if let Some(index) = gaps.filter(|index| self.gaps.get(*index).known_upto > complete) {

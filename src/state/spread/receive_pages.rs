@@ -376,7 +376,11 @@ impl States {
             self.drop_entry(now, slot);
         }
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
-        if replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft, age >= settle, source) {
+        let is_new = replaced.is_empty() && same_version.is_none();
+        if is_new
+            && is_gone(self.store.log(log), draft, age >= settle, source)
+            && !self.reader().is_needed_unset_in(id, draft)
+        {
             return EntryResult::Old;
         }
         if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
@@ -392,7 +396,12 @@ impl States {
         let waits = !draft.nature.shared
             && draft.version > self.store.log(log).complete + 1
             && self.store.find(id.owner, draft.key).is_some_and(|present| !replaced.contains(&present));
+        let is_late = cx.is_member() && self.reader().brings_element_back(log, draft);
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
+        if is_late {
+            let (folds, keys) = self.folds_and_keys();
+            folds.dropped.report(&mut cx.counters, keys, slot);
+        }
         if waits {
             self.store.begin_waiting(slot);
         }
@@ -401,7 +410,7 @@ impl States {
             self.estimates.set_lapsed(&mut self.store, slot, is_expired);
         }
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
-        self.writers.finish(id);
+        self.store.log_mut(log).is_writable = false;
         cx.counters.state_new += 1;
         if age >= settle {
             self.sync.note_repair(now);

@@ -81,6 +81,7 @@ impl States {
         self.store.note_effect(slot);
         self.reader().emit_conflict(cx, slot);
         self.note_contribution(cx, members, slot);
+        self.schedule_cleaning(cx, members, slot);
         if is_received && cx.is_member() {
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report_if_late(&mut cx.counters, keys, slot);
@@ -219,8 +220,11 @@ impl States {
     }
 
     /// Removes an entry that a page of its log shows to be gone, and reports that. Leaves it to a chore if a long
-    /// [chain](crate::state::chains) has to go first.
+    /// [chain](crate::state::chains) has to go first. An unset stays until its effect shows here.
     pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
+        if self.reader().is_needed_unset_in(self.store.stamp_of(slot).log(), &self.store.draft(slot)) {
+            return;
+        }
         if !Descent::drop_targets_for_page(self, cx, &[slot], None) {
             let entry = self.store.get_mut(slot);
             entry.sends = MAYBE_REMOVED;

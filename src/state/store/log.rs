@@ -24,6 +24,8 @@ pub struct Log {
     /// Whether ephemeral entries may be missing, because they were dropped when the owner had gone. If the owner turns
     /// out to be up, the whole log is requested again.
     pub partial: bool,
+    /// Whether this process has opened the log, and may write to it.
+    pub is_writable: bool,
     /// Whether the slot holds a log.
     pub(in crate::state) in_use: bool,
     /// The part of `sum` that comes from ephemeral entries. While the owner is down, `sum` does not include it, but it
@@ -74,6 +76,7 @@ impl Log {
         first_to_gossip: 0,
         owner_is_up: false,
         partial: false,
+        is_writable: false,
         in_use: false,
         first: 0,
         complete_before_refetch: 0,

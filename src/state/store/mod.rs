@@ -70,7 +70,7 @@ use crate::types::{NodeId, Span};
 use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, key_hash};
 use hidden::Hidden;
 use names::Names;
-use siblings::{Sibling, writer_hash};
+use siblings::{Sibling, unset_hash, writer_hash};
 use sizes::{arena_capacity, entries_max, entry_slots};
 
 /// For each byte written, the compaction of the [`Arena`] scans at most about this many stored bytes.
@@ -108,8 +108,13 @@ impl Records {
 
     /// Returns the hash by which [`Store::key_index`] finds an entry.
     fn entry_hash(&self, slot: EntrySlot) -> NodeId {
-        let (log, sibling) = (&self.logs[self.entries[slot.index()].log().index()], &self.siblings[slot.index()]);
-        if sibling.shape.is_some() { writer_hash(sibling.key_hash(), log.id()) } else { sibling.key_hash() }
+        let (entry, sibling) = (&self.entries[slot.index()], &self.siblings[slot.index()]);
+        let log = self.logs[entry.log().index()].id();
+        match sibling.shape {
+            Some(shape) if shape.is_unset_of_accounts() => unset_hash(sibling.key_hash(), log.at(entry.version())),
+            Some(_) => writer_hash(sibling.key_hash(), log),
+            None => sibling.key_hash(),
+        }
     }
 }
 
@@ -141,7 +146,7 @@ pub struct Store {
     pub for_unsets: LogRoom,
     records: Records,
     /// The slots of the entries that are held, of the ghosts, and of the entries that may be forgotten when room is
-    /// short: tombstones, and unsets of values.
+    /// short: tombstones, unsets of values, and unsets of accounts whose effect shows.
     held: SlotSet<EntrySlot>,
     ghosts: SlotSet<EntrySlot>,
     pub removals: SlotSet<EntrySlot>,
@@ -161,6 +166,8 @@ pub struct Store {
     logs_by_writer: Tree<LogSlot>,
     /// For each slot of a log: the number under which it was [archived](Store::archive), or 0.
     archived_as: Vec<u64>,
+    /// The last number that was given to a log that had been archived before, and was written again.
+    pub archived_again: u64,
     hidden: Hidden,
     waiting: waiting::Waiting,
     dormant: SlotSet<LogSlot>,
@@ -220,6 +227,7 @@ impl Store {
             logs_by_id: Tree::new(logs),
             logs_by_writer: Tree::new(logs),
             archived_as: Vec::with_capacity(logs),
+            archived_again: 0,
             waiting: waiting::Waiting::new(slots),
             hidden: Hidden::new(slots, logs),
             owner_index: Index::dense(logs),

@@ -1,6 +1,6 @@
 //! Answers questions about one entry or log that need nothing but the store.
 
-use super::{Entry, LogKind, Stamp, Store};
+use super::{Entry, LogKind, Shape, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::NodeId;
 use crate::wire::WholePage;
@@ -39,13 +39,14 @@ impl Store {
         self.draft(slot).is_whole(log.owner, log.generation)
     }
 
-    /// Whether the sender has forgotten more versions (up to `floor`) only because an entry has expired there a little
-    /// earlier than here. The log need not be fetched again then.
+    /// Whether the sender has forgotten more versions (up to `floor`) only because an entry has expired there, or an unset has
+    /// ended, a little earlier than here. The log need not be fetched again then.
     pub fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
         let record = self.log(log);
+        let is_ending = |slot| self.get(slot).has_ttl() || self.shape_of(slot).is_some_and(Shape::is_unset_of_accounts);
         floor > record.floor
             && record.id().kind() != LogKind::Named
-            && self.find_version(log, floor).is_some_and(|slot| self.get(slot).has_ttl())
+            && self.find_version(log, floor).is_some_and(is_ending)
     }
 
     /// Whether a page has a later write of the same key that will be applied.

@@ -3,7 +3,7 @@
 //! The entries of a key that have the same [`Shape`] form a list, and an index has the first entry of each list. So a
 //! write finds the few entries that concern it, without a look at the others.
 
-use super::{LogId, LogKind, Store};
+use super::{LogId, LogKind, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
@@ -85,6 +85,11 @@ impl Shape {
     /// Whether the entry is in a log of totals.
     pub const fn is_in_totals(self) -> bool {
         self.flags & Self::TOTALS != 0
+    }
+
+    /// Whether the entry is an unset or a retraction in a log of totals. Such entries never replace each other.
+    pub const fn is_unset_of_accounts(self) -> bool {
+        self.is_in_totals() && !self.has_value()
     }
 
     /// Whether the entry is a *part*, which adds to a counter, a set, a maximum or a minimum whatever the others have. A key
@@ -170,6 +175,12 @@ pub(super) const fn writer_hash(key_hash: NodeId, log: LogId) -> NodeId {
     NodeId::from_u64((key_hash.as_u64() >> 32 ^ log).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
+/// Like [`writer_hash`], for an [unset of accounts](Shape::is_unset_of_accounts), of which a log may have many for one key.
+pub(super) const fn unset_hash(key_hash: NodeId, write: Stamp) -> NodeId {
+    let version = write.version.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    NodeId::from_u64(writer_hash(key_hash, write.log()).as_u64() ^ version)
+}
+
 impl Store {
     /// Returns the slots of all contributions to a shared key and of their tombstones, in no particular order.
     pub fn contributions<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
@@ -187,6 +198,7 @@ impl Store {
     }
 
     /// Returns the slots of the contributions to a shared key in one log: a visible one, and one that is held back.
+    /// Leaves out [unsets of accounts](Shape::is_unset_of_accounts).
     pub fn contributions_by<'a>(&'a self, log: LogId, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
         self.key_index.alike(writer_hash(shared_hash(key), log), u32::BITS).filter(move |slot| {
             self.touch(1);

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use super::siblings::writer_hash;
+use super::siblings::{unset_hash, writer_hash};
 use super::{LogCursor, LogKind, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot, SetQueue, clear_words};
 use crate::config::Limits;
@@ -187,7 +187,9 @@ impl Store {
     pub fn find_write(&self, key_hash: NodeId, write: Stamp) -> Option<EntrySlot> {
         let log = self.find_log(write.owner, write.life)?;
         let find = |hash| self.key_index.find(hash, |slot| self.get(slot).write_id() == (log, write.version));
-        find(writer_hash(key_hash, write.log())).or_else(|| find(key_hash))
+        find(writer_hash(key_hash, write.log()))
+            .or_else(|| find(key_hash))
+            .or_else(|| find(unset_hash(key_hash, write)))
     }
 
     /// Notes that the watermark, the floor or the flags of a log may change.

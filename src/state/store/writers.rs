@@ -62,11 +62,13 @@ impl Store {
         numbered.filter(|(_, log)| !self.is_hidden(*log))
     }
 
-    /// *Archives* a finished log of this process, which no longer counts it among its recent ones. The numbers of
+    /// *Archives* a log of this process, which no longer counts it among its recent ones. The numbers of
     /// archived logs begin with 1, and increase.
     pub fn archive(&mut self, id: LogId, number: u64) {
         if let Some(log) = self.find_log(id.owner, id.generation) {
-            self.archived_as[log.index()] = number;
+            if core::mem::replace(&mut self.archived_as[log.index()], number) > 0 {
+                self.archived_again = number;
+            }
             self.note_header(log);
         }
     }

@@ -1,7 +1,7 @@
 //! Divides a survey of this node's own writes into *pages*, since a large set fills more logs than one question holds.
 //!
 //! The last question has the recent logs. The pages before it have the [archived](Store::archive) ones, in the order of
-//! their numbers. These never change, so each member confirms them once, and later surveys skip them.
+//! their numbers. A log gets a new number after it has changed, so each member confirms a number once, and later surveys skip it.
 
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::state::messages::survey_of_logs::Logs;
@@ -32,7 +32,9 @@ impl Archived {
     /// Returns the page that follows the log with the number `after`, or `None` if the store has no further log.
     pub fn page(self, store: &Store, (nonce, write): (u32, Stamp), after: u64) -> Option<Page> {
         let (mut logs, mut last) = (Logs::from_iter([write]), None);
-        let following = store.archived_after(self.writer, after).take_while(|(number, _)| *number <= self.last);
+        // A log that has moved to a higher number since the survey began must not escape it.
+        let end = self.last.max(store.archived_again);
+        let following = store.archived_after(self.writer, after).take_while(|(number, _)| *number <= end);
         for (number, end) in following.take(logs.remaining_capacity()) {
             logs.push(end);
             last = Some(number);

@@ -147,7 +147,11 @@ pub(super) enum Reply {
 
 impl SurveyRequest {
     fn page_after(&self, store: &Store, after: u64) -> Option<Page> {
-        self.archived.filter(|archived| after < archived.last)?.page(store, (self.nonce, self.write), after)
+        self.archived.filter(|archived| after < archived.last.max(store.archived_again))?.page(
+            store,
+            (self.nonce, self.write),
+            after,
+        )
     }
 }
 

@@ -1,0 +1,366 @@
+//! Returns the room of unset [accounts](super) and removed elements, without a fold.
+//!
+//! 1. **The running writer cleans its account**: it removes it by a tombstone, or rewrites it without the part that is gone.
+//!    Nobody else does so for a total, since a crashed writer's folder may hold a longer one, with the unset amount.
+//! 2. **Each member forgets an unset when its own copies show the effect.** Logs travel separately, so a page that omits
+//!    the unset can overtake the cleaning.
+//! 3. **Any member drops the entry of a set that has no element left, if its writer is not up.** The removals stay while
+//!    an absent process may have a longer entry.
+//!
+//! An entry that waits for another log is polled, at pauses that grow with its age.
+
+use arrayvec::ArrayVec;
+
+use super::values::{Held, has_part_upto, is_set};
+use crate::bounded::EntrySlot;
+use crate::context::Context;
+use crate::events::Key;
+use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
+use crate::state::chains::Descent;
+use crate::state::encoding::{Contribution, ContributionWriter, Removals, counter_content};
+use crate::state::keys::write::{Room, value_len_max};
+use crate::state::reader::Reader;
+use crate::state::store::{Budget, FEW, LogId, LogKind, Shape, Stamp};
+use crate::types::{Instant, MergeRule, Phase, Span};
+use crate::wire::{Draft, Nature, State};
+
+/// Within this many settle times, a removal has reached a running writer, and its cleaning has reached all members.
+const CLEANED_AFTER: u32 = 3;
+/// The number of settle times within which a member that has come back should have compared its state with others.
+pub(super) const CATCH_UP_SETTLE_TIMES: u32 = 8;
+/// The bounds of the pause between two polls of an entry. The longest one is in settle times.
+const PAUSE_MIN: Span = Span::millis(5);
+const PAUSE_MAX: u32 = 16;
+/// An empty entry of a set looks among this many others for one that keeps the set.
+const KEEPERS_TRIED: usize = 32;
+/// A look at an entry costs one unit of the budget for this many of its bytes.
+const BYTES_PER_LOOK: usize = 4;
+
+/// The result of a look at an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    /// It was removed or replaced.
+    Gone,
+    /// It stays until another entry arrives.
+    Stays,
+    /// It waits for other logs, or for time to pass.
+    Waits,
+    /// It goes at this time.
+    GoesAt(Instant),
+}
+
+/// The next version of one of this node's accounts.
+#[derive(Clone, Copy, Debug)]
+enum Cleaned {
+    Unchanged,
+    Tombstone,
+    /// A contribution of this length.
+    Rewritten(usize),
+}
+
+/// Whether the rules of this module apply to an entry: it is an account in a writer's log, a set, or unsets accounts.
+pub(super) fn is_cleaned_here(held: &Held<'_>) -> bool {
+    held.stamp.log().kind() == LogKind::Totals || is_set(held)
+}
+
+impl<'a> Reader<'a> {
+    /// Whether an entry of a log is a [needed](Self::is_needed_unset) unset of accounts. No floor ends such an entry.
+    pub(in crate::state) fn is_needed_unset_in(self, log: LogId, draft: &Draft<'_>) -> bool {
+        let unset = (log.kind() == LogKind::Totals && draft.nature.shared).then(|| Contribution::read(draft.value));
+        unset.flatten().is_some_and(|unset| self.is_needed_unset(draft.key, &unset))
+    }
+
+    /// Whether a contribution is an unset without which something would count here, now or on arrival.
+    fn is_needed_unset(self, key: &'a [u8], unset: &Contribution<'_>) -> bool {
+        let concerns_checkpoint =
+            |named: &Stamp| named.log().kind() == LogKind::Checkpoint || self.installed.has_folded(self.store, named);
+        unset.head.absent
+            && unset.named_stamps().any(|named| concerns_checkpoint(&named) || self.may_count(key, &named))
+    }
+
+    /// Whether no entry of a log can turn up any more that has something of `write`, given that the store has none. `age` is
+    /// that of the removal.
+    fn is_gone_for_good(self, cx: &Context, members: &Members, (key, write): (&[u8], Stamp), age: Span) -> bool {
+        let (now, settle, id) = (cx.now(), members.settle_time(), write.log());
+        let Some(log) = self.store.find_log(id.owner, id.generation) else {
+            return id.kind() != LogKind::Named || age >= cx.params.down_retention;
+        };
+        if self.later_entry(key, write).is_some() {
+            return true;
+        }
+        if id.kind() == LogKind::Totals {
+            return self.store.log(log).floor >= write.version;
+        }
+        // The floor does not show who has dropped the entry. Others do so only while they hold its writer as gone.
+        match self.writer_slot(&members.table, log) {
+            Some(LOCAL_SLOT) => true,
+            Some(writer) => {
+                let is_steady =
+                    now >= members.table.get(writer).settles_or_down_at + age.min(settle * CATCH_UP_SETTLE_TIMES);
+                is_steady && members.is_reachable(writer) && age >= settle * CLEANED_AFTER
+            }
+            None => {
+                let writer = members.table.find(self.store.member_behind(id.owner)).map(|slot| members.table.get(slot));
+                let died_at = writer.filter(|writer| writer.state == State::Dead).map(|it| it.settles_or_down_at);
+                died_at.is_none_or(|at| now >= at + cx.params.down_retention) && has_waited_for_absent(cx, members, age)
+            }
+        }
+    }
+
+    /// Returns the entry or the tombstone by which a log has replaced a write to a key.
+    fn later_entry(self, key: &'a [u8], write: Stamp) -> Option<EntrySlot> {
+        let is_later = |slot: &EntrySlot| self.store.get(*slot).version() > write.version;
+        self.store.contributions_by(write.log(), key).filter(is_later).find(|slot| !self.store.is_held_back(*slot))
+    }
+
+    /// Whether all members should have seen that a log has dropped an element which this node no longer holds. A removal
+    /// ends with a write of its remover, so this node decides for all. `age` is that of the removal.
+    pub(super) fn is_gone_everywhere(self, cx: &Context, members: &Members, added: (&[u8], Stamp), age: Span) -> bool {
+        let has_spread = |slot| self.is_at_all_members(cx, slot) || age >= members.settle_time() * CLEANED_AFTER;
+        self.is_gone_for_good(cx, members, added, age) && self.later_entry(added.0, added.1).is_none_or(has_spread)
+    }
+
+    /// Whether a set remains without one of its entries, since an empty set is a value. Only a later log counts. Otherwise
+    /// two entries could go for each other.
+    fn has_other_keeper(self, held: &Held<'a>) -> bool {
+        let rank = |held: &Held<'_>| (held.stamp.log().era(), held.stamp.log());
+        let others = self.each_counting(held.key, |shape| shape.rule == Some(MergeRule::Set));
+        others.take(KEEPERS_TRIED).any(|other| rank(&other) > rank(held))
+    }
+
+    /// Whether an entry of a set has no effect but that of its removals, and its writer cannot clean it.
+    fn is_spent(self, cx: &Context, members: &Members, held: Held<'a>) -> bool {
+        self.writer_slot(&members.table, self.store.get(held.slot).log()).is_none()
+            && self.is_at_all_members(cx, held.slot)
+            && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(held.key, &stamp))
+            && self.is_empty_part(held)
+            && self.has_other_keeper(&held)
+    }
+
+    /// Returns a spent entry of a set, if its removals are not needed. Entries may remove each other's elements, so an old
+    /// one takes a few others along.
+    fn spent_group(self, cx: &Context, members: &Members, first: Held<'a>) -> Option<ArrayVec<EntrySlot, FEW>> {
+        let (mut group, mut next) = (ArrayVec::from_iter([first.slot]), 0);
+        while let Some(slot) = group.get(next) {
+            let held = self.held_at(*slot).filter(|held| self.is_spent(cx, members, *held))?;
+            let age = self.store.get(held.slot).born.age(cx.now());
+            for dot in Removals::of(held.content).filter(|dot| self.needs_removal(cx, members, (held.key, *dot), age)) {
+                let holder =
+                    self.contribution_in(dot.log(), held.key).filter(|it| it.stamp.version >= dot.tag.into())?;
+                has_waited_for_absent(cx, members, age).then_some(())?;
+                if !group.contains(&holder.slot) {
+                    group.try_push(holder.slot).ok()?;
+                }
+            }
+            next += 1;
+        }
+        Some(group)
+    }
+
+    /// Encodes one of this node's accounts without all that was unset or removed.
+    fn encode_cleaned(self, cx: &Context, members: &Members, held: Held<'a>, buf: &mut [u8]) -> Option<Cleaned> {
+        let counted = self.counted(held);
+        let mut writer = match (held.head.rule, counted) {
+            (MergeRule::Set, _) => {
+                ContributionWriter::new(&held.head, buf, |rest| self.encode_rest(cx, members, held, rest))?
+            }
+            (_, None) => return Some(Cleaned::Tombstone),
+            (MergeRule::Counter, Some(counted)) => {
+                let cut = counted.unset_upto.filter(|cut| has_part_upto(&held, &held.stamp.log().at(cut.version)))?;
+                ContributionWriter::with(&held.head, buf, &counter_content(held.total(), cut.version + 1, cut.total))?
+            }
+            (MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min, Some(_)) => return None,
+        };
+        self.name_former_targets(held.stamp.log(), held.key, &mut writer).then_some(())?;
+        let (content, has_stamps) = (writer.content(), writer.stamp_count() > 0);
+        let is_empty = is_set(&held) && content.iter().all(|count| *count == 0) && !has_stamps;
+        if is_empty && (counted.is_none() || self.has_other_keeper(&held)) {
+            return Some(Cleaned::Tombstone);
+        }
+        if content == held.content && has_stamps == held.has_stamps() {
+            return Some(Cleaned::Unchanged);
+        }
+        writer.finish_cleaned(held.last_write().version).map(Cleaned::Rewritten)
+    }
+}
+
+/// Whether no absent process can bring an entry from before a removal of this age. A stranded node cannot tell.
+fn has_waited_for_absent(cx: &Context, members: &Members, age: Span) -> bool {
+    let (now, settle) = (cx.now(), members.settle_time());
+    age >= settle * CLEANED_AFTER
+        && !cx.life.stranding.was_in_minority(now, settle * CATCH_UP_SETTLE_TIMES)
+        && (age >= cx.params.down_retention || cx.life.has_caught_up() && members.absent_before(cx, now).is_none())
+}
+
+impl States {
+    /// Schedules a look at an entry that has taken effect, and at the accounts from which it takes something away.
+    pub(in crate::state) fn schedule_cleaning(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+        let (now, store) = (cx.now(), &self.store);
+        let Some(shape) = store.shape_of(slot) else { return };
+        if store.get(slot).is_tombstone() {
+            // A crowded store may forget the tombstone before the next poll.
+            let namers = store.namers(store.key(slot), store.stamp_of(slot)).flatten().take(FEW);
+            for (_, unset) in namers.filter(|(_, it)| store.shape_of(*it).is_some_and(Shape::is_unset_of_accounts)) {
+                self.deadlines.bring_forward(now, unset, now);
+            }
+            return self.jobs.arm(cx, self.deadlines.first());
+        }
+        // Several removals of elements share one rewrite.
+        let soon = if shape.is_unset_of_accounts() { now } else { now + cx.params.gossip_interval };
+        let settled = soon + members.settle_time() + PAUSE_MIN;
+        if shape.is_unset_of_accounts() {
+            self.deadlines.bring_forward(now, slot, now + PAUSE_MIN);
+        } else if shape.rule == Some(MergeRule::Set) {
+            self.deadlines.bring_forward(now, slot, settled);
+        } else {
+            return;
+        }
+        for other in store.dependents(slot).filter(|other| store.shape_of(*other).is_some_and(Shape::is_part)) {
+            if store.log(store.get(other).log()).is_writable {
+                self.deadlines.bring_forward(now, other, soon);
+            } else if store.shape_of(other).is_some_and(|shape| shape.rule == Some(MergeRule::Set)) {
+                self.deadlines.bring_forward(now, other, settled);
+            }
+        }
+        self.jobs.arm(cx, self.deadlines.first());
+    }
+
+    /// Cleans or drops an entry that [is cleaned here](is_cleaned_here), or schedules that. Returns `false` if it does neither.
+    pub(super) fn clean_up_account(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: EntrySlot,
+        budget: &mut Budget,
+    ) -> bool {
+        let (now, shape) = (cx.now(), self.store.shape_of(slot).unwrap_or_default());
+        // Each target, element and removal takes a few searches.
+        let keepers = if shape.rule == Some(MergeRule::Set) { KEEPERS_TRIED } else { 0 };
+        budget.spend((self.store.stored_len(slot) / BYTES_PER_LOOK + keepers) as u32);
+        let outcome = if shape.is_unset_of_accounts() {
+            self.check_unset(cx, members, slot)
+        } else if self.writers.is_writable(&self.store, self.store.stamp_of(slot).log()) {
+            self.clean_own_account(cx, members, slot)
+        } else if shape.rule == Some(MergeRule::Set) {
+            self.check_foreign_set(cx, members, slot, budget)
+        } else {
+            Outcome::Stays
+        };
+        let at = match outcome {
+            Outcome::Gone => return true,
+            Outcome::Stays => return false,
+            Outcome::GoesAt(at) => at,
+            Outcome::Waits => {
+                now + (self.store.get(slot).born.age(now) / 2).min(members.settle_time() * PAUSE_MAX).max(PAUSE_MIN)
+            }
+        };
+        self.settle_or_schedule(cx, members, slot);
+        self.deadlines.bring_forward(now, slot, at);
+        self.jobs.arm(cx, self.deadlines.first());
+        true
+    }
+
+    /// Drops an unset whose effect shows here. All members do so at the same age, or earlier if they need the room.
+    fn check_unset(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> Outcome {
+        let (keys, born) = (self.reader(), self.store.get(slot).born);
+        let Some(unset) = keys.held_at(slot) else { return Outcome::Stays };
+        let is_gone = |named| keys.is_gone_for_good(cx, members, (unset.key, named), born.age(cx.now()));
+        let has_shown = self.store.removals.contains(slot);
+        if keys.is_needed_unset(unset.key, &unset) || !(has_shown || unset.named_stamps().all(is_gone)) {
+            self.store.removals.remove(slot);
+            return Outcome::Waits;
+        }
+        self.store.removals.insert(slot);
+        let end = born.at_age(members.settle_time() * 2 * CLEANED_AFTER);
+        if cx.now() < end {
+            return Outcome::GoesAt(end);
+        }
+        self.drop_obsolete(cx, slot);
+        Outcome::Gone
+    }
+
+    /// Rewrites or removes an account of this process, if something of it was unset or removed.
+    fn clean_own_account(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> Outcome {
+        let Some(key) = Key::new(self.store.key(slot)).filter(|_| cx.phase() == Phase::Joined) else {
+            return Outcome::Stays;
+        };
+        if self.store.is_marked(slot) {
+            return Outcome::Waits;
+        }
+        let (entry, key, mut scratch) = (*self.store.get(slot), key.as_bytes(), self.take_scratch());
+        let (keys, buf) = (self.reader(), &mut scratch[..value_len_max(cx, key)]);
+        let cleaned = keys.held_at(slot).and_then(|held| keys.encode_cleaned(cx, members, held, buf));
+        let outcome = match cleaned.unwrap_or(Cleaned::Unchanged) {
+            Cleaned::Unchanged if self.store.shape_of(slot).is_some_and(Shape::has_removals) => Outcome::Waits,
+            Cleaned::Unchanged => Outcome::Stays,
+            Cleaned::Tombstone => self.replace_own(cx, members, slot, (key, None)),
+            Cleaned::Rewritten(len) => self.replace_own(cx, members, slot, (key, Some(&scratch[..len]))),
+        };
+        self.scratch = scratch;
+        debug_assert!(outcome == Outcome::Gone || self.store.still_holds(slot, &entry));
+        outcome
+    }
+
+    fn replace_own(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: EntrySlot,
+        new: (&[u8], Option<&[u8]>),
+    ) -> Outcome {
+        if self.rewrite_own(cx, members, slot, new) { Outcome::Gone } else { Outcome::Waits }
+    }
+
+    /// Replaces a contribution of this process by a value or a tombstone. Returns whether that was possible.
+    pub(super) fn rewrite_own(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: EntrySlot,
+        (key, value): (&[u8], Option<&[u8]>),
+    ) -> bool {
+        let (entry, last) = (*self.store.get(slot), self.writers.last);
+        let nature = Nature { removed: value.is_none(), ..entry.nature() };
+        let written = self.append(cx, members, entry.log(), (key, value.unwrap_or(&[])), (nature, None), Room::ToHold);
+        // The program may ask for its own last write.
+        self.writers.last = last;
+        cx.counters.state_refused += u64::from(written.is_err());
+        written.is_ok()
+    }
+
+    /// Drops another process's entry of a set if it was unset or is spent, and its writer is not up.
+    fn check_foreign_set(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        slot: EntrySlot,
+        budget: &mut Budget,
+    ) -> Outcome {
+        let keys = self.reader();
+        let Some(held) = keys.held_at(slot) else { return Outcome::Stays };
+        let is_unset = keys.is_superseded(&held);
+        if !(is_unset || keys.is_empty_part(held) && keys.has_other_keeper(&held)) {
+            return Outcome::Stays;
+        }
+        // A node that has just started does not know yet who is up.
+        if !cx.life.has_caught_up() || keys.writer_slot(&members.table, self.store.get(slot).log()).is_some() {
+            return Outcome::Waits;
+        }
+        let group = if is_unset {
+            let may_go = keys.is_obsolete(cx, &held) && !keys.needs_removals_after_unset(cx, members, &held);
+            may_go.then(|| ArrayVec::from_iter([slot]))
+        } else {
+            keys.spent_group(cx, members, held)
+        };
+        let Some(group) = group else { return Outcome::Waits };
+        if is_unset && !Descent::drop_targets_within(self, cx, &group, None, budget) {
+            return Outcome::GoesAt(cx.now());
+        }
+        for slot in group {
+            budget.spend_on(&self.store, slot);
+            self.drop_obsolete(cx, slot);
+        }
+        Outcome::Gone
+    }
+}
