@@ -47,7 +47,6 @@ pub struct Host {
 struct Rates {
     add: u32,
     unset: u32,
-    finish: u32,
     crash: u32,
     job: u32,
     fold: u32,
@@ -79,7 +78,6 @@ impl Cluster {
         let rates = Rates {
             add: 5 + random.below(15),
             unset: 1 + random.below(10),
-            finish: 2,
             crash: random.below(4),
             job: 10 + random.below(30),
             fold: 10 + random.below(60),
@@ -192,8 +190,6 @@ impl Cluster {
             replica.add(&mut self.cx, key, amount);
         } else if self.random.percent(self.rates.unset) {
             self.unset |= replica.unset(&mut self.cx, key);
-        } else if self.random.percent(self.rates.finish) {
-            replica.finish_log(self.cx.now);
         } else if self.random.percent(2) {
             replica.insert(&mut self.cx);
         } else if self.random.percent(4)

@@ -51,6 +51,8 @@ pub struct Checkpoint {
     /// The logs of covered eras that are not folded.
     kept: BTreeSet<LogId>,
     ancestors: BTreeSet<(Tick, u64)>,
+    /// For each log, the last unset that members may have dropped because of this checkpoint or an ancestor.
+    spent: BTreeMap<LogId, Version>,
 }
 
 impl Checkpoint {
@@ -130,7 +132,10 @@ impl Checkpoint {
     fn covers(&self, former: &Self) -> bool {
         let mut folded = former.manifest.iter().filter(|(log, _)| former.is_void(**log));
         let revives_a_log = self.kept.iter().any(|&log| former.is_void(log));
-        self.ancestors.contains(&former.rank) || !revives_a_log && folded.all(|(&log, &line)| self.line(log) == line)
+        self.ancestors.contains(&former.rank)
+            || !revives_a_log
+                && former.spent.iter().all(|(&log, &version)| self.line(log).version >= version)
+                && folded.all(|(&log, &line)| self.line(log) == line)
     }
 }
 
@@ -149,7 +154,7 @@ impl Replica {
     /// Returns the logs that a fold up to the horizon `era` replaces.
     fn foldable(&self, rules: Rules, era: Tick, has_ended: impl Fn(LogId) -> bool) -> BTreeSet<LogId> {
         let is_foldable = |id: LogId, log: &Log| {
-            (id.era <= era && (log.is_finished || has_ended(id)))
+            (id.era <= era && has_ended(id))
                 && (log.changed <= era || !rules.has(Rule::OnlyQuietLogs))
                 && (log.elements().next().is_none() || !rules.has(Rule::ElementsKeepTheirLog))
                 && (!log.entries.is_empty() || rules.has(Rule::EmptyLogsRetire))
@@ -184,8 +189,12 @@ impl Replica {
         manifest.extend(self.logs.iter().map(|(&id, log)| (id, Line::of(log))));
         let kept =
             self.logs.keys().chain(&parent.kept).filter(|id| id.era <= era && !folded.contains(id)).copied().collect();
+        let mut spent = parent.spent.clone();
+        for (&id, log) in &self.logs {
+            spent.extend(log.parts().filter(|(_, part)| part.written <= era).map(|(version, _)| (id, version)));
+        }
         let ancestors = parent.ancestors.iter().copied().chain([parent.rank]).collect();
-        self.install(cx, Rc::new(Checkpoint { rank, totals, manifest, kept, ancestors }));
+        self.install(cx, Rc::new(Checkpoint { rank, totals, manifest, kept, ancestors, spent }));
         self.clean(cx);
     }
 }

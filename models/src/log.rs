@@ -105,6 +105,7 @@ pub struct Part {
     /// The versions of all parts.
     pub versions: RangeInclusive<Version>,
     pub target: Target,
+    pub written: Tick,
     /// The additions that the whole unset removes. Only the verdict looks at this.
     pub removes: u64,
 }
@@ -136,8 +137,6 @@ pub struct Log {
     pub whole: Version,
     /// The version of each cleaning, with the additions that it has removed. The last version is the log's floor.
     pub floors: Vec<(Version, u64)>,
-    /// Whether its writer has declared that no more writes will come.
-    pub is_finished: bool,
     /// When this copy last changed.
     pub changed: Tick,
 }
@@ -196,7 +195,7 @@ impl Log {
         }
         self.version = self.version.max(upto);
         if whole > self.whole {
-            (self.whole, self.floors, self.is_finished) = (whole, theirs.floors.clone(), theirs.is_finished);
+            (self.whole, self.floors) = (whole, theirs.floors.clone());
         }
     }
 

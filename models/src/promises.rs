@@ -100,12 +100,15 @@ fn can_be_emptied(mut cluster: Cluster) -> bool {
     cluster.settle();
     let mut open = cluster.hosts.iter().filter_map(|host| Some(&host.replica.logs[&host.replica.open?]));
     let have_writers_cleaned = open.all(|log| log.accounts().next().is_none());
-    cluster.hosts.iter_mut().for_each(|host| host.replica.finish_log(cluster.cx.now));
-    cluster.settle();
     cluster.cx.now += RETENTION + SETTLE;
     cluster.fold(0);
     cluster.settle();
+    let is_open = |id: &_| cluster.hosts.iter().any(|host| host.replica.open == Some(*id));
     have_writers_cleaned
-        && cluster.hosts.iter().all(|host| host.replica.logs.is_empty())
+        && cluster
+            .hosts
+            .iter()
+            .flat_map(|host| &host.replica.logs)
+            .all(|(id, log)| is_open(id) && log.entries.is_empty())
         && cluster.hosts[0].replica.checkpoint.totals.iter().all(|total| total.checksum == 0)
 }

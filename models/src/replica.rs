@@ -94,17 +94,9 @@ impl Replica {
         shares.iter().fold(total, Total::with).amount
     }
 
-    /// Returns the log that this process writes. It opens one if it has finished the last, or a fold has taken it.
+    /// Returns the log that this process writes. It opens one if it has none, or a fold has taken it.
     fn own_log(&mut self, now: Tick) -> &mut Log {
         self.logs.entry(*self.open.get_or_insert(LogId { era: now, process: self.process })).or_default()
-    }
-
-    /// Ends the open log, so that a fold can take it while its writer runs.
-    pub fn finish_log(&mut self, now: Tick) {
-        if let Some(log) = self.open.take().and_then(|id| self.logs.get_mut(&id)) {
-            log.write(now, None);
-            log.is_finished = true;
-        }
     }
 
     pub fn add(&mut self, cx: &mut Context, key: Key, amount: Amount) {
@@ -128,7 +120,10 @@ impl Replica {
         let log = self.own_log(cx.now);
         let versions = log.version + 1..=targets.iter().fold(log.version, |version, _| version + 1);
         for target in targets {
-            log.write(cx.now, Some(Entry::Part(Rc::new(Part { key, versions: versions.clone(), target, removes }))));
+            log.write(
+                cx.now,
+                Some(Entry::Part(Rc::new(Part { key, versions: versions.clone(), target, written: cx.now, removes }))),
+            );
         }
         self.clean(cx);
         removes
@@ -210,7 +205,10 @@ impl Replica {
     fn is_spent(&self, rules: Rules, log: LogId, part: &Part) -> bool {
         match part.share().filter(|share| !self.checkpoint.is_void(share.log)) {
             Some(share) => self.shows_effect(&share),
-            None => !rules.has(Rule::AppliedUnsetsStay) && self.checkpoint.has_applied(log, part),
+            None => {
+                let is_passed = part.written <= self.checkpoint.era() || !rules.has(Rule::AppliedUnsetsStay);
+                is_passed && self.checkpoint.has_applied(log, part)
+            }
         }
     }
 }

@@ -22,47 +22,47 @@ rules! {
     /// A running writer keeps an account that was unset.
     WritersClean => RoomReturns in 0,
     /// Any member drops an unset account of a writer that has ended.
-    OnlyWritersClean => NothingBack in 7,
+    OnlyWritersClean => NothingBack in 0,
     /// A writer subtracts the unset amount from its running total.
-    CutIsRecorded => NothingTwice in 654,
+    CutIsRecorded => NothingTwice in 596,
     /// A member drops an unset because a page omits it.
-    OwnCopyShowsEffect => NothingBack in 2825,
+    OwnCopyShowsEffect => NothingBack in 1363,
     /// A member keeps an element that a page omits.
-    AnyMemberDropsElements => Agreement in 3,
+    AnyMemberDropsElements => Agreement in 0,
     /// A fold takes a log that has elements.
-    ElementsKeepTheirLog => NothingLost in 15,
+    ElementsKeepTheirLog => NothingLost in 4,
     /// A member silently drops a void log that its writer has cleaned beyond the manifest.
-    TellFloor => NothingBack in 938,
+    TellFloor => NothingBack in 1013,
     /// A leader ignores absences.
-    Horizon => NoNeedlessReport in 0,
+    Horizon => NoNeedlessReport in 6,
     /// An absence ends as soon as the member is back.
-    AbsentUntilInSync => NoNeedlessReport in 219,
+    AbsentUntilInSync => NoNeedlessReport in 186,
     /// A fold takes a log that has changed at the leader since the horizon.
-    OnlyQuietLogs => NoNeedlessReport in 568,
+    OnlyQuietLogs => NoNeedlessReport in 1201,
     /// A fold takes a log with an unset that is still needed for a log that stays.
-    NeededUnsetsKeepTheirLog => NothingBack in 262,
+    NeededUnsetsKeepTheirLog => NothingBack in 37,
     /// A fold keeps logs that have no entries.
     EmptyLogsRetire => RoomReturns in 0,
     /// An unset cancels a total only if all of its void targets are in it.
-    SomeTargetsSuffice => NoNeedlessReport in 545,
+    SomeTargetsSuffice => NoNeedlessReport in 2740,
     /// An unset cancels any total of which it names a part.
-    ChecksumMustMatch => NothingLost in 10,
+    ChecksumMustMatch => NothingLost in 284,
     /// Each part of an unset must match a total alone.
-    PartsCountTogether => NoNeedlessReport in 10,
+    PartsCountTogether => NoNeedlessReport in 309,
     /// A member reports an unset of which parts are still on their way.
-    LateOnlyWithAllParts => NoNeedlessReport in 79,
+    LateOnlyWithAllParts => NoNeedlessReport in 669,
     /// A member drops an unset as soon as a checkpoint has applied it.
-    AppliedUnsetsStay => NothingBack in 873,
+    AppliedUnsetsStay => NothingBack in 448,
     /// A member takes entries of a log that its checkpoint has folded.
-    FoldedLogsAreVoid => NothingTwice in 5,
+    FoldedLogsAreVoid => NothingTwice in 15,
     /// A member silently drops an entry that the manifest does not list.
-    TellBeyondManifest => NothingLost in 18,
+    TellBeyondManifest => NothingLost in 17,
     /// A manifest repeats its parent's lines about logs that the parent has not folded.
-    OnlyFoldedLinesAreInherited => NothingLost in 7898,
+    OnlyFoldedLinesAreInherited => NothingLost in 2876,
     /// A member does not report an unset that fails to cancel a total.
-    TellLateUnsets => NothingBack in 29,
+    TellLateUnsets => NothingBack in 284,
     /// A member silently drops a checkpoint that has more than the winner.
-    TellRivals => NothingLost in 86,
+    TellRivals => NothingLost in 66,
 }
 
 /// The rules that members follow: all, or all but one.
