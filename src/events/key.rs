@@ -2,22 +2,27 @@
 
 use core::fmt;
 
-use crate::wire::KEY_MAX;
+use crate::wire::{KEY_MAX, STORED_KEY_MAX};
 
 /// An inline copy of a key of the replicated state. It stays valid after the entry is removed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Key {
     len: u8,
-    bytes: [u8; KEY_MAX],
+    bytes: [u8; STORED_KEY_MAX],
 }
 
 impl Key {
     /// Copies a key. Returns `None` if it is longer than [`KEY_MAX`].
     #[must_use]
     pub fn new(key: &[u8]) -> Option<Self> {
-        let mut bytes = [0; KEY_MAX];
-        bytes.get_mut(..key.len())?.copy_from_slice(key);
-        Some(Self { len: key.len() as u8, bytes })
+        (key.len() <= KEY_MAX).then(|| Self::of_entry(key))
+    }
+
+    /// Copies the key of an entry in the store, which may be longer than that of a program.
+    pub(crate) fn of_entry(key: &[u8]) -> Self {
+        let mut bytes = [0; STORED_KEY_MAX];
+        bytes[..key.len()].copy_from_slice(key);
+        Self { len: key.len() as u8, bytes }
     }
 
     /// Returns the bytes of the key.

@@ -35,7 +35,7 @@
 //   view         the thread that builds views, and their types
 //   channels     queues and memory that threads share
 //   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
-//   lock_free    seqlock and ring;  system: system calls;  error;  options;  dscp
+//   lock_free    seqlock and ring;  system: system calls;  error;  options;  dscp;  wall_clock
 mod builder;
 mod channels;
 mod chosen_params;
@@ -62,6 +62,7 @@ mod system;
 mod values;
 pub(crate) mod view;
 mod wakeups;
+mod wall_clock;
 
 pub use builder::Builder;
 pub use channels::storage::Storage;

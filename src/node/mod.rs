@@ -111,7 +111,7 @@ pub enum Input<'a> {
     /// Rebuild the replicated state of the whole cluster. Every member forgets the keys of the others, and every owner
     /// sends its own again.
     ///
-    /// The durable keys of owners that have died or left are lost. Shared keys are kept.
+    /// Shared keys and durable attributes are kept.
     ResetState,
     /// Contribute a number to an average over all members, or withdraw it. [`Node::estimate`] returns the result.
     ///

@@ -23,13 +23,15 @@ use crate::wire::{RawAddr, RawSequence};
 
 /// The length of a record's header: its kind and the length of its body.
 pub(crate) const RECORD_HEAD: usize = 5;
+/// The byte after [`RawBegin`]. A snapshot of format 1 has none.
+pub(crate) const FORMAT: u8 = 2;
 /// The lowest kind that a reader may skip if it does not know it.
 const FIRST_OPTIONAL: u8 = 128;
 
 /// The kinds of records, with their codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// [`RawBegin`]. It is the first record.
+    /// [`RawBegin`] and [`FORMAT`]. It is the first record.
     Begin = 1,
     /// [`RawMember`].
     Member = 2,

@@ -21,7 +21,7 @@ pub(super) enum Chore {
     Purge,
     /// Drop the entries with the mark [`MAYBE_REMOVED`], since no later write has replaced them.
     DropOmitted,
-    /// The owner has gone: check whether its contributions are obsolete, and forget which attributes were omitted.
+    /// The owner has gone: check whether its contributions are obsolete.
     CheckContributions,
     /// Check the contributions that these have overwritten, which had to stay while the log had gaps.
     CheckTargets,

@@ -6,7 +6,8 @@
 //! - *Log*: the entries that one generation of an owner has written. An entry is *held* if the store has it.
 //! - *Watermark*: the version up to which a log has no gap at this node (rule R8 in `docs/rules.md`).
 //! - *Floor*: the version up to which the tombstones of a log may have been garbage-collected.
-//! - *Ephemeral* entry: valid only while its owner is up. All other entries are *durable*.
+//! - *Ephemeral* entry: valid only while its owner is up. All other entries are *durable*, and belong to shared
+//!   keys. So do [durable attributes](shared::attributes).
 //! - *Settle time*: the time in which an update reaches all members. Entries older than that are *settled*.
 //! - *Fingerprint* (root): the sum of the hashes of all settled entries. Every datagram header has 16 bits of it.
 //! - *Bucket*: a range of owner ids. Nodes with different fingerprints compare the sums of their buckets.
@@ -113,7 +114,6 @@ pub(crate) struct States {
     /// The chain of overwritten values that the jobs are dropping.
     descent: Descent,
     forgetting: Forgetting,
-    reconciling: spread::reconciling::Reconciling,
     pub resets: Resets,
     scrub: Scrub,
     /// Whether an entry no longer matches its hash.
@@ -208,7 +208,6 @@ impl States {
             garbage: Garbage::new(Store::log_slots(limits)),
             descent: Descent::default(),
             forgetting: Forgetting::default(),
-            reconciling: spread::reconciling::Reconciling::new(),
             resets: Resets::default(),
             scrub: Scrub::new(),
             is_damaged: false,

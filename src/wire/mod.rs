@@ -59,7 +59,7 @@ pub(crate) use sections::rumors::payloads::RumorView;
 pub use sections::rumors::payloads::{RawRumor, Rumor, Rumors};
 pub use sections::rumors::sync::RawRumorSync;
 pub use sections::sequence::RawSequence;
-pub use sections::state::entry::{Draft, KEY_MAX, Nature};
+pub use sections::state::entry::{Draft, KEY_MAX, Nature, STORED_KEY_MAX};
 pub(crate) use sections::state::entry::{TTL_LEN, key_hash, shared_hash};
 pub use sections::state::listing::{LogDigest, RawStateListing, StateListing, UNLISTED};
 pub use sections::state::mode::Mode;

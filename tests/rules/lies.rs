@@ -29,18 +29,17 @@ fn send_invented(
     Invented { owner, key, at: (generation, version) }: Invented,
 ) {
     let owner = world.id(owner);
-    let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
+    let nature = Nature { class: Class::Normal, durable: false, shared: false, removed: false };
     let mut draft = Draft { version, check: 0, nature, ttl_ms: 0, key: key.as_bytes(), value: b"a lie" };
     draft.check = draft.hash(owner, generation);
-    let head =
-        StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, partial: false, lost: false };
+    let head = StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, partial: false };
     forge(world, liar, to, |writer| {
         head.write(writer) && StateEntry { draft, age_ms: Some(0) }.write(version - 1, writer)
     });
 }
 
 fn write(world: &mut World, host: HostId, value: &str) {
-    let write = Write { key: b"key", value: Some(value.as_bytes()), class: Class::Normal, durable: true, ttl: None };
+    let write = Write { key: b"key", value: Some(value.as_bytes()), class: Class::Normal, durable: false, ttl: None };
     world.write(host, write).expect("there is room");
 }
 

@@ -109,7 +109,9 @@ fn full_store_holds_what_it_claims() {
     // member can hold all keys.
     for host in &hosts {
         for n in 0..limits.state_keys {
-            world.write(*host, own(&format!("k{n}"), Some("1"))).expect("there is room at its owner");
+            world
+                .write(*host, Write { durable: false, ..own(&format!("k{n}"), Some("1")) })
+                .expect("there is room at its owner");
         }
     }
     world.run_for(Span::secs(30));
@@ -122,7 +124,7 @@ fn full_store_holds_what_it_claims() {
     // only if the member claims to hold all writes of the owner.
     for (owners, is_wrong) in [(incomplete, false), (complete, true)] {
         let owner = *owners.first().expect("there is room for the keys of two other members");
-        pretend(&mut checks, owner, node(owner), &Written::Own(&own("another", Some("1"))));
+        pretend(&mut checks, owner, node(owner), &Written::Own(&Write { durable: false, ..own("another", Some("1")) }));
         let wrong = wrong_at(hosts[0], &checks, &world);
         assert_eq!(wrong.is_some(), is_wrong, "{wrong:?}");
     }

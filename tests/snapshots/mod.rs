@@ -7,6 +7,7 @@ mod files;
 mod keeping;
 mod large_sets;
 mod moved;
+mod old_attributes;
 mod restarts;
 mod sample;
 mod support;

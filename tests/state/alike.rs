@@ -7,7 +7,7 @@ use bruit::sim::HostId;
 use bruit::wire::LogDigest;
 use bruit::{Config, NodeId, Span};
 
-use super::support::{Cluster, converged, durable, held, named_replicas, own, write};
+use super::support::{Cluster, converged, held, named_replicas, own, write};
 
 /// Returns two names of the form `owner-N` whose node ids begin with the same bits. Nodes send only these bits of an
 /// owner's id when they compare their states.
@@ -34,7 +34,7 @@ fn four(seed: u64) -> (Cluster, [HostId; 4]) {
 
 fn write_times(world: &mut Cluster, host: HostId, times: u32) {
     for nth in 0..times {
-        write(world, host, durable(&format!("key{nth}"), &format!("{nth} of {times}"))).expect("taken");
+        write(world, host, own(&format!("key{nth}"), &format!("{nth} of {times}"))).expect("taken");
     }
 }
 

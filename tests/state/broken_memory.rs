@@ -45,7 +45,7 @@ impl Replicas {
         run(&mut pair, Span::secs(3));
         for node in &mut pair.nodes {
             for key in [b"addr", KEY, b"zone"] {
-                let write = Write { key, value: Some(VALUE), class: Class::Normal, durable: true, ttl: None };
+                let write = Write { key, value: Some(VALUE), class: Class::Normal, durable: false, ttl: None };
                 node.handle_input(pair.now, Input::Write(write)).expect("room");
             }
         }

@@ -367,13 +367,14 @@ fn entries_behind_unfillable_gaps_are_dropped() {
         // No request for the first write reaches the writer.
         others.iter().for_each(|other| world.network.cut(*other, writer));
         write(&mut world, writer, durable("second", "2")).expect("taken");
-        world.run_until(Span::secs(5), |world| holds(world, "second")).expect("it is told");
+        let has_entries = |world: &Cluster| others.iter().any(|h| world.node(*h).expect("it runs").state_used().0 > 0);
+        world.run_until(Span::secs(5), has_entries).expect("it is told");
         world.crash(writer, Death::Refusing);
         if holds(&world, "first") {
             continue;
         }
         stranded += 1;
-        let dropped = |world: &Cluster| converged(world, others) && !holds(world, "second");
+        let dropped = |world: &Cluster| converged(world, others) && !has_entries(world);
         assert!(world.run_until(Span::secs(60), dropped).is_some(), "after {wait_ms} ms");
     }
     assert!(stranded > 0, "the first write was never lost");

@@ -37,8 +37,13 @@ fn a_new_generation_wins_with_a_lower_version() {
     let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
     for _ in 0..20 {
         write(&mut world, hosts[2], durable("config", "old")).expect("taken");
+        write(&mut world, hosts[2], own("load", "old")).expect("taken");
     }
     world.run_for(Span::secs(5));
+    // The attributes are written again, in the first versions of a new generation.
+    world.set_tags(hosts[2], &[("role", "new")]).expect("a short tag");
+    world.run_for(Span::secs(5));
+    assert!(hosts.iter().all(|host| value_at(&world, *host, hosts[2], "load").is_some()));
     world.crash(hosts[2], Death::Refusing);
     world.restart(hosts[2], None, &[world.addr(hosts[0])]).expect("as before");
     world.run_for(Span::secs(10));
@@ -160,8 +165,8 @@ fn removed_keys_stay_removed_after_partitions() {
     assert!(value_at(&world, hosts[8], hosts[0], "old").is_some(), "it has heard nothing");
     assert_eq!(
         world.node(hosts[1]).expect("it runs").state_used().0,
-        2,
-        "the tombstone is forgotten, and one key of each owner remains"
+        3,
+        "the removal is forgotten, and one key of each owner remains, with the header of a log"
     );
     world.network.heal();
     let healed = world.run_until(Span::secs(60), |w| converged(w, &hosts));

@@ -8,6 +8,7 @@ mod busy;
 mod churn;
 mod clocks;
 mod continued;
+mod durable;
 mod fold_restarts;
 mod folds;
 mod full;

@@ -102,6 +102,8 @@ struct Stage {
     /// The node's incarnation at the last check, or the default if it was not a member then.
     number: Incarnation,
     rumors: Rumors,
+    /// Whether the node may have a log of durable attributes, whose writes take no version of its named log.
+    has_durable: bool,
     buf: Vec<u8>,
 }
 
@@ -194,6 +196,7 @@ impl Stage {
             copy: BTreeMap::new(),
             number: Incarnation::default(),
             rumors: Rumors::default(),
+            has_durable: false,
             buf: vec![0; MAX_MAX_DATAGRAM],
         };
         let seeds = [seed.addr];
@@ -301,6 +304,7 @@ impl Stage {
         let value = if u.ratio(3, 4)? { Some(&[7; 70][..u.int_in_range(0..=70)?]) } else { None };
         let ttl = if u.ratio(3, 4)? { None } else { Some(Span::millis(u.int_in_range(0..=9_000)?)) };
         let (class, durable) = (*u.choose(Class::ALL)?, u.arbitrary()?);
+        self.has_durable |= durable;
         self.input(Input::Write(Write { key: u.choose(&keys)?, value, class, durable, ttl }));
         Ok(())
     }
@@ -593,7 +597,7 @@ impl Stage {
             // Each write of the node takes one version, and nothing else does. Only the first write may skip versions,
             // to exceed those that other nodes have of this owner.
             assert!(
-                complete >= before + written && (written > 0 || complete == before),
+                complete >= before + if self.has_durable { 0 } else { written } && (written > 0 || complete == before),
                 "{before} and {written}: {complete}"
             );
         }

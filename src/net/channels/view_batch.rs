@@ -6,6 +6,7 @@ use crate::bounded::{EntrySlot, MemberSlot};
 use crate::members::MemberView;
 use crate::node::Node;
 use crate::state::shared::values::Share;
+use crate::state::store::Time;
 use crate::state::{AttributeEntry, SlotContent};
 use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use crate::wire::State;
@@ -53,6 +54,8 @@ pub(crate) enum Record {
     Vacant(EntrySlot),
     /// A slot that holds an attribute, with its key and its value.
     Attribute(EntrySlot, AttributeEntry, Text, Text),
+    /// A slot that holds a write of a durable attribute, with its owner, its key, its time, and its value unless it is an unset.
+    Durable(EntrySlot, NodeId, Text, Time, Option<Text>),
     /// A slot that holds a share of the shared key with this name. Its [elements or its value](Record::Bytes) precede it.
     Share(EntrySlot, Text, Share),
     /// An element or the value of the next share.
@@ -143,6 +146,10 @@ impl Batch {
             SlotContent::Attribute(entry, key, value) => {
                 let (key, value) = (batch.push_text(key), batch.push_text(value));
                 batch.push(Record::Attribute(slot, entry, key, value));
+            }
+            SlotContent::Durable(attribute, time, value) => {
+                let (key, value) = (batch.push_text(attribute.key), value.map(|value| batch.push_text(value)));
+                batch.push(Record::Durable(slot, attribute.owner, key, time, value));
             }
             SlotContent::Contribution(key) => batch.push_share(node, slot, key),
         })

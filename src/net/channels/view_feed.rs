@@ -284,7 +284,7 @@ impl FeedWriter {
     /// Copies a slot, but treats the program's shared keys as vacant. Returns `false` if it does not fit.
     fn copy_if_needed(&mut self, node: &Node, slot: EntrySlot, batch: &mut Batch) -> bool {
         match node.slot_content(slot) {
-            SlotContent::Attribute(..) => self.copied.insert(slot),
+            SlotContent::Attribute(..) | SlotContent::Durable(..) => self.copied.insert(slot),
             SlotContent::Contribution(key) if is_control(key) => self.copied.insert(slot),
             SlotContent::Vacant | SlotContent::Contribution(_) => {
                 let fits = !self.copied.contains(slot) || batch.put_vacant(slot);

@@ -21,7 +21,7 @@ use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 use std::{io, thread};
 
 use self::disk::RealDisk;
@@ -34,6 +34,7 @@ use crate::net::channels::storage::{Storage, StorageStatus};
 use crate::net::error::{StartError, os};
 use crate::net::lock_free::queue::to_loop;
 use crate::net::wakeups::mailbox::from_loop;
+use crate::net::wall_clock::wall_ms;
 use crate::node::Node;
 
 /// The length of a buffer in bytes.
@@ -70,11 +71,6 @@ impl StartError {
         let Self::Os { error, .. } = self else { return None };
         error.get_ref()?.downcast_ref::<Refused>().map(|refused| &refused.cause)
     }
-}
-
-/// Returns the wall clock in milliseconds since 1970.
-fn wall_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Restores a node from a folder, and starts the thread that writes its snapshots.

@@ -24,8 +24,10 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
+        let wall_ms = crate::net::wall_clock::wall_ms();
         self.0.viewer.write_by(write.key, || {
             self.0.state.request(move |turn| {
+                turn.node.set_wall_clock(wall_ms);
                 turn.input(Input::Write(Write { key: &key, value: value.as_deref(), class, durable, ttl }))
             })
         })
@@ -108,8 +110,8 @@ impl Handle {
         Ok(super::shared_reads::shared(&self.0, key)?.map(|(key, _)| key))
     }
 
-    /// Makes every member drop its copies of the keys of other owners, and every owner send its own keys again. Durable
-    /// keys of owners that no longer run are lost.
+    /// Makes every member drop its copies of the keys of other owners, and every owner send its own keys again. Shared
+    /// keys and durable attributes are kept.
     ///
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
@@ -236,7 +238,7 @@ impl Handle {
             bytes = borrowed.to_vec();
             &[]
         });
-        let host_ms = super::shared_writes::wall_ms();
+        let host_ms = crate::net::wall_clock::wall_ms();
         let wall_ms = if wall_ms == 0 { host_ms } else { wall_ms };
         let done = self.0.state.call(move |turn| {
             let write = SharedWrite { key: &key, op: replace_bytes(op, |_| &bytes), rule, class, wall_ms };

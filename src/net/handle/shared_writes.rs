@@ -9,6 +9,7 @@ use crate::net::channels::calls::Turn;
 use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Merged, SharedKey};
+use crate::net::wall_clock::wall_ms;
 use crate::node::{Input, Node};
 use crate::state::shared::additions::CHUNK;
 use crate::state::{SharedOp, SharedValue, SharedWrite};
@@ -134,11 +135,6 @@ impl Handle {
     pub fn shared_with_writes(&self, key: &[u8]) -> Result<Option<(SharedKey, Vec<Written>)>, CommandError> {
         shared_reads::shared(&self.0, key)
     }
-}
-
-/// Returns the time in milliseconds since 1970.
-pub(super) fn wall_ms() -> u64 {
-    std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64)
 }
 
 impl KeyWrite {

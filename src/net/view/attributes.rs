@@ -8,6 +8,8 @@
 //!
 //! A successor never arrives if the node has missed the removal of the key. So a value without an entry ends when the
 //! node has agreed with another member long after the loss.
+//!
+//! All this is about ephemeral values. A key without one shows its latest durable write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +18,7 @@ use super::member::ShownAttributes;
 use super::value::ViewValue;
 use crate::bounded::EntrySlot;
 use crate::net::channels::view_batch::Moment;
+use crate::state::store::Time;
 use crate::state::{AttributeEntry, COMMIT_KEY, MARKER_KEY};
 use crate::types::{BootId, Instant, Span};
 
@@ -34,6 +37,7 @@ struct Held {
 /// The origin of a value that is shown.
 struct Source {
     entry: AttributeEntry,
+    value: ViewValue,
     /// The time since which the node has neither this entry nor a successor.
     missing_since: Option<Instant>,
     /// The time at which a missing entry is given up. Unlike the other, it does not begin anew with a generation.
@@ -53,12 +57,14 @@ pub(super) struct Attributes {
     /// The keys for which `shown` may differ from `held`.
     open: BTreeSet<Key>,
     sources: BTreeMap<Key, Source>,
+    /// The durable writes of each key that count, by their times and slots. An unset has no value.
+    durable: BTreeMap<Key, BTreeMap<(Time, EntrySlot), Option<ViewValue>>>,
     pub shown: ShownAttributes,
 }
 
 impl Attributes {
     pub(super) fn holds_nothing(&self) -> bool {
-        self.held.is_empty()
+        self.held.is_empty() && self.durable.is_empty()
     }
 
     /// Sets the boot id and the generation of the member; `None` if the node has forgotten it.
@@ -69,6 +75,7 @@ impl Attributes {
         }
         if former.map(|(boot, _)| boot) != instance.map(|(boot, _)| boot) {
             (self.shown, self.sources, self.has_groups) = Default::default();
+            self.durable.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.refresh(key));
         }
         self.sources.values_mut().for_each(|source| source.missing_since = None);
         self.open = self.held.keys().chain(self.sources.keys()).cloned().collect();
@@ -93,6 +100,20 @@ impl Attributes {
         } else {
             self.open.remove(key);
         }
+    }
+
+    /// Notes a durable write that counts.
+    pub(super) fn insert_durable(&mut self, key: &Key, write: (Time, EntrySlot), value: Option<ViewValue>) {
+        self.durable.entry(Key::clone(key)).or_default().insert(write, value);
+        self.refresh(key);
+    }
+
+    /// Notes that a durable write counts no more.
+    pub(super) fn vacate_durable(&mut self, key: &Key, write: (Time, EntrySlot)) {
+        if self.durable.get_mut(key).is_some_and(|writes| writes.remove(&write).is_some() && writes.is_empty()) {
+            self.durable.remove(key);
+        }
+        self.refresh(key);
     }
 
     fn update_sum(&mut self, entry: &AttributeEntry, apply: fn(u64, u64) -> u64) {
@@ -138,11 +159,10 @@ impl Attributes {
     fn update_key(&mut self, key: &Key, (generation, upto): (u32, u64), is_final: bool, moment: &Moment) -> bool {
         let shown = self.sources.get(key).map(|source| source.entry.stamp);
         let valid = self.held.get(key).filter(|Held { entry, .. }| {
-            let counts = entry.stamp.life == generation || entry.stamp.life < generation && entry.is_durable;
-            counts && shown.is_none_or(|shown| shown <= entry.stamp)
+            entry.stamp.life == generation && shown.is_none_or(|shown| shown <= entry.stamp)
         });
         if let Some(Held { entry, value, .. }) = valid {
-            let waits = entry.stamp.life == generation && (entry.is_after_gap || entry.stamp.version > upto);
+            let waits = entry.is_after_gap || entry.stamp.version > upto;
             if !waits {
                 self.show(key, (!entry.is_tombstone).then(|| (*entry, value.clone())));
             } else if let Some(source) = self.sources.get_mut(key) {
@@ -162,13 +182,19 @@ impl Attributes {
     }
 
     fn show(&mut self, key: &Key, value: Option<(AttributeEntry, ViewValue)>) {
-        match &value {
-            Some((entry, _)) => {
-                self.sources.insert(Key::clone(key), Source { entry: *entry, missing_since: None, kept_until: None })
+        match value {
+            Some((entry, value)) => {
+                self.sources.insert(Key::clone(key), Source { entry, value, missing_since: None, kept_until: None })
             }
             None => self.sources.remove(key),
         };
-        self.shown.put(key, value.map(|(_, value)| value));
+        self.refresh(key);
+    }
+
+    /// Shows the ephemeral value of a key, or else the durable one.
+    fn refresh(&mut self, key: &Key) {
+        let durable = || self.durable.get(key)?.last_key_value()?.1.as_ref();
+        self.shown.put(key, self.sources.get(key).map(|source| &source.value).or_else(durable).cloned());
     }
 }
 
@@ -182,14 +208,7 @@ mod tests {
     fn new_generations_keep_no_missing_value_for_ever() {
         let (mut attributes, key) = (Attributes::default(), Key::from(&b"k"[..]));
         let stamp = Stamp { owner: NodeId::from_u64(1), life: 1, version: 1 };
-        let entry = AttributeEntry {
-            stamp,
-            plain_hash: None,
-            is_tombstone: false,
-            is_durable: false,
-            is_after_gap: false,
-            expires: None,
-        };
+        let entry = AttributeEntry { stamp, plain_hash: None, is_tombstone: false, is_after_gap: false, expires: None };
         attributes.insert(&key, EntrySlot::new(0), entry, b"v");
         let shown = (1..100).take_while(|second| {
             attributes.set_instance(Some((BootId::from_u64(1), *second)));

@@ -13,12 +13,14 @@ use crate::bounded::EntrySlot;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::view_batch::{Batch, MemberRecord, Moment, Record};
 use crate::state::shared::values::Share;
+use crate::state::store::Time;
 use crate::types::{Instant, NodeId};
 use crate::wire::State;
 
 /// The key that a slot of the store holds.
 enum SlotKey {
     Attribute(NodeId, Key),
+    Durable(NodeId, Key, Time),
     /// With its elements or its value.
     Share(Key, Box<(Share, Box<[Key]>)>),
 }
@@ -107,6 +109,13 @@ impl Mirror {
                     self.touch(owner).attributes.insert(&key, slot, entry, batch.text(value));
                     self.entry_slots.insert(slot.number(), SlotKey::Attribute(owner, key));
                 }
+                Record::Durable(slot, owner, key, time, value) => {
+                    self.vacate(slot);
+                    let (key, value) =
+                        (Key::from(batch.text(key)), value.map(|value| ViewValue::new(batch.text(value))));
+                    self.touch(owner).attributes.insert_durable(&key, (time, slot), value);
+                    self.entry_slots.insert(slot.number(), SlotKey::Durable(owner, key, time));
+                }
                 Record::Bytes(bytes) => texts.push(batch.text(bytes).into()),
                 Record::Share(slot, key, share) => {
                     self.put_share(slot, batch.text(key), share, texts.drain(..).collect())
@@ -186,6 +195,7 @@ impl Mirror {
         match self.entry_slots.remove(&slot.number()) {
             None => {}
             Some(SlotKey::Attribute(owner, key)) => self.touch(owner).attributes.vacate(&key, slot),
+            Some(SlotKey::Durable(owner, key, time)) => self.touch(owner).attributes.vacate_durable(&key, (time, slot)),
             Some(SlotKey::Share(key, share)) => {
                 let merge = self.merges.get_mut(&key).expect("the key of each share has a merge");
                 merge.remove(&share.0, &share.1);

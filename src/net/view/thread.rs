@@ -12,6 +12,7 @@ use crate::net::channels::view_batch::Batch;
 use crate::net::channels::view_feed::FeedReader;
 use crate::net::error::CommandError;
 use crate::net::wakeups::mailbox::NoItem;
+use crate::net::wall_clock::wall_ms;
 use crate::state::{AttributeChange, WriteAll};
 use crate::types::{Instant, Phase, Span};
 
@@ -47,9 +48,10 @@ impl Common {
         is_group: bool,
     ) -> Result<(), CommandError> {
         let changes: Vec<_> = changes.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec))).collect();
-        let mut write = WriteAll::new(is_group);
+        let (mut write, wall_ms) = (WriteAll::new(is_group), wall_ms());
         let written = self.state.call_in_steps(move |turn| {
             let change = |nth: usize| changes.get(nth).map(|(key, value)| (&key[..], value.as_deref()));
+            turn.node.set_wall_clock(wall_ms);
             turn.node.write_some(turn.now, &mut write, change)
         });
         written?.map_err(CommandError::Refused)

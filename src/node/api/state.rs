@@ -27,8 +27,24 @@ impl Node {
     /// Returns the value of an owner's key, if the owner is up or the value is one that outlives its owner.
     #[must_use]
     pub fn state(&self, now: Instant, owner: NodeId, key: &[u8]) -> Option<StateView<'_>> {
-        let slot = self.states.store.find(owner, key)?;
-        self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, slot)
+        let keys = self.states.reader();
+        let view = |slot| keys.view_of(&self.states.chores, &self.cx, &self.members, now, slot);
+        self.states.store.find(owner, key).and_then(view).or_else(|| view(keys.durable_value(owner, key)?))
+    }
+
+    /// Returns the writes of a durable attribute that this node holds, each with the process that has made it.
+    #[cfg(feature = "sim")]
+    pub(crate) fn durable_writes(&self, owner: NodeId, key: &[u8]) -> Vec<(crate::Stamp, Option<crate::BootId>)> {
+        let (store, stored) = (&self.states.store, crate::state::encoding::DurableKey { owner, key }.stored());
+        let slots = stored.iter().flat_map(|key| store.contributions(key)).filter(|slot| {
+            !store.get(*slot).is_tombstone()
+                && !store.is_held_back(*slot)
+                && store.stamp_of(*slot).log().kind() == crate::state::store::LogKind::Values
+        });
+        slots
+            .map(|slot| store.stamp_of(slot))
+            .map(|stamp| (stamp, store.writer_of(stamp.log()).map(|it| it.boot)))
+            .collect()
     }
 
     #[cfg(feature = "sim")]
@@ -47,7 +63,7 @@ impl Node {
     pub fn state_at(&self, now: Instant, changed: &StateRef) -> Option<StateView<'_>> {
         let view = self.states.reader().view_of(&self.states.chores, &self.cx, &self.members, now, changed.slot)?;
         let is_latest = (view.owner, view.life, view.version) == (changed.owner, changed.life, changed.version);
-        is_latest.then_some(view)
+        (is_latest && view.key == changed.key.as_bytes()).then_some(view)
     }
 
     /// Returns the first key whose slot is `slot` or a later one, and its slot. To go through all keys, begin at 0, and
@@ -67,7 +83,7 @@ impl Node {
     /// Returns the identity of this node's last write: owner, generation and version. With these, [`Node::survey`] or
     /// [`Node::watermark`] finds out which members hold the write.
     ///
-    /// For a shared key, owner and generation identify a separate log of this process, and differ from the node's own.
+    /// For a shared key or a durable attribute, owner and generation identify a separate log of this process, and differ from the node's own.
     #[must_use]
     pub fn last_write(&self) -> (NodeId, u32, u64) {
         self.states.last_write(&self.cx, &self.members)
@@ -121,9 +137,9 @@ impl Node {
         done
     }
 
-    /// Sets the fallback wall time for writes of shared keys that come without one.
-    #[cfg(feature = "net")]
-    pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
+    /// Tells the node the wall clock, in milliseconds since 1970. It dates the next durable attributes, and the writes of
+    /// shared keys that come without [a time](SharedWrite::wall_ms), which says why that matters.
+    pub fn set_wall_clock(&mut self, wall_ms: u64) {
         self.states.writers.set_wall_clock(wall_ms);
     }
 

@@ -11,6 +11,7 @@ use crate::node::Node;
 use crate::seal::KeyId;
 use crate::snapshot as format;
 use crate::snapshot::{Kind, RawBegin, RawOwn, Record, RestoreError};
+use crate::state::disk::format_1;
 use crate::state::disk::snapshot_pages::PageFault;
 use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::store::Budget;
@@ -85,6 +86,9 @@ impl Node {
         self.set_now(now);
         let frame = Frame::read(snapshot)?;
         self.check_identity(&frame.begin)?;
+        let (stored_len, converted) = (snapshot.len() as u64, format_1::convert(snapshot)?);
+        let snapshot = converted.as_deref().unwrap_or(snapshot);
+        self.set_wall_clock(wall_ms);
         self.keep_snapshots();
         self.restore_tags(&frame)?;
         self.restore_own(&frame.own);
@@ -106,7 +110,7 @@ impl Node {
             let has_keys = self.states.store.has_durable_entries();
             snapshots.origin = has_keys.then(|| Origin::new(frame.key_fingerprints, frame.own.key));
             let status = &mut snapshots.status;
-            (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), snapshot.len() as u64);
+            (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), stored_len);
             status.restored_keys = self.states.reader().live_len();
         }
         restored.and_then(|()| self.forget_removed_keys())

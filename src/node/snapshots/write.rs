@@ -197,7 +197,7 @@ impl Node {
             name,
         };
         snapshots.records.clear();
-        put(&mut snapshots.records, Kind::Begin, &[begin.as_bytes()]);
+        put(&mut snapshots.records, Kind::Begin, &[begin.as_bytes(), &[crate::snapshot::FORMAT]]);
         self.states.store.begin_copy();
         let (step, facts) = (Step::Members(KnownCursor::FIRST), self.facts(snapshots));
         let (base, own_hash) = (None, None);

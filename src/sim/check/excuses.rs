@@ -81,24 +81,6 @@ excuses! {
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md#a-full-store",
     /// A member holds three times `limits.state_keys`, so it can neither close nor supply the gap before an attribute.
     VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md#the-view",
-    /// Two processes of one name have had the same generation. The key has a durable write of one that has ended, and no value of one that runs. Members must still agree.
-    REUSED_GENERATION = "reused_generation" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// The owner has gone before its last write of the key reached a survivor. A lasting attribute that all members have held must keep some value.
-    LAST_WRITE_DIED_WITH_OWNER = "last_write_died_with_owner" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// The same, and a member has held over one and a half times a limit of its store. Even a lasting attribute may be lost then.
-    LAST_WRITE_DIED_IN_CROWDED_STORE = "last_write_died_in_crowded_store" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// A member has missed an overwrite until it expired, and all that had held it were gone five seconds after its return, or links lost most datagrams until then.
-    WITNESSES_GONE = "witnesses_gone" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// A write has expired that had replaced a durable one of an earlier generation.
-    EXPIRY_MISSED = "expiry_missed" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// Two processes have had one name. The one that wrote the durable value was a member after the other had removed it.
-    REMOVAL_BY_NAMESAKE = "removal_by_namesake" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// A node has missed a removal until it was forgotten, by its age or in a small store, and another has forgotten the log of the removed value. Or all have missed it, and its owner has gone.
-    REMOVAL_MISSED = "removal_missed" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// The small store of an owner was full, and the owner has gone since.
-    REMOVAL_FORGOTTEN_EARLY = "removal_forgotten_early" for "attribute" in "keys.md#what-attributes-guarantee",
-    /// A member has reached a low `limits.state_owners`, and the owner has gone after it made a durable key ephemeral.
-    LOG_FORGOTTEN_EARLY = "log_forgotten_early" for "attribute" in "keys.md#what-attributes-guarantee",
 
     /// More processes have published than `limits.origins` permits.
     FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md#changing-a-setting",

@@ -248,14 +248,8 @@ impl Checks {
         self.oracle.ignore(at, host);
     }
 
-    /// Notes how many of a thousand datagrams the worst link loses from now on.
-    pub(crate) const fn note_loss(&mut self, permille: u32) {
-        self.replicas.note_loss(permille);
-    }
-
     fn note_disturbance(&mut self, disturbance: Disturbance) {
         self.exactly_once.disturbance = disturbance;
-        self.replicas.disturbance = disturbance;
         self.oracle.note_disturbance(disturbance);
     }
 
@@ -284,7 +278,6 @@ impl Observer for Checks {
         self.stranger.started(host);
         self.opener.learn(node);
         self.exactly_once.started(at, host, node);
-        self.replicas.started(host);
         self.oracle.started(at, host, node);
         self.mirrors.forget(host);
         self.unready.insert(host);
@@ -296,7 +289,6 @@ impl Observer for Checks {
     }
 
     fn folder(&mut self, at: Instant, host: HostId, event: FolderEvent) {
-        self.replicas.folder(host, event);
         self.oracle.folder(at, host, event);
         self.note(host, Happening::Folder(event));
     }
@@ -313,6 +305,7 @@ impl Observer for Checks {
             self.note(host, Happening::FenceChanged);
         } else if let Notice::WriteDropped { key, writer } = notice {
             self.note(host, Happening::Dropped(*key));
+            self.replicas.dropped(key.as_bytes(), *writer);
             let needless = self.oracle.dropped(at, host, key.as_bytes(), *writer, &mut self.judgements);
             self.report(Check::Replicas, at, host, needless);
         }
@@ -376,7 +369,7 @@ impl Observer for Checks {
     }
 
     fn writing(&mut self, at: Instant, host: HostId, node: &Node, what: &Written<'_>) {
-        self.replicas.writing(what);
+        self.replicas.writing(at, node, what);
         match what {
             Written::Own(_) => self.oracle.forget_request(),
             Written::Shared(write) => self.oracle.writing(at, host, node, write),
@@ -388,7 +381,7 @@ impl Observer for Checks {
     }
 
     fn wrote(&mut self, at: Instant, host: HostId, node: &Node) {
-        self.replicas.wrote(at, node);
+        self.replicas.wrote(node);
         let impossible = self.oracle.wrote(host, node, &mut self.judgements);
         self.report(Check::Replicas, at, host, impossible);
     }
@@ -414,7 +407,7 @@ impl Observer for Checks {
         if node.phase() == Phase::Left {
             self.left.entry(node.me().boot).or_insert(node.handover().is_some());
         }
-        self.replicas.stepped(at, host, node);
+        self.replicas.stepped(at, node);
         self.mirrors.stepped(host, node);
         let impossible = self.oracle.stepped(at, host, node, &mut self.judgements);
         self.report(Check::Replicas, at, host, impossible);

@@ -215,7 +215,6 @@ impl Stage {
 
     /// Lets `span` of virtual time pass.
     pub fn run_for(&mut self, span: Span) {
-        self.world.observer.0.note_loss(self.world.network.worst_loss_permille());
         let end = self.world.now() + span;
         loop {
             let next = (0..self.streams.len()).min_by_key(|nth| self.streams[*nth].next_at);

@@ -83,6 +83,8 @@ impl<O: Observer> World<O> {
     /// # Errors
     /// If the node refuses.
     pub fn write(&mut self, host: HostId, write: Write<'_>) -> Result<(), Refusal> {
+        let wall_ms = self.wall_clock_ms(host);
+        self.hosts[host.index()].node.iter_mut().for_each(|node| node.set_wall_clock(wall_ms));
         self.erased().write_observed(host, &Written::Own(&write), Input::Write(write))
     }
 

@@ -7,6 +7,7 @@ use crate::bounded::EntrySlot;
 use crate::config::Limits;
 use crate::events::{Key, Notice};
 use crate::measure::Counters;
+use crate::state::encoding::DurableKey;
 use crate::state::installed::replaces;
 use crate::state::manifest::{Checkpoint, Line};
 use crate::state::reader::Reader;
@@ -150,7 +151,7 @@ impl Dropped {
     /// Reports the write in a slot as dropped.
     pub(in crate::state) fn report(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
         let writer = keys.store.writer_of(keys.store.stamp_of(slot).log()).map(|writer| writer.id);
-        self.push(keys.store.key(slot), writer);
+        self.push(DurableKey::shown(keys.store.key(slot)), writer);
         counters.state_writes_dropped += 1;
     }
 

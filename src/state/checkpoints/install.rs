@@ -118,7 +118,7 @@ impl States {
                 while let Some(slot) = self.store.first_doomed_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
                     budget.spend_on(&self.store, slot);
                     if !install.is_expected {
-                        self.listeners.report(cx, self.store.state_ref(slot, true));
+                        self.report_change(cx, slot, true);
                     }
                     self.drop_obsolete(cx, slot);
                 }

@@ -33,7 +33,7 @@ impl FoldMarks {
 
     /// Returns a walk through the key of `held`, unless that key was handled before.
     pub fn begin_key(&self, held: &Held<'_>) -> Option<KeyWalk> {
-        Key::new(held.key).filter(|_| !self.handled.contains(held.slot)).map(KeyWalk::new)
+        (!self.handled.contains(held.slot)).then(|| KeyWalk::new(Key::of_entry(held.key)))
     }
 
     /// Marks the next entries of a walk as handled, and calls `visit` with those that count. Returns `Some` after the last.

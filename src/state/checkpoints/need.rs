@@ -180,7 +180,7 @@ impl Check {
             if marks.kept.contains(log) {
                 *gain = 0;
             }
-            if id.era() <= era {
+            if id.era() <= era && !id.is_converted() {
                 sum.gain = sum.gain.saturating_add(*gain).min(u32::MAX / 4);
                 sum.logs_with_gain += u32::from(*gain > 0);
                 sum.last_era = sum.last_era.max(id.era());

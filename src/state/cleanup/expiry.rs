@@ -7,7 +7,7 @@ use crate::state::States;
 use crate::state::chores::Chore;
 use crate::state::reader::Reader;
 use crate::state::repair::missing_versions::Gaps;
-use crate::state::store::{Budget, Entry, EntryStage, LogKind, OMITTED, Store};
+use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 
 /// The number of logs that a scrub may put to [rest](Store::rest_if_old).
@@ -78,7 +78,7 @@ impl States {
             EntryStage::Free | EntryStage::Superseded => return,
         };
         let end = self.reader().ends_at(cx, slot, &entry);
-        let next_check = (entry.sends == OMITTED || self.store.is_after_gap(cx.me.id, slot)).then(|| now + settle);
+        let next_check = self.store.is_after_gap(cx.me.id, slot).then(|| now + settle);
         match settling.into_iter().chain(end).chain(next_check).min() {
             Some(due) => {
                 debug_assert!(now <= due, "a step that is due was taken before");
@@ -139,8 +139,9 @@ impl States {
                     self.drop_entry(now, slot);
                 }
                 EntryStage::Settling | EntryStage::Settled => {
-                    self.store.get_mut(slot).note_deadline();
-                    if !self.clean_up_contribution(cx, members, slot, budget) {
+                    if !self.defend_attribute(cx, members, slot)
+                        && !self.clean_up_contribution(cx, members, slot, budget)
+                    {
                         self.settle_or_schedule(cx, members, slot);
                     }
                 }
@@ -163,17 +164,13 @@ impl States {
         }
     }
 
-    /// Removes an expired entry or tombstone. All members do so at the same age of the entry. For a tombstone, and in
-    /// writer logs and checkpoints, also raises the [floor](crate::state), so that the entry is not accepted again.
+    /// Removes an expired entry or tombstone. All members do so at the same age of the entry. The [floor](crate::state)
+    /// rises, so that the entry is not accepted again, nor one that it has replaced.
     fn end_entry(&mut self, cx: &mut Context, slot: EntrySlot, entry: &Entry) {
         if !entry.is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
-        if entry.is_tombstone() || self.store.log(entry.log()).id().kind() != LogKind::Named {
-            self.drop_for_good(cx, slot);
-        } else {
-            self.drop_entry(cx.now(), slot);
-        }
+        self.drop_for_good(cx, slot);
     }
 
     /// Checks one entry for memory errors (rule R20 in `docs/rules.md`). Called periodically.

@@ -96,9 +96,8 @@ impl Garbage {
                 let (folds, keys) = states.folds_and_keys();
                 folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, |_| false);
             }
-            let is_watched = states.listeners.any(|watches| watches.matches(states.store.key(slot)));
-            if is_watched && states.garbage.changes_value(states.reader(), slot) {
-                states.listeners.report(cx, states.store.state_ref(slot, true));
+            if states.is_watched(slot) && states.garbage.changes_value(states.reader(), slot) {
+                states.report_change(cx, slot, true);
             }
             states.drop_entry(cx.now(), slot);
         } else if let Some(ghost) =

@@ -1,6 +1,6 @@
 //! Resets the state of the whole cluster: every member forgets the entries of others, and every owner sends its own
-//! entries again (rule R22 in `docs/rules.md`). Durable entries of owners that have gone are lost. The logs of shared
-//! keys stay, since most of their writers have gone.
+//! entries again (rule R22 in `docs/rules.md`). The logs of shared keys and durable attributes
+//! stay, since most of their writers have gone.
 //!
 //! The command to reset travels as an urgent entry under a reserved key. Each member carries it out if it arrives
 //! within [`RESET_TTL`].
@@ -85,7 +85,7 @@ impl Resets {
         budget: &mut Budget,
     ) {
         let me = cx.me.id;
-        // No other member could restore the entries of this node, which include the durable ones of earlier generations.
+        // No other member could restore the entries of this node.
         let is_own = |store: &Store, log| store.log(log).owner == me;
         if let Some((tour, command_log)) = &mut self.forgetting {
             let has_ended = tour.for_each_log(store, budget, |log| {

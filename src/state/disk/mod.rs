@@ -3,6 +3,7 @@
 
 mod age_checks;
 pub(super) mod estimates;
+pub(crate) mod format_1;
 pub(crate) mod kept;
 pub(crate) mod snapshot_pages;
 mod stored_surveys;

@@ -40,7 +40,7 @@ use super::stamp::Stamp;
 use crate::types::MergeRule;
 use crate::wire::RawSequence;
 
-const HEAD: usize = 12;
+pub(super) const HEAD: usize = 12;
 /// The offset of the byte that says how many write ids (stamps) an entry of a shared key lists.
 const STAMP_COUNT_AT: usize = 2;
 const ABSENT: u8 = 1;

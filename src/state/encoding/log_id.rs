@@ -72,6 +72,17 @@ impl LogId {
         }
     }
 
+    /// Returns the id of a [converted](crate::state::disk::format_1) log. No checkpoint covers its era, since a folder may bring it at any time.
+    #[must_use]
+    pub fn of_converted(hash: u64) -> Self {
+        Self::of_writer(LogKind::Values, u32::MAX, hash)
+    }
+
+    #[must_use]
+    pub const fn is_converted(self) -> bool {
+        matches!(self.kind(), LogKind::Values) && self.era() == u32::MAX
+    }
+
     /// Returns the id of a proposed checkpoint. `members` is the number of members that are asked to confirm it.
     #[must_use]
     pub fn of_checkpoint(era: u32, members: u32, random: u32) -> Self {

@@ -1,6 +1,7 @@
 //! The ids of logs and writes, and the formats of the values of shared keys: contributions, and the elements of sets.
 
 mod contribution;
+mod durable;
 mod elements;
 mod greater;
 mod log_id;
@@ -9,6 +10,7 @@ mod stamp;
 pub(crate) use contribution::{
     AccountCopy, Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, Target, counter_content,
 };
+pub(crate) use durable::{DURABLE_VALUE_EXTRA, DurableKey, durable_clock, generation_in};
 pub(crate) use elements::{Dot, Elements, ElementsWriter, Removals, SET_GROWTH, element_len_max, elements_of};
 pub(crate) use greater::greater;
 pub(crate) use log_id::{LogId, LogKind};

@@ -8,7 +8,7 @@ use crate::state::chains::Descent;
 use crate::state::checkpoints::REMOVED_PREFIX;
 use crate::state::chores::{Chore, Step, Todo};
 use crate::state::cleanup::reset::{RESET_KEY, forget_versions};
-use crate::state::store::{Budget, EntryStage, LogKind, MAYBE_REMOVED};
+use crate::state::store::{Budget, EntryStage, MAYBE_REMOVED};
 use crate::types::{Class, Phase};
 
 impl States {
@@ -39,10 +39,8 @@ impl States {
     fn do_chores(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, todo: Todo, budget: &mut Budget) {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         let (log, is_up) = (entry.log(), self.store.log(entry.log()).owner_is_up);
-        // Contributions to shared keys stay valid in the new generation, and durable attributes do if this node leaves.
-        // The tombstone of a durable attribute stays too, as after a restart: a member that is away may still have the value.
-        let stays = entry.is_shared() || entry.is_tombstone() && !entry.is_ephemeral();
-        if todo.has(Chore::Renew) && !stays && cx.phase() == Phase::Joined {
+        // Contributions to shared keys stay valid in the new generation.
+        if todo.has(Chore::Renew) && !entry.is_shared() && cx.phase() == Phase::Joined {
             budget.spend(2 * Budget::CHANGE);
             // The members would take a new entry for another command of the operator. That is harmless only while the
             // first one still spreads.
@@ -54,7 +52,7 @@ impl States {
                 // values.
                 if !entry.is_tombstone() && !is_spent {
                     cx.counters.state_refused += 1;
-                    self.listeners.report(cx, self.store.state_ref(slot, true));
+                    self.report_change(cx, slot, true);
                 }
                 self.drop_entry(now, slot);
             }
@@ -76,20 +74,17 @@ impl States {
         } else if todo.has(Chore::Forget) && self.store.key(slot) != RESET_KEY {
             budget.spend(Budget::CHANGE);
             // The key has no value until its owner sends it again.
-            if !entry.is_tombstone() && !self.store.is_waiting(slot) {
-                self.listeners.report(cx, self.store.state_ref(slot, true));
+            if !entry.is_tombstone() {
+                self.report_change(cx, slot, true);
             }
             self.drop_entry(now, slot);
             forget_versions(&mut self.store, &mut self.gaps, log);
         } else if todo.has(Chore::DropOmitted) && entry.sends == MAYBE_REMOVED {
             budget.spend_on(&self.store, slot);
             let id = self.store.log(log).id();
-            let is_attribute = id.kind() == LogKind::Named && !entry.is_shared();
             match self.gaps.find(id.owner, id.generation) {
                 // The log has new gaps, which may have a later write of the key.
-                Some(index) => self.gaps.get_mut(index).note_omission(is_attribute),
-                None if self.store.has_waiting_successor(slot) => {}
-                None if is_attribute && !is_up && self.reconciling.goes_on(now, id.owner) => {}
+                Some(index) => self.gaps.get_mut(index).has_maybe_removed = true,
                 None => {
                     if Descent::drop_targets_within(self, cx, &[slot], None, budget) {
                         self.drop_omitted(cx, slot);
@@ -107,8 +102,6 @@ impl States {
                 budget.spend_on(&self.store, slot);
                 self.schedule_obsolete_checks(cx, slot);
             }
-        } else if todo.has(Chore::CheckContributions) {
-            self.store.get_mut(slot).forget_omission();
         }
     }
 }

@@ -2,8 +2,9 @@
 
 use super::groups::{COMMIT_KEY, MARKER_KEY};
 use crate::bounded::EntrySlot;
+use crate::state::encoding::DurableKey;
 use crate::state::reader::Reader;
-use crate::state::store::{LogKind, Stamp};
+use crate::state::store::{LogKind, Stamp, Time};
 use crate::types::Instant;
 
 /// The content of a slot of the store.
@@ -11,8 +12,10 @@ use crate::types::Instant;
 pub(crate) enum SlotContent<'a> {
     /// No entry, or one that the program never sees.
     Vacant,
-    /// An attribute: its properties, its key and its value.
+    /// An ephemeral attribute: its properties, its key and its value.
     Attribute(AttributeEntry, &'a [u8], &'a [u8]),
+    /// A write of a durable attribute that counts: its time, and its value unless it is an unset. The latest one is shown.
+    Durable(DurableKey<'a>, Time, Option<&'a [u8]>),
     /// A contribution to the shared key with this name.
     Contribution(&'a [u8]),
 }
@@ -24,7 +27,6 @@ pub(crate) struct AttributeEntry {
     /// The hash of the entry if it is [plain](crate::state::store::Store::is_plain).
     pub plain_hash: Option<u64>,
     pub is_tombstone: bool,
-    pub is_durable: bool,
     /// Whether an earlier write of the same log may be missing.
     pub is_after_gap: bool,
     pub expires: Option<Instant>,
@@ -34,10 +36,15 @@ impl<'a> Reader<'a> {
     /// Returns the content of a slot.
     pub(crate) fn slot_content(self, slot: EntrySlot) -> SlotContent<'a> {
         let (store, entry) = (self.store, self.store.get(slot));
-        if !entry.is_held() || store.is_in_hidden_log(slot) || store.is_waiting(slot) {
+        if !entry.is_held() || store.is_in_hidden_log(slot) {
             return SlotContent::Vacant;
         }
         let ((key, value), log) = (store.key_value(slot), store.log(entry.log()));
+        if let Some(attribute) = store.durable_key(slot) {
+            let Some(held) = self.held_at(slot).and_then(|held| self.counted(held)) else { return SlotContent::Vacant };
+            let value = (!held.head.absent).then_some(held.content);
+            return SlotContent::Durable(attribute, (held.head.clock, held.stamp), value);
+        }
         if entry.is_shared() {
             return SlotContent::Contribution(key);
         }
@@ -49,7 +56,6 @@ impl<'a> Reader<'a> {
             stamp: self.store.stamp_of(slot),
             plain_hash: store.is_plain(slot).then_some(entry.check),
             is_tombstone: entry.is_tombstone(),
-            is_durable: !entry.is_ephemeral(),
             is_after_gap: entry.version() > log.complete,
             expires: store.ttl(slot).map(|ttl| entry.born.at_age(ttl)),
         };

@@ -1,7 +1,8 @@
 //! Remembers the generations of this node's name that contributions have mentioned. A new process must take a higher
-//! one, even if no member and no log has them any more: an old unset would otherwise remove its new writes.
+//! one, even if no member and no log has them any more: an old unset would otherwise remove its new writes, and an
+//! old durable attribute would seem later than they are.
 
-use crate::state::encoding::{Contribution, Dot, Removals, elements_of};
+use crate::state::encoding::{Contribution, Dot, DurableKey, Removals, elements_of, generation_in};
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, LogKind};
 use crate::types::{Incarnation, MergeRule, NodeId};
@@ -12,12 +13,15 @@ pub(crate) struct Generations([u32; u32::BITS as usize]);
 
 impl Generations {
     /// Notes the mentions of `me` in a contribution to `log` that has been stored.
-    pub(in crate::state) fn note(&mut self, me: NodeId, log: LogId, contribution: &Contribution<'_>) {
+    pub(in crate::state) fn note(&mut self, me: NodeId, (log, key): (LogId, &[u8]), contribution: &Contribution<'_>) {
         let mut note = |log: LogId| {
             if let (true, Some(bits)) = (log.owner == me, log.generation.checked_ilog2()) {
                 self.0[bits as usize] = self.0[bits as usize].max(log.generation);
             }
         };
+        if let Some(DurableKey { owner, .. }) = DurableKey::read(key) {
+            note(LogId { owner, generation: generation_in(contribution.head.clock) });
+        }
         contribution.named_stamps().for_each(|stamp| note(stamp.log()));
         if contribution.head.rule == MergeRule::Set {
             Removals::of(contribution.content).map(Dot::log).for_each(&mut note);

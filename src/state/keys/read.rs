@@ -5,6 +5,7 @@ use crate::context::Context;
 use crate::events::StateRef;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::chores::{Chore, Chores};
+use crate::state::encoding::DurableKey;
 use crate::state::reader::Reader;
 use crate::state::store::{LogId, Stamp};
 use crate::state::{States, named_log};
@@ -42,11 +43,10 @@ impl<'a> Reader<'a> {
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are hidden,
     /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(self, slot: EntrySlot) -> bool {
-        !self.store.key(slot).starts_with(&[0])
+        (!self.store.key(slot).starts_with(&[0]) || self.store.durable_key(slot).is_some())
             && !self.installed.is_pending(self.store.stamp_of(slot).log())
             && !self.store.is_entry_hidden(slot)
             && !self.store.is_held_back(slot)
-            && !self.store.is_waiting(slot)
             && !self.estimates.has_lapsed(slot)
     }
 
@@ -74,15 +74,19 @@ impl<'a> Reader<'a> {
         }
         let draft = store.draft(slot);
         let Stamp { owner, life: generation, version } = self.store.shown_stamp(slot);
+        let (owner, key, value, shared) = match store.durable_key(slot) {
+            Some(attribute) => (attribute.owner, attribute.key, self.shown_durable(slot, attribute)?, false),
+            None => (owner, draft.key, draft.value, draft.nature.shared),
+        };
         Some(StateView {
             owner,
             life: generation,
             version,
-            key: draft.key,
-            value: draft.value,
+            key,
+            value,
             class: draft.nature.class,
             durable: draft.nature.durable,
-            shared: draft.nature.shared,
+            shared,
             age: entry.born.age(now),
             ttl: (draft.ttl_ms > 0).then(|| Span::millis(u64::from(draft.ttl_ms))),
         })
@@ -97,7 +101,14 @@ impl<'a> Reader<'a> {
         members: &Members,
         slot: EntrySlot,
     ) -> Option<StateRef> {
-        let changed = self.store.state_ref(slot, self.view_of(chores, cx, members, cx.now(), slot).is_none());
+        let is_gone = self.view_of(chores, cx, members, cx.now(), slot).is_none();
+        if is_gone && !self.store.log(self.store.get(slot).log()).owner_is_up && self.is_shown(slot) {
+            let uncovered = self.change_by(slot, true).filter(|changed| !changed.removed);
+            if uncovered.is_some() {
+                return uncovered;
+            }
+        }
+        let changed = self.store.state_ref(slot, is_gone);
         let has_failed = |owner| owner != LOCAL_SLOT && !members.is_reachable(owner);
         let follows_owner = !changed.removed || members.table.find(changed.owner).is_some_and(has_failed);
         self.is_shown(slot).then_some(StateRef { follows_owner, ..changed })
@@ -108,8 +119,20 @@ impl States {
     /// Reports a change if the program sees the entry and watches its key. `removed` says that the key has no
     /// value any more.
     pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
-        if self.listeners.any(|watches| watches.matches(self.store.key(slot))) && self.reader().is_shown(slot) {
-            self.listeners.report(cx, self.store.state_ref(slot, removed));
+        if self.is_watched(slot) && self.reader().is_shown(slot) {
+            self.report_change(cx, slot, removed);
+        }
+    }
+
+    /// Whether anybody watches the key of an entry.
+    pub(in crate::state) fn is_watched(&self, slot: EntrySlot) -> bool {
+        self.listeners.any(|watches| watches.matches(DurableKey::shown(self.store.key(slot))))
+    }
+
+    /// Like [`Self::emit_changed`], but also for an entry that the program does not see.
+    pub(in crate::state) fn report_change(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
+        if let Some(changed) = self.is_watched(slot).then(|| self.reader().change_by(slot, removed)).flatten() {
+            self.listeners.report(cx, changed);
         }
     }
 

@@ -1,17 +1,19 @@
 //! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
 
+use super::groups::plain;
 use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chores::Chore;
+use crate::state::encoding::{DURABLE_VALUE_EXTRA, DurableKey};
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::replaced_by;
 use crate::state::store::{Born, Entry, Full, LogKind};
 use crate::types::{Class, Phase, Refusal, Span};
-use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, StateWant};
+use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, STORED_KEY_MAX, StateWant};
 
 /// Each writer of a shared key adds an entry, so members may write such entries up to this many eighths of the limits.
 pub(in crate::state) const WITH_WRITERS_EIGHTHS: usize = 11;
@@ -26,13 +28,12 @@ pub struct Write<'a> {
     /// The urgency of the change. The class decides whether the change is sent at once, in gossip rounds, or only when
     /// more urgent changes leave room in a datagram.
     pub class: Class,
-    /// Whether the cluster keeps the value after this node has stopped.
+    /// Whether the cluster keeps the value after this node has stopped. A write of either kind replaces a value of the other.
+    ///
+    /// A program with its own loop should call [`Node::set_wall_clock`](crate::Node::set_wall_clock) before a durable write.
     pub durable: bool,
     /// The time to live, in whole milliseconds, at least one. With `None` the value does not expire. A time above 2^32 ms
     /// (49.7 days) counts as that.
-    ///
-    /// When the time is over, all members forget the write, and no tombstone remains. An older durable value of the
-    /// key, from an earlier generation of this node, can then come back from a member that was disconnected until now.
     pub ttl: Option<Span>,
 }
 
@@ -85,11 +86,56 @@ impl Watches {
 impl States {
     pub(crate) fn on_write(&mut self, cx: &mut Context, members: &Members, write: &Write<'_>) -> Result<(), Refusal> {
         check_key(write.key)?;
-        let nature =
-            Nature { class: write.class, durable: write.durable, shared: false, removed: write.value.is_none() };
-        self.write_own(cx, members, write.key, write.value.unwrap_or(&[]), nature, write.ttl)?;
-        self.commit(cx, members, write.class);
-        Ok(())
+        check_phase(cx)?;
+        let Write { key, value, class, durable, ttl } = *write;
+        check_value(cx, key, value.unwrap_or(&[]))?;
+        // The new value comes first, so that a refusal changes nothing, and the key is never without a value.
+        let written = match value {
+            Some(value) if durable => self.set_durable(cx, members, write, value).map(|()| {
+                let last = self.writers.last;
+                // A tombstone takes less room than the value that it replaces.
+                let _had_value = self.remove_ephemeral(cx, members, key, class);
+                self.writers.last = last;
+            }),
+            Some(value) => self.check_room_to_unset(cx, key, value).and_then(|()| {
+                self.write_own(cx, members, key, value, plain(class), ttl)?;
+                self.unset_durable(cx, members, key, class).map(drop)
+            }),
+            None => self.unset_durable(cx, members, key, class).and_then(|had_durable| {
+                (self.remove_ephemeral(cx, members, key, class)? || had_durable).ok_or(Refusal::NoSuchKey)
+            }),
+        };
+        self.commit(cx, members, class);
+        written
+    }
+
+    /// Removes the ephemeral value of an attribute. Returns whether it had one.
+    fn remove_ephemeral(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        key: &[u8],
+        class: Class,
+    ) -> Result<bool, Refusal> {
+        if self.store.find(cx.me.id, key).is_none_or(|slot| self.store.get(slot).is_tombstone()) {
+            return Ok(false);
+        }
+        self.write_own(cx, members, key, &[], Nature { removed: true, ..plain(class) }, None).map(|()| true)
+    }
+
+    /// Checks that the store can take an ephemeral value together with the unset of a durable one, which may need a new log.
+    fn check_room_to_unset(&self, cx: &Context, key: &[u8], value: &[u8]) -> Result<(), Refusal> {
+        if self.reader().durable_value(cx.me.id, key).is_none() {
+            Ok(())
+        } else if !self.store.has_room_for_logs(2) {
+            Err(no_log_refusal(cx))
+        } else if !self.store.has_room_for(3, 0) {
+            Err(full_refusal(cx, Full::Entries))
+        } else {
+            self.store
+                .has_room_for(0, value.len() + 3 * STORED_KEY_MAX + DURABLE_VALUE_EXTRA)
+                .ok_or(full_refusal(cx, Full::Bytes))
+        }
     }
 
     /// Writes an entry to this node's [named log](LogKind::Named).
@@ -103,10 +149,7 @@ impl States {
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         check_phase(cx)?;
-        let (got, max) = (value.len(), value_len_max(cx, key));
-        if got > max {
-            return Err(Refusal::ValueTooLong { got, max });
-        }
+        check_value(cx, key, value)?;
         let log = self.own_log(cx, members)?;
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite)
     }
@@ -130,10 +173,6 @@ impl States {
         let id = self.store.log(log).id();
         let mut draft = Draft { version, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
         let replaced = replaced_by(&self.store, log, &draft).unwrap_or_default();
-        // A tombstone that replaces a durable value is durable too. Otherwise it would end with this node, and the
-        // value could come back from a member that had missed the removal.
-        let replaces_durable = replaced.iter().any(|slot| !self.store.get(*slot).is_ephemeral());
-        draft.nature.durable |= nature.removed && replaces_durable;
         draft.check = draft.hash(id.owner, id.generation);
         if nature.removed && replaced.iter().all(|slot| self.store.get(*slot).is_tombstone()) {
             return Err(Refusal::NoSuchKey);
@@ -227,9 +266,15 @@ impl States {
     }
 }
 
-/// Returns the maximum length of the value of a key, in bytes.
+/// Returns the maximum length of the value of an entry with this key, in bytes.
 pub(in crate::state) fn value_len_max(cx: &Context, key: &[u8]) -> usize {
-    (cx.params.limits.state_value as usize).min(TEXT_LEN_MAX - key.len())
+    let extra = if DurableKey::read(key).is_some() { DURABLE_VALUE_EXTRA } else { 0 };
+    (cx.params.limits.state_value as usize + extra).min(TEXT_LEN_MAX - key.len())
+}
+
+fn check_value(cx: &Context, key: &[u8], value: &[u8]) -> Result<(), Refusal> {
+    let (got, max) = (value.len(), value_len_max(cx, key));
+    if got > max { Err(Refusal::ValueTooLong { got, max }) } else { Ok(()) }
 }
 
 /// Returns the refusal of a write for which there is no room, with the setting that limits the room.

@@ -26,6 +26,7 @@ pub(crate) fn check_attribute(limits: &Limits, (key, value): AttributeChange<'_>
 }
 
 /// A write of ephemeral attributes, whose keys must differ from each other. Removing a missing key does nothing.
+/// Each change also removes a durable value of its key.
 ///
 /// The driver takes steps until there is a result, and writes no other attribute meanwhile. The first steps add up the room
 /// that the changes need. That room is then reserved, and views and the [commit](super::groups) wait for the last change.
@@ -139,6 +140,9 @@ impl WriteAll {
                         Ok(()) | Err(Refusal::NoSuchKey) => {}
                         // The room is reserved, so only the versions can have run out.
                         Err(refusal) => return Err(refusal),
+                    }
+                    if states.unset_durable(cx, members, key, Class::Urgent)? {
+                        budget.spend(2 * Budget::CHANGE);
                     }
                 }
                 (Stage::Write, None) => return Ok(true),

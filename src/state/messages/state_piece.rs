@@ -129,7 +129,7 @@ mod tests {
     use crate::wire::{Header, MIN_MAX_DATAGRAM, SECTION_HEADER};
 
     const HEAD: StateHead =
-        StateHead { owner: NodeId::from_u64(7), life: 2, base: 4, upto: 5, floor: 0, partial: false, lost: false };
+        StateHead { owner: NodeId::from_u64(7), life: 2, base: 4, upto: 5, floor: 0, partial: false };
 
     fn header() -> Header {
         let boot = BootId::from_u64(1);

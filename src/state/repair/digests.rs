@@ -14,7 +14,7 @@ use super::missing_versions::{Gaps, LOGS_MAX};
 use super::turns::{LISTED_MAX, SURELY_LISTED, Turn};
 use crate::bounded::{LogSlot, Marks};
 use crate::state::chores::{Chore, Chores};
-use crate::state::store::{EntryStage, Log, LogId, LogKind, Store};
+use crate::state::store::{EntryStage, Log, LogId, Store};
 use crate::types::{Instant, NodeId, Rng, Span};
 use crate::wire::{
     Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, Writer, state_bucket_of,
@@ -57,9 +57,6 @@ pub(super) struct ListingResponse<'a> {
     pub pages: ArrayVec<StateWant, RESPONSE_LOGS_MAX>,
     /// The owners of the logs that differ although both sides hold them up to the same version.
     pub diverged: ArrayVec<NodeId, LISTED_MAX>,
-    /// The owners of ended generations of which the peer lacks the last versions. It may still hold earlier writes of
-    /// their keys, below the watermark of this node, which therefore does not request them.
-    pub lagging: ArrayVec<NodeId, RESPONSE_LOGS_MAX>,
     /// Whether the listing may have writes of another process with this node's name.
     pub may_show_namesake: bool,
     /// The owner of a log that this node is fetching again, and of which the peer has no more.
@@ -84,7 +81,6 @@ impl<'a> ListingResponse<'a> {
             requests: ArrayVec::new(),
             pages: ArrayVec::new(),
             diverged: ArrayVec::new(),
-            lagging: ArrayVec::new(),
             may_show_namesake: false,
             awaited_owner: None,
             lacks_nothing: false,
@@ -310,12 +306,7 @@ impl OwnLogs<'_> {
             Ordering::Greater => {
                 response.add_missing(StateWant { owner, life: generation, after: complete }, theirs.complete)
             }
-            Ordering::Less => {
-                response.send(StateWant { owner, life: generation, after: theirs.complete });
-                if !record.owner_is_up && record.id().kind() == LogKind::Named {
-                    let _full = response.lagging.try_push(owner);
-                }
-            }
+            Ordering::Less => response.send(StateWant { owner, life: generation, after: theirs.complete }),
             // This node knows what it has too much, and drops it in steps. A new request would make it begin again.
             Ordering::Equal if self.chores.has(log, Chore::DropOmitted) => {
                 response.send(StateWant { owner, life: generation, after: complete });

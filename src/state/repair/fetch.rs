@@ -14,7 +14,7 @@ use crate::bounded::{MemberSlot, TRANSMISSIONS_MAX};
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::messages::state_fetch::{MissingState, StateFetch};
-use crate::state::store::{AHEAD, Store};
+use crate::state::store::{MAYBE_REMOVED, Store};
 use crate::types::{BootId, Instant, Phase, Rng, Span};
 use crate::wire::Writer;
 
@@ -31,7 +31,7 @@ const FRUITLESS_MAX: u8 = 12;
 const WAIT_FACTOR: u32 = 4;
 
 const _: () = {
-    assert!(TRANSMISSIONS_MAX < AHEAD as u32, "a count must not look like the mark");
+    assert!(TRANSMISSIONS_MAX < MAYBE_REMOVED as u32, "a count must not look like the mark");
     assert!(WINDOW_MIN <= WINDOW_FIRST && WINDOW_FIRST <= WINDOW_MAX);
     assert!(FRUITLESS_PER_SUPPLIER < FRUITLESS_MAX, "several members are asked");
 };
@@ -246,11 +246,7 @@ impl Fetching {
         let is_up =
             |Request { supplier, boot, .. }| can_supply(members, supplier) && members.table.get(supplier).boot == boot;
         let is_up = self.request.is_some_and(is_up);
-        let step = match self.step_after_timeout(gaps, is_up) {
-            // A supplier with a small budget is slow, and the pages of others would end the comparison without it.
-            Step::AskAnother(last) if is_up && gaps.are_compared_with(store, last.supplier) => Step::AskAgain(last),
-            step => step,
-        };
+        let step = self.step_after_timeout(gaps, is_up);
         self.take_step(cx, members, store, gaps, step)
     }
 

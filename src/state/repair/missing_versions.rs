@@ -7,7 +7,7 @@
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Sender;
 use crate::state::messages::state_fetch::StateRange;
-use crate::state::store::{Log, LogId, LogKind, Store};
+use crate::state::store::{Log, LogId, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{LogDigest, UNLISTED};
 
@@ -36,12 +36,8 @@ pub(in crate::state) struct IncompleteLog {
     /// gaps of this log were recorded, and that go on after this version.
     pub floor: u64,
     /// Whether a peer no longer has some entries of the log, which stay here until all missing versions have arrived.
-    has_maybe_removed: bool,
-    /// Whether some of these are only gone if the rest of the same peer's log has no later write of their key.
-    needs_whole_log: bool,
+    pub has_maybe_removed: bool,
     fallback: Fallback,
-    /// Whether the pages may not show one state of the log, because the supplier or its entries have changed.
-    may_miss_keys: bool,
 }
 
 /// Whether to ask the owner of a log as soon as one request to the supplier times out.
@@ -56,17 +52,6 @@ enum Fallback {
 }
 
 impl IncompleteLog {
-    /// Notes that a page has omitted an entry.
-    pub const fn note_omission(&mut self, may_have_successor: bool) {
-        self.has_maybe_removed = true;
-        self.needs_whole_log |= may_have_successor;
-    }
-
-    /// Whether the entries that pages have omitted are gone, once all gaps are filled.
-    pub const fn proves_removals(&self) -> bool {
-        self.has_maybe_removed && !(self.needs_whole_log && self.may_miss_keys)
-    }
-
     /// Whether the log is known only from a peer's digest, which has just a part of its owner's id.
     const fn is_known_from_listing(&self) -> bool {
         self.owner.as_u64() & UNLISTED == 0
@@ -165,9 +150,7 @@ impl Gaps {
                 known_upto: upto,
                 floor: u64::MAX,
                 has_maybe_removed: false,
-                needs_whole_log: false,
                 fallback: Fallback::None,
-                may_miss_keys: false,
             };
             self.logs.push(log);
             return self.add_gap(self.logs.len() - 1, after, upto);
@@ -271,50 +254,6 @@ impl Gaps {
         fits
     }
 
-    /// Whether a whole log is being fetched from this member. Parts from several members may each lack a key, although
-    /// all have it under some version.
-    pub fn comes_whole_from(&self, index: usize, sender: Option<MemberSlot>) -> bool {
-        let log = &self.logs[index];
-        log.held_upto == 0 && sender == Some(log.supplier) && !log.may_miss_keys
-    }
-
-    /// Notes that the running comparisons of an owner's logs may miss a key.
-    pub fn doubt_comparisons(&mut self, owner: NodeId) {
-        self.logs.iter_mut().filter(|log| log.owner == owner).for_each(|log| log.may_miss_keys = true);
-    }
-
-    /// Whether writes of a later generation of a log's owner may be missing.
-    pub fn lacks_later_writes(&self, store: &Store, id: LogId) -> bool {
-        self.logs.iter().any(|log| {
-            // A log that is being written is compared all the time.
-            let is_followed = |slot| store.log(slot).owner_is_up && log.known_upto <= store.log(slot).complete;
-            log.owner == id.owner
-                && log.generation > id.generation
-                && !store.find_log(log.owner, log.generation).is_some_and(is_followed)
-        })
-    }
-
-    /// Like [`Self::fill`], for a page of `sender`. In a comparison of a whole log of attributes, only the supplier's pages
-    /// count: see [`Self::comes_whole_from`]. `log` is as it was before the page.
-    pub fn fill_from(
-        &mut self,
-        index: usize,
-        (sender, log): (Option<MemberSlot>, &Log),
-        (mut base, upto): (u64, u64),
-        floor: u64,
-    ) {
-        let is_compared = self.logs[index].held_upto == 0 && log.id().kind() == LogKind::Named && base < log.complete;
-        let is_other = sender.unwrap_or(MemberSlot::NONE) != self.logs[index].supplier;
-        // Versions above the watermark are taken from any member, and no owner is there to make up for a hole.
-        self.logs[index].may_miss_keys |= !log.owner_is_up && upto > log.complete;
-        if is_compared && is_other && self.is_any_missing(index, (base, upto.min(log.complete))) {
-            base = log.complete;
-        }
-        if base < upto {
-            self.fill(index, (base, upto), floor);
-        }
-    }
-
     /// Records that a page with the versions after `base` and up to `upto` has arrived. `floor` is the version up to
     /// which the sender may have forgotten tombstones.
     pub fn fill(&mut self, index: usize, (base, upto): (u64, u64), floor: u64) {
@@ -393,7 +332,7 @@ impl Gaps {
     pub fn change_supplier(&mut self, from: MemberSlot, to: MemberSlot) {
         debug_assert_ne!(from, to, "another member is asked");
         for log in self.logs.iter_mut().filter(|log| log.supplier == from) {
-            (log.supplier, log.may_miss_keys) = (to, true);
+            log.supplier = to;
         }
     }
 
@@ -419,17 +358,6 @@ impl Gaps {
     /// Whether anything is to be requested from a member.
     pub fn has_any_from(&self, supplier: MemberSlot) -> bool {
         self.gaps.iter().any(|gap| self.logs[gap.log].supplier == supplier)
-    }
-
-    /// Whether no other member can answer in place of this one: all its logs are of attributes without an owner that is up,
-    /// and are requested only because its copy differs.
-    pub fn are_compared_with(&self, store: &Store, supplier: MemberSlot) -> bool {
-        self.logs.iter().filter(|log| log.supplier == supplier).all(|wanted| {
-            let log = store.find_log(wanted.owner, wanted.generation).map(|slot| store.log(slot));
-            log.is_some_and(|log| {
-                log.id().kind() == LogKind::Named && !log.owner_is_up && wanted.known_upto <= log.complete
-            })
-        })
     }
 
     /// Returns the versions to request from a member: log by log, the lowest versions first.

@@ -282,7 +282,6 @@ impl States {
             // If there is no room to record these missing versions, the next comparison finds them again.
             self.gaps.add_missing((want.owner, want.life), (want.after, *upto), slot);
         }
-        response.lagging.iter().for_each(|owner| self.gaps.doubt_comparisons(*owner));
         // Requests that are queued together share a datagram.
         response.requests.iter().for_each(|&want| answer(cx, sender, Message::StateWant { want }));
         response.pages.iter().for_each(|&want| answer(cx, sender, Message::StateReply { want }));

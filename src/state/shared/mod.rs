@@ -19,6 +19,7 @@
 //! observed-remove sets. Hybrid logical clocks (Kulkarni et al., OPODIS 2014), for last-writer-wins keys.
 
 pub(crate) mod additions;
+pub(super) mod attributes;
 pub(crate) mod cleaning;
 mod copies;
 mod obsolete;

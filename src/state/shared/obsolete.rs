@@ -235,7 +235,7 @@ impl States {
         true
     }
 
-    fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {
+    pub(super) fn check_again_at(&mut self, cx: &mut Context, slot: EntrySlot, at: Instant) {
         let end = self.reader().ends_at(cx, slot, self.store.get(slot));
         self.deadlines.set(cx.now(), slot, end.map_or(at, |end| end.min(at)));
         self.jobs.arm(cx, self.deadlines.first());
@@ -303,7 +303,10 @@ impl States {
             zones.ring().first_from(table, NodeId::from_u64(0), zones.reachable_groups(), |_| true) == Some(LOCAL_SLOT)
         };
         let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
-        let (Some(key), true) = (Key::new(held.key), is_needed) else { return };
+        if !is_needed {
+            return;
+        }
+        let key = Key::of_entry(held.key);
         let proposals = self.folds.open_proposals(&self.installed).collect();
         let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), &proposals, |states, writer| {
             let mut targets = states
@@ -318,7 +321,8 @@ impl States {
 
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
-        Key::new(self.store.key(slot)).is_some_and(|key| self.rewrite_own(cx, members, slot, (key.as_bytes(), None)))
+        let key = Key::of_entry(self.store.key(slot));
+        self.rewrite_own(cx, members, slot, (key.as_bytes(), None))
     }
 }
 

@@ -265,7 +265,7 @@ impl States {
             let nature = Nature { class, durable: true, shared: true, removed: false };
             let log = self.writers.log_to_write(cx, &self.store, Role::Unsets);
             self.write_to_log(cx, members, log, (key, &scratch[..len]), (nature, None), Room::ToWrite)?;
-            self.writers.keep_log_open(&self.store, log, Contribution::read(&scratch[..len]));
+            self.writers.keep_log_open(&self.store, (log, key), Contribution::read(&scratch[..len]));
             Ok(())
         });
         self.scratch = scratch;

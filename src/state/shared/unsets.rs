@@ -141,7 +141,7 @@ impl Unsets {
         members: &Members,
         (first, list): (EntrySlot, EntrySlot),
     ) -> u32 {
-        let Some(key) = needs_name(states.reader(), first).and_then(|held| Key::new(held.key)) else {
+        let Some(key) = needs_name(states.reader(), first).map(|held| Key::of_entry(held.key)) else {
             states.store.unmark(first);
             return Budget::CHANGE;
         };

@@ -21,7 +21,7 @@ use crate::wire::Nature;
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
 /// The result of encoding this node's next entry for a shared key.
-struct Encoded {
+pub(super) struct Encoded {
     len: usize,
     /// `false` if some overwritten writes or removed elements could not be listed, so that a further entry is needed.
     is_whole: bool,
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Encodes a log's next entry for a shared key into `buf`.
-    fn encode_write(
+    pub(super) fn encode_write(
         self,
         cx: &Context,
         members: &Members,
@@ -289,7 +289,7 @@ impl States {
     }
 
     /// Writes the entry for a shared key that `encode` returns.
-    fn write_encoded(
+    pub(super) fn write_encoded(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -315,7 +315,7 @@ impl States {
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), (nature, ttl), room)?;
             self.writers.last_contribution = Some(log);
             let unset = if write.op == SharedOp::Unset { Contribution::read(&scratch[..len]) } else { None };
-            self.writers.keep_log_open(&self.store, log, unset);
+            self.writers.keep_log_open(&self.store, (log, write.key), unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

@@ -17,12 +17,12 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::Table;
-use crate::state::encoding::Contribution;
+use crate::state::encoding::{Contribution, DurableKey};
 use crate::state::installed::Installed;
 use crate::state::keys::write::{Room, no_log_refusal};
 use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
-use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store};
+use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store, header_of_log};
 use crate::state::{States, named_log};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
@@ -43,6 +43,8 @@ pub(in crate::state) enum Role {
     Totals,
     /// Unsets of counters, sets, maxima and minima, and retractions. Nothing replaces them.
     Unsets,
+    /// Durable attributes. Their writes bring no time, so a program without a wall clock must not date its shared keys by them.
+    Attributes,
 }
 
 impl Role {
@@ -56,7 +58,7 @@ impl Role {
 
     pub(in crate::state) const fn kind(self) -> LogKind {
         match self {
-            Self::Values => LogKind::Values,
+            Self::Values | Self::Attributes => LogKind::Values,
             Self::Totals | Self::Unsets => LogKind::Totals,
         }
     }
@@ -66,7 +68,7 @@ impl Role {
 #[derive(Debug, Default)]
 pub(crate) struct WriterLogs {
     /// The log that takes the next writes of each [`Role`].
-    open: [Option<LogId>; 3],
+    open: [Option<LogId>; 4],
     /// The proposals that all unsets in the open log of unsets list, or `None` if none of these lists anything.
     listed_by_unsets: Option<ArrayVec<LogId, PLEDGES_MAX>>,
     /// The logs that were written last, the latest one at the end.
@@ -161,7 +163,9 @@ impl WriterLogs {
         });
         let mut logs =
             self.open[Role::Values as usize].into_iter().chain(self.recent.iter().rev().copied()).chain(archived);
-        let found = logs.find(|log| log.kind() == LogKind::Values && has_room(*log) && self.is_writable(store, *log));
+        let is_of_values =
+            |log: &LogId| log.kind() == LogKind::Values && self.open[Role::Attributes as usize] != Some(*log);
+        let found = logs.find(|log| is_of_values(log) && has_room(*log) && self.is_writable(store, *log));
         drop(logs);
         self.searched_upto = searched_upto;
         found.unwrap_or_else(|| self.new_log(cx, store, LogKind::Values))
@@ -182,8 +186,9 @@ impl WriterLogs {
 
     /// Makes a log that was just written the open log for its [`Role`], unless that has one. `unset` is the entry, if it is an
     /// unset.
-    pub(super) fn keep_log_open(&mut self, store: &Store, log: LogId, unset: Option<Contribution<'_>>) {
+    pub(super) fn keep_log_open(&mut self, store: &Store, (log, key): (LogId, &[u8]), unset: Option<Contribution<'_>>) {
         let role = match log.kind() {
+            LogKind::Values if DurableKey::read(key).is_some() => Role::Attributes,
             LogKind::Values => Role::Values,
             LogKind::Totals if unset.is_some() => Role::Unsets,
             LogKind::Totals => Role::Totals,
@@ -219,7 +224,6 @@ impl WriterLogs {
     }
 
     /// Sets the wall clock for the logs of this process.
-    #[cfg(feature = "net")]
     pub(crate) fn set_wall_clock(&mut self, wall_ms: u64) {
         self.host_era = era_at(wall_ms);
     }
@@ -261,9 +265,7 @@ impl States {
         self.writers.opened += 1;
         let log = self.log_of(cx, members, id.owner, id.generation).ok_or(no_log_refusal(cx))?;
         self.store.log_mut(log).is_writable = true;
-        let mut header = [0; 20];
-        header[..16].copy_from_slice([cx.me.id.as_u64(), cx.me.boot.as_u64()].map(u64::to_le_bytes).as_flattened());
-        header[16..].copy_from_slice(&named_log(cx, members).generation.to_le_bytes());
+        let header = header_of_log(cx.me.id, cx.me.boot, named_log(cx, members).generation);
         self.append(cx, members, log, (HEADER_KEY, &header), (Nature { shared: false, ..nature }, None), Room::ToHold)?;
         self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
     }

@@ -64,7 +64,7 @@ impl States {
             record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
         }
         if is_filled {
-            if log_gaps.proves_removals() {
+            if log_gaps.has_maybe_removed {
                 self.chores.add(log, Chore::DropOmitted, 0);
             }
             self.gossip.resume(&self.store, log);

@@ -196,9 +196,8 @@ impl States {
         }
         let record = self.store.log(log);
         let &Log { owner, generation, partial, .. } = record;
-        let lost = self.reconciling.may_omit_keys(now, record);
         let (floor, upto) = (record.floor.min(record.complete), extent.upto);
-        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor, partial, lost }).write(writer) {
+        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor, partial }).write(writer) {
             return None;
         }
         cx.counters.sent_one(Kind::StatePage);

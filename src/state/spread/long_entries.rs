@@ -99,7 +99,6 @@ impl States {
             upto,
             floor: record.floor.min(record.complete).min(upto),
             partial: record.partial,
-            lost: self.reconciling.may_omit_keys(now, record),
         };
         let front = entry.page_front(&head);
         let parts = [&front[..], entry.draft.key, entry.draft.value];

@@ -7,5 +7,4 @@ mod omissions;
 mod own_pages;
 pub(crate) mod pending;
 pub(crate) mod receive_pages;
-pub(super) mod reconciling;
 pub(crate) mod store_entries;

@@ -25,7 +25,13 @@ impl States {
         let own_log = self.store.find_log(head.owner, head.life);
         let is_of_other_process = |entry: StateEntry<'_>| {
             let held = own_log.and_then(|log| self.store.go_to_version(log, entry.draft.version));
-            held.is_some_and(|slot| self.store.get(slot).check != entry.draft.check)
+            // An own write above the floor is either held, or superseded by one that is.
+            let is_unknown = || {
+                let successor = self.store.find(head.owner, entry.draft.key).map(|slot| self.store.stamp_of(slot));
+                own_log.is_some_and(|log| entry.draft.version > self.store.log(log).floor)
+                    && successor.is_none_or(|stamp| (stamp.life, stamp.version) < (head.life, entry.draft.version))
+            };
+            held.map_or_else(is_unknown, |slot| self.store.get(slot).check != entry.draft.check)
         };
         if page.entries().any(is_of_other_process) {
             self.requests.raise_above = Some(head.life);
@@ -74,7 +80,7 @@ impl States {
     pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
         let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.generation();
-        if !is_present || head.partial || head.lost || !cx.is_member() {
+        if !is_present || head.partial || !cx.is_member() {
             return;
         }
         let Some(log) = self.store.find_log(head.owner, head.life) else { return };

@@ -1,27 +1,23 @@
 //! Applies the pages that other members send. A page has *all* entries of one log in a range of versions, so it also
-//! shows what was removed, and pages can be applied in any order. A stored entry in the range that the page omits was
-//! superseded or removed, or has expired, unless the flags of the page say that entries may be missing. An
-//! attribute [waits for its successor](crate::state::store::Store::may_have_successor) before it is dropped.
+//! shows what was removed, and pages can be applied in any order.
 //!
-//! If a version at or below both the [watermark](crate::state) and the floor of its log is not stored here, it is not
-//! accepted again.
+//! Every removal and expiry raises the floor of its log. So a stored entry up to the floor of a page that omits it is gone, and
+//! a version up to both the [watermark](crate::state) and the floor is not accepted again.
 //!
-//! Writer logs and checkpoints have a stricter rule, because every removal raises their floor. If a page omits an entry
-//! above the floor, that entry was only superseded, by a write that may never arrive. So the entry stays until its
-//! successor arrives, and a node that has neither accepts it. Otherwise the crash of a writer could lose all its
-//! earlier additions to a counter. For the same reason, entries after a gap are [held
-//! back](crate::state::store::Store::is_held_back).
+//! If a page omits an entry above the floor, that entry was only superseded, by a write that may never arrive. So it stays until
+//! its successor arrives. Otherwise the crash of a writer could lose all its earlier additions to a counter. For the same
+//! reason, entries after a gap in a writer log are [held back](crate::state::store::Store::is_held_back).
 
 use super::gossip::schedule_round_within;
 use super::omissions::{ReusedVersions, part_to_apply};
-use super::store_entries::{ended_by, replaced_by};
+use super::store_entries::replaced_by;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
-use crate::state::store::{Born, Log, LogId, LogKind, Stamp, Store};
+use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, StateWant, WholePage};
@@ -196,7 +192,7 @@ impl States {
         }
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
-        self.apply_removals(cx, members, sender, log, page, &mut reused_versions);
+        self.apply_removals(cx, log, page, &mut reused_versions);
         let has_later_versions = head.upto > complete;
         if has_later_versions && head.partial {
             // The sender may have dropped ephemeral entries. If the owner is up, this node gets everything from members
@@ -256,14 +252,14 @@ impl States {
             return stop.unwrap_or(PageResult::Done);
         }
         self.store.log_mut(log).partial |= head.partial;
-        self.apply_removals(cx, members, sender, log, page, &mut reused_versions);
+        self.apply_removals(cx, log, page, &mut reused_versions);
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
         if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
             let floor = if head.partial { 0 } else { head.floor };
             if page.len() == 0 {
                 self.fetching.note_empty_page(sender.slot);
             }
-            self.gaps.fill_from(index, (sender.slot, &before), (head.base, head.upto), floor);
+            self.gaps.fill(index, (head.base, head.upto), floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);
             }
@@ -296,16 +292,8 @@ impl States {
             if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
-            // A full store has no room for an entry to wait beside its predecessor, so it must not wait in vain.
-            let cannot_wait = !advances
-                && !fills_holes
-                && head.base <= complete
-                && !self.store.has_room_for(1, entry.draft.text_len());
-            if advances || cannot_wait {
-                self.store.log_mut(log).partial |= cannot_wait && head.partial;
-                if !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
-                    return Some(postpone(self, log));
-                }
+            if advances && !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
+                return Some(postpone(self, log));
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
                 EntryResult::New => any_new = true,
@@ -357,7 +345,9 @@ impl States {
         let is_estimate =
             is_timed && draft.nature.durable && self.may_be_estimate(cx, members, source.sender.boot, age);
         if is_expired && !is_estimate {
-            ended_by(&mut self.store, log, draft).into_iter().for_each(|slot| self.drop_omitted(cx, slot));
+            // The entry has still ended the earlier value of its attribute.
+            let ended = if draft.nature.shared { None } else { replaced_by(&self.store, log, draft) };
+            ended.into_iter().flatten().for_each(|slot| self.drop_omitted(cx, slot));
             return EntryResult::Old;
         }
         let id = self.store.log(log).id();
@@ -377,33 +367,21 @@ impl States {
         }
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
         let is_new = replaced.is_empty() && same_version.is_none();
-        if is_new
-            && is_gone(self.store.log(log), draft, age >= settle, source)
-            && !self.reader().is_needed_unset_in(id, draft)
-        {
+        if is_new && is_gone(self.store.log(log), draft) && !self.reader().is_needed_unset_in(id, draft) {
             return EntryResult::Old;
         }
         if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
             return EntryResult::Early;
         }
         if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
-            // Waiting entries must not keep the room of the versions that they wait for.
-            self.store.some_waiting().into_iter().for_each(|slot| self.drop_for_good(cx, slot));
             return EntryResult::NoRoom;
         }
-        let overwrites_durable = draft.nature.durable && !draft.nature.shared && !replaced.is_empty();
         let may_overwrite = draft.nature.shared || !replaced.is_empty();
-        let waits = !draft.nature.shared
-            && draft.version > self.store.log(log).complete + 1
-            && self.store.find(id.owner, draft.key).is_some_and(|present| !replaced.contains(&present));
         let is_late = cx.is_member() && self.reader().brings_element_back(log, draft);
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
         if is_late {
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report(&mut cx.counters, keys, slot);
-        }
-        if waits {
-            self.store.begin_waiting(slot);
         }
         if is_estimate {
             self.estimates.mark(now, slot);
@@ -416,12 +394,12 @@ impl States {
             self.sync.note_repair(now);
         }
         // An entry that has not been held back must not be dropped with those after a gap.
-        if (id.kind().is_of_writer() || overwrites_durable) && draft.version == self.store.log(log).complete + 1 {
+        if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;
         }
         // A lapsed entry is not shown, but the values that it has overwritten are gone.
         if is_expired && may_overwrite && !self.store.is_held_back(slot) {
-            self.listeners.report(cx, self.store.state_ref(slot, true));
+            self.report_change(cx, slot, true);
         }
         // Measure how long the change took to arrive. Leave out entries that were written before this node joined, its
         // own ones that it gets back, and reserved ones such as the header of a log.
@@ -466,11 +444,10 @@ fn refused_by_checkpoint(
 
 /// Whether a version that is not stored was superseded or removed. The floor shows this only up to the watermark, because
 /// later versions may not have arrived yet.
-fn is_gone(log: &Log, draft: &Draft<'_>, is_settled: bool, source: &PageSource) -> bool {
-    // A log is fetched again only for its ephemeral entries. But another process may have reused the generation, so a
-    // recent write counts, and all that the owner sends.
-    let was_known = draft.nature.durable && is_settled && source.sender.id != log.owner;
-    draft.version <= log.floor.min(log.complete) || was_known && draft.version <= log.complete_before_refetch
+///
+/// A header never goes, but a [converted](crate::state::disk::format_1) log may begin without one.
+fn is_gone(log: &Log, draft: &Draft<'_>) -> bool {
+    draft.version <= log.floor.min(log.complete) && draft.key != HEADER_KEY
 }
 
 /// Wakes a dormant log of which a page has arrived, and sends it back. No listing has shown the sender that it is empty, and

@@ -12,9 +12,7 @@ use crate::members::Members;
 use crate::state::chains::{Descent, GOING_MAX, add_earlier_generations};
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
-use crate::state::store::{
-    AHEAD, Aside, Born, EntryStage, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store,
-};
+use crate::state::store::{Aside, Born, EntryStage, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::Draft;
@@ -22,7 +20,7 @@ use crate::wire::Draft;
 /// The number of times that this node forwards an entry that is already [settled](crate::state) on arrival. It is a
 /// compromise: this node does not know whether half of the cluster lacks the entry, or hardly any member.
 const SENDS_OF_OLD_ENTRIES: u32 = 2;
-/// The slots of the entries that a new entry replaces. An attribute has at most a visible and a waiting one. A contribution
+/// The slots of the entries that a new entry replaces. An attribute has at most one. A contribution
 /// to a shared key can replace several contributions from earlier generations of its writer.
 pub(in crate::state) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
 
@@ -42,13 +40,13 @@ impl States {
         let (class, id) = (entry.nature().class, self.store.log(entry.log()).id());
         self.folds.note_log(id);
         if let Some(new) = entry.is_shared().then(|| Contribution::read(self.store.value(slot))).flatten() {
-            self.generations.note(cx.me.id, id, &new);
+            self.generations.note(cx.me.id, (id, self.store.key(slot)), &new);
         }
         let sends = sends_per_entry(cx, members);
         let old = entry.born.age(now) >= settle;
         let sends_before = match from {
             Some(_) if !cx.is_member() => u32::from(SENDS_DONE),
-            Some(_) if old => sends.min(AHEAD.into()).saturating_sub(SENDS_OF_OLD_ENTRIES),
+            Some(_) if old => sends.min(MAYBE_REMOVED.into()).saturating_sub(SENDS_OF_OLD_ENTRIES),
             Some(_) | None => 0,
         };
         self.store.get_mut(slot).sends = sends_before.min(u32::from(SENDS_DONE)) as u8;
@@ -82,6 +80,9 @@ impl States {
         self.reader().emit_conflict(cx, slot);
         self.note_contribution(cx, members, slot);
         self.schedule_cleaning(cx, members, slot);
+        if is_received {
+            self.note_durable(cx, slot);
+        }
         if is_received && cx.is_member() {
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report_if_late(&mut cx.counters, keys, slot);
@@ -109,11 +110,9 @@ impl States {
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {
             next = self.store.next_in_log(slot);
             let entry = *self.store.get(slot);
-            let has_waited = entry.is_shared() && id.kind().is_of_writer() || self.store.is_waiting(slot);
+            let has_waited = entry.is_shared() && id.kind().is_of_writer();
             let former = has_waited.then(|| predecessor(&self.store, slot)).flatten();
-            if former.is_some_and(|former| {
-                entry.is_shared() && !Descent::prepare_release(self, cx, (slot, former), &mut budget)
-            }) {
+            if former.is_some_and(|former| !Descent::prepare_release(self, cx, (slot, former), &mut budget)) {
                 return false;
             }
             self.store.log_mut(log).complete = entry.version();
@@ -122,7 +121,6 @@ impl States {
                 continue;
             }
             self.store.set_aside(slot, Aside::HeldBack, false);
-            self.store.end_waiting(slot);
             if let Some(former) = former {
                 let old = self.store.get(former).write_id();
                 self.store.supersede(former);
@@ -130,12 +128,9 @@ impl States {
             }
             if self.estimates.has_lapsed(slot) {
                 // It is not shown itself, but the values that it has overwritten are gone.
-                self.listeners.report(cx, self.store.state_ref(slot, true));
+                self.report_change(cx, slot, true);
             } else {
                 self.emit_changed(cx, slot, entry.is_tombstone());
-            }
-            if !entry.is_shared() {
-                continue;
             }
             self.on_contribution_counts(cx, members, slot, true);
             if entry.stage() == EntryStage::Settled {
@@ -180,7 +175,7 @@ impl States {
             || !former.is_ephemeral() || self.store.log(old.0).owner_is_up || self.chores.has(old.0, Chore::Announce);
         if is_unseen && !former.is_tombstone() && was_seen() {
             // The key has no value until the generation that has written it is up.
-            self.listeners.report(cx, self.store.state_ref(last, true));
+            self.report_change(cx, last, true);
         }
         let slot = self.store.replace(last, log, draft, born)?;
         self.estimates.forget(slot);
@@ -246,11 +241,10 @@ impl States {
     /// instead.
     pub(in crate::state) fn drop_for_good(&mut self, cx: &mut Context, slot: EntrySlot) {
         let (now, entry) = (cx.now(), *self.store.get(slot));
-        let keys = self.reader();
-        if self.listeners.any(|watches| watches.matches(keys.store.key(slot))) && keys.is_unset_beside_value(slot) {
-            self.listeners.report(cx, self.store.state_ref(slot, false));
+        if self.is_watched(slot) && self.reader().is_unset_beside_value(slot) {
+            self.report_change(cx, slot, false);
         }
-        if self.store.is_held_back(slot) || self.store.is_waiting(slot) {
+        if self.store.is_held_back(slot) {
             self.gaps.forget_log(self.store.log(entry.log()).id());
         } else {
             let log = self.store.log_mut(entry.log());
@@ -275,21 +269,7 @@ fn predecessor(store: &Store, slot: EntrySlot) -> Option<EntrySlot> {
     let log = store.log(entry.log()).id();
     let is_former =
         |other: &EntrySlot| store.get(*other).log() == entry.log() && store.get(*other).version() < entry.version();
-    if entry.is_shared() { store.contributions_by(log, key).find(is_former) } else { store.find(log.owner, key) }
-}
-
-/// Returns the earlier writes of an attribute whose entry has expired on its way here. Raises the floor above those that
-/// are durable, so that their log is kept to show the removal.
-pub(super) fn ended_by(store: &mut Store, log: LogSlot, draft: &Draft<'_>) -> Replaced {
-    let ended = if draft.nature.shared { None } else { replaced_by(store, log, draft) }.unwrap_or_default();
-    for slot in &ended {
-        let entry = *store.get(*slot);
-        if !entry.is_ephemeral() && !store.is_waiting(*slot) {
-            let record = store.log_mut(entry.log());
-            record.floor = record.floor.max(entry.version());
-        }
-    }
-    ended
+    store.contributions_by(log, key).find(is_former)
 }
 
 /// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
@@ -300,15 +280,8 @@ pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'
     let (owner, generation) = (record.owner, record.generation);
     let mut replaced = Replaced::new();
     if !draft.nature.shared {
-        let is_earlier = |slot: &EntrySlot| store.stamp_of(*slot) < record.id().at(draft.version);
-        let (present, waiting) = (store.find(owner, draft.key), store.find_waiting(owner, draft.key));
-        let waits = present.is_some_and(|slot| store.must_wait(log, draft, slot));
-        if !present.iter().all(is_earlier) || waits && !waiting.iter().all(is_earlier) {
-            return None;
-        }
-        replaced.extend(waiting.filter(is_earlier));
-        replaced.extend(if waits { None } else { present });
-        return Some(replaced);
+        replaced.extend(store.find(owner, draft.key));
+        return replaced.iter().all(|slot| store.stamp_of(*slot) < record.id().at(draft.version)).then_some(replaced);
     }
     let stamp = Stamp { owner, life: generation, version: draft.version };
     let is_held_back = stamp.log().kind().is_of_writer() && draft.version > record.complete + 1;

@@ -4,11 +4,13 @@
 use super::born::Born;
 use crate::bounded::LogSlot;
 use crate::types::Class;
-use crate::wire::{Draft, KEY_MAX, Nature, RawSequence};
+use crate::wire::{Draft, Nature, RawSequence, STORED_KEY_MAX};
 
 /// The value of [`Entry::sends`] for an entry that gossip rounds do not send any more. A count of transmissions never
 /// gets this high.
 pub const SENDS_DONE: u8 = u8::MAX;
+/// The value of [`Entry::sends`] for an entry that is dropped as soon as all missing versions of its log have arrived.
+pub const MAYBE_REMOVED: u8 = SENDS_DONE - 1;
 
 /// The stage of an entry slot. A slot passes through the stages in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +47,8 @@ pub struct Entry {
     /// The slot of the entry's log.
     log: [u8; 3],
     /// The number of times that gossip rounds have sent the entry, or have skipped it because the receiver had it.
-    /// Answers to requests are not counted. The highest values are sentinels: [`SENDS_DONE`], and the marks of
-    /// [omitted entries](super::omitted).
+    /// Answers to requests are not counted. The highest values are sentinels: [`SENDS_DONE`] and
+    /// [`MAYBE_REMOVED`].
     pub sends: u8,
     version: RawSequence,
     pub(in crate::state) key_len: u8,
@@ -91,7 +93,7 @@ impl Entry {
     /// Returns a new entry for a log. Its stage is [`EntryStage::Settling`], and it is not linked into the log yet.
     pub(in crate::state) fn new(log: LogSlot, text_offset: u32, draft: &Draft<'_>, born: Born) -> Self {
         debug_assert!(draft.version > 0 && draft.version <= RawSequence::MAX);
-        debug_assert!(!draft.key.is_empty() && draft.key.len() <= KEY_MAX);
+        debug_assert!(!draft.key.is_empty() && draft.key.len() <= STORED_KEY_MAX);
         let [a, b, c, _] = log.number().to_le_bytes();
         let has_ttl = if draft.ttl_ms > 0 { HAS_TTL } else { 0 };
         Self {

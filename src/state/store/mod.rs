@@ -4,8 +4,8 @@
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
 //!
-//! A key that only its owner writes has one entry: the write of the latest generation, and within a generation the one
-//! with the highest version. Its successor may be `waiting` beside it, and `omitted` keeps it until that arrives. A
+//! An ephemeral attribute has one entry: the write of the latest generation, and within a generation the one
+//! with the highest version. A
 //! shared key has one entry for each contribution.
 //!
 //! The fingerprint includes an entry once it has [settled](crate::state). The age of the entry decides, not the time of
@@ -27,7 +27,6 @@ mod logs;
 mod memory_errors;
 mod mentions;
 mod names;
-mod omitted;
 mod order;
 mod overwritten;
 mod pages;
@@ -42,7 +41,6 @@ mod tests;
 mod times;
 mod tracking;
 mod unset_marks;
-mod waiting;
 mod writers;
 
 pub use super::encoding::Stamp;
@@ -50,19 +48,18 @@ pub(crate) use super::encoding::{LogId, LogKind};
 pub(crate) use born::Born;
 pub(crate) use changed::KeyChanges;
 pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
-pub(crate) use entry::{Entry, EntryStage, SENDS_DONE};
+pub(crate) use entry::{Entry, EntryStage, MAYBE_REMOVED, SENDS_DONE};
 pub(crate) use key_walk::KeyWalk;
 pub(crate) use log::Log;
 #[cfg(feature = "sim")]
 pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
-pub(crate) use omitted::{AHEAD, MAYBE_REMOVED, OMITTED};
 pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};
 pub(crate) use siblings::{Aside, FEW, Rules, Shape};
 pub(crate) use times::Time;
 pub(crate) use tracking::CopiedLog;
-pub(crate) use writers::HEADER_KEY;
+pub(crate) use writers::{HEADER_KEY, header_of_log};
 
 use crate::bounded::{Arena, EntrySlot, Forest, Index, LogSlot, SlotSet, Tree, boxed_slice};
 use crate::config::Limits;
@@ -169,7 +166,6 @@ pub struct Store {
     /// The last number that was given to a log that had been archived before, and was written again.
     pub archived_again: u64,
     hidden: Hidden,
-    waiting: waiting::Waiting,
     dormant: SlotSet<LogSlot>,
     /// The first entry of each list that [is marked as unset](unset_marks).
     unset: SlotSet<EntrySlot>,
@@ -228,7 +224,6 @@ impl Store {
             logs_by_writer: Tree::new(logs),
             archived_as: Vec::with_capacity(logs),
             archived_again: 0,
-            waiting: waiting::Waiting::new(slots),
             hidden: Hidden::new(slots, logs),
             owner_index: Index::dense(logs),
             bookmark: 0,
@@ -274,7 +269,7 @@ impl Store {
         slots * (size_of::<Entry>() + size_of::<Sibling>())
             + logs * (size_of::<Log>() + size_of::<u64>())
             + Arena::<PACE>::memory_bytes(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits))
-            + 5 * SlotSet::memory_bytes(slots)
+            + 4 * SlotSet::memory_bytes(slots)
             + 2 * Index::dense_memory_bytes(slots)
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
@@ -397,7 +392,6 @@ impl Store {
                 && self.records.owner(entry.log()) == owner
                 && self.key(slot) == key
                 && is_wanted(entry.log())
-                && !self.is_waiting(slot)
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Measures how much of a log fits into a [page](crate::state), and counts how often its entries were sent.
 
-use super::{AHEAD, EntryStage, Log, Store};
+use super::{EntryStage, Log, MAYBE_REMOVED, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::Instant;
 use crate::wire::{RawStatePage, SECTION_HEADER, StateEntry, Writer};
@@ -117,7 +117,7 @@ impl Store {
             if entry.version() > upto || entries == ENTRIES_MAX as u64 {
                 break;
             }
-            if entry.sends < AHEAD - 1 {
+            if entry.sends < MAYBE_REMOVED - 1 {
                 entry.sends += 1;
             }
             entries += 1;

@@ -1,6 +1,6 @@
 //! Answers questions about one entry or log that need nothing but the store.
 
-use super::{Entry, LogKind, Shape, Stamp, Store};
+use super::{Entry, Shape, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::NodeId;
 use crate::wire::WholePage;
@@ -44,15 +44,14 @@ impl Store {
     pub fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
         let record = self.log(log);
         let is_ending = |slot| self.get(slot).has_ttl() || self.shape_of(slot).is_some_and(Shape::is_unset_of_accounts);
-        floor > record.floor
-            && record.id().kind() != LogKind::Named
-            && self.find_version(log, floor).is_some_and(is_ending)
+        floor > record.floor && self.find_version(log, floor).is_some_and(is_ending)
     }
 
-    /// Whether a page has a later write of the same key that will be applied.
+    /// Whether a page has another write of the same key, so that the key is not gone.
     pub fn is_replaced_by(&self, slot: EntrySlot, log: LogSlot, page: &WholePage<'_>) -> bool {
         let (held, shared, complete) = (self.key(slot), self.get(slot).is_shared(), self.log(log).complete);
-        let after = if shared { complete } else { self.get(slot).version() };
+        // The floor of a converted log is no proof that an overwriting write has ever spread.
+        let after = if self.log(log).id().is_converted() { 0 } else { complete };
         page.entries()
             .map(|entry| entry.draft)
             .any(|draft| draft.version > after && draft.key == held && draft.nature.shared == shared)

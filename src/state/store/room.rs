@@ -57,11 +57,7 @@ impl Store {
     #[must_use]
     pub fn used_by_writes(&self) -> Used {
         let arriving = self.arriving.map_or(Used::default(), |(_, used)| used);
-        let waiting = self.waiting.used;
-        Used {
-            entries: self.held_count as usize - arriving.entries - waiting.entries,
-            bytes: self.bytes_used() - arriving.bytes - waiting.bytes,
-        }
+        Used { entries: self.held_count as usize - arriving.entries, bytes: self.bytes_used() - arriving.bytes }
     }
 
     /// Notes that the checkpoint in a log counts from now on.
@@ -80,7 +76,7 @@ impl Store {
     /// Returns the number of keys and tombstones. A shared key counts once, however many writers it has.
     #[must_use]
     pub const fn key_count(&self) -> u32 {
-        self.held_count.saturating_sub(self.extra_count + self.waiting.used.entries as u32)
+        self.held_count.saturating_sub(self.extra_count)
     }
 
     /// Whether any entry belongs to a shared key.

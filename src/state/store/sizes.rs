@@ -2,7 +2,8 @@
 
 use super::Store;
 use crate::config::Limits;
-use crate::wire::{KEY_MAX, MAX_MAX_DATAGRAM};
+use crate::state::encoding::DURABLE_VALUE_EXTRA;
+use crate::wire::{MAX_MAX_DATAGRAM, STORED_KEY_MAX};
 
 /// For each group of this many entries, there is one more slot for a replaced entry whose hash is still needed.
 const ENTRIES_PER_GHOST: usize = 32;
@@ -31,11 +32,14 @@ const fn bytes_max(limits: &Limits) -> usize {
 /// length is at most the size of the store divided by this number.
 const LONG_ENTRY_PART: usize = 96;
 
+/// The most bytes of an entry that do not count against `limits.state_value`.
+const BESIDES_VALUE: usize = STORED_KEY_MAX + DURABLE_VALUE_EXTRA;
+
 /// Returns the capacity of the arena for keys and values, in bytes. The arena adds spare room for five entries of
 /// maximum length. If that length is above this node's own limit, the capacity is reduced by the extra spare room, so
 /// that the allocation does not grow.
 pub(super) const fn arena_capacity(limits: &Limits) -> usize {
-    bytes_max(limits) - 5 * (Store::entry_len_max(limits) - KEY_MAX - limits.state_value as usize)
+    bytes_max(limits) - 5 * (Store::entry_len_max(limits) - BESIDES_VALUE - limits.state_value as usize)
 }
 
 impl Store {
@@ -67,7 +71,7 @@ impl Store {
         let part = bytes_max(limits) / LONG_ENTRY_PART;
         let others = if part < MAX_MAX_DATAGRAM { part } else { MAX_MAX_DATAGRAM };
         let own = limits.state_value as usize;
-        KEY_MAX + if own > others { own } else { others }
+        BESIDES_VALUE + if own > others { own } else { others }
     }
 
     /// Returns the maximum number of bytes that all keys and values have together.

@@ -13,9 +13,8 @@ impl Store {
     pub fn insert(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born) -> Result<EntrySlot, Full> {
         self.check_room(draft.text_len())?;
         debug_assert!(
-            draft.nature.shared
-                || self.find(self.records.owner(log), draft.key).is_none_or(|it| self.must_wait(log, draft, it)),
-            "a key that only its owner writes has one visible entry"
+            draft.nature.shared || self.find(self.records.owner(log), draft.key).is_none(),
+            "a key that only its owner writes has one entry"
         );
         let slot = self.store(log, draft, born, None);
         let (shared, extra) = self.counts_of(slot, |other| other != slot);
@@ -160,7 +159,6 @@ impl Store {
     fn take_out(&mut self, slot: EntrySlot) {
         let entry = *self.get(slot);
         self.touch(1);
-        self.end_waiting(slot);
         self.unlink(slot);
         self.unindex_contribution(slot);
         self.count_arriving(slot, usize::saturating_sub);

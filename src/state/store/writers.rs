@@ -4,6 +4,7 @@
 use super::{LogId, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::events::{Key, StateRef};
+use crate::state::encoding::DurableKey;
 use crate::types::{BootId, NodeId};
 
 /// The key of the first entry of a writer log.
@@ -15,6 +16,14 @@ pub struct LogWriter {
     pub id: NodeId,
     pub boot: BootId,
     generation: u32,
+}
+
+/// Returns the value of the header of a log that a process opens in a generation.
+pub fn header_of_log(id: NodeId, boot: BootId, generation: u32) -> [u8; 20] {
+    let mut header = [0; 20];
+    header[..16].copy_from_slice([id.as_u64(), boot.as_u64()].map(u64::to_le_bytes).as_flattened());
+    header[16..].copy_from_slice(&generation.to_le_bytes());
+    header
 }
 
 impl Store {
@@ -99,20 +108,18 @@ impl Store {
         self.writer_of(stamp.log()).map_or(stamp, |writer| Stamp { owner: writer.id, life: writer.generation, version })
     }
 
+    /// Returns the durable attribute to which the entry in a slot belongs, if any.
+    pub fn durable_key(&self, slot: EntrySlot) -> Option<DurableKey<'_>> {
+        self.get(slot).is_shared().then(|| DurableKey::read(self.key(slot)))?
+    }
+
     /// Describes the key in a slot for an event.
     pub fn state_ref(&self, slot: EntrySlot, removed: bool) -> StateRef {
-        let entry = self.get(slot);
-        let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
-        let key = Key::new(self.key(slot)).expect("the length was checked when the entry arrived");
-        StateRef {
-            owner,
-            life: generation,
-            version,
-            key,
-            removed,
-            shared: entry.is_shared(),
-            slot,
-            follows_owner: false,
-        }
+        let Stamp { owner, life, version } = self.shown_stamp(slot);
+        let (owner, key, shared) = match self.durable_key(slot) {
+            Some(DurableKey { owner, key }) => (owner, key, false),
+            None => (owner, self.key(slot), self.get(slot).is_shared()),
+        };
+        StateRef { owner, life, version, key: Key::of_entry(key), removed, shared, slot, follows_owner: false }
     }
 }

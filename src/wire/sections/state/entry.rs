@@ -7,11 +7,13 @@ use crate::types::{Class, NodeId};
 
 /// The maximum length of a key in bytes.
 pub const KEY_MAX: usize = 64;
+/// The maximum length of the key of an entry. That of a durable attribute begins with the id of its owner.
+pub const STORED_KEY_MAX: usize = KEY_MAX + 10;
 /// The number of bytes that the time to live of an entry takes.
 pub(crate) const TTL_LEN: usize = size_of::<u32>();
 
 const _: () = {
-    assert!(KEY_MAX <= u8::MAX as usize, "the length of a key takes one byte");
+    assert!(STORED_KEY_MAX <= u8::MAX as usize, "the length of a key takes one byte");
     assert!(Class::ALL.len() <= 4, "a class takes two bits");
     let all = Nature { class: Class::Urgent, durable: true, shared: true, removed: true };
     assert!(all.bits() | 3 == Nature::MASK);
@@ -63,7 +65,7 @@ pub struct Draft<'a> {
     pub nature: Nature,
     /// The time to live in milliseconds, from the time of the write. 0 means that the entry does not expire.
     pub ttl_ms: u32,
-    /// The key, 1 to [`KEY_MAX`] bytes long.
+    /// The key, 1 to [`STORED_KEY_MAX`] bytes long.
     pub key: &'a [u8],
     /// The value; empty in a tombstone.
     pub value: &'a [u8],

@@ -25,12 +25,8 @@
 //! `upto`. The sender has missed no write up to `upto`. A version that is not in the page was superseded, has expired,
 //! or was removed. The sender has forgotten old tombstones, but none with a version above `floor`.
 //!
-//! Two flags of the head say that entries may be missing for another reason. A missing entry then does not prove that
-//! its version was superseded, has expired or was removed:
-//!
-//! - 1, PARTIAL: the sender has dropped ephemeral entries, because it considered the owner gone. So ephemeral entries
-//!   may be missing.
-//! - 2, LOST: the owner has gone, and the sender is still collecting its last writes. So any entry may be missing.
+//! The flag PARTIAL (1) says that the sender has dropped ephemeral entries, because it considered the owner gone. A missing
+//! ephemeral entry then proves nothing.
 
 use core::mem::{offset_of, size_of};
 
@@ -38,7 +34,7 @@ use arrayvec::ArrayVec;
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use super::entry::{Draft, KEY_MAX, Nature};
+use super::entry::{Draft, Nature, STORED_KEY_MAX};
 use crate::types::NodeId;
 use crate::wire::sections::body::Body;
 use crate::wire::sections::sequence::RawSequence;
@@ -56,7 +52,6 @@ const CHECKS_AT: usize = 32;
 /// The flag of a page whose sender has dropped ephemeral entries, which are valid only while their owner is up.
 const PARTIAL: u16 = 1;
 /// The flag of a page whose sender is the owner and has lost an entry to a memory error.
-const LOST: u16 = 2;
 
 /// The fixed part at the beginning of a page.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,9 +91,6 @@ pub struct StateHead {
     pub floor: u64,
     /// Whether the page may lack ephemeral entries, because the sender dropped them when the owner seemed gone.
     pub partial: bool,
-    /// Whether entries may be missing in the page, because of a memory error at the owner, or because the sender is still
-    /// collecting the last writes of an owner that has gone.
-    pub lost: bool,
 }
 
 impl StateHead {
@@ -120,7 +112,7 @@ impl StateHead {
             base: RawSequence::new(self.base),
             upto: RawSequence::new(self.upto),
             floor: RawSequence::new(self.floor),
-            flags: (if self.partial { PARTIAL } else { 0 } | if self.lost { LOST } else { 0 }).into(),
+            flags: (if self.partial { PARTIAL } else { 0 }).into(),
             // An empty page has the sum 0. Each entry adds its own hash.
             checks: 0.into(),
         }
@@ -270,7 +262,6 @@ impl<'a> StatePage<'a> {
             upto: self.head.upto.get(),
             floor: self.head.floor.get(),
             partial: self.head.flags.get() & PARTIAL != 0,
-            lost: self.head.flags.get() & LOST != 0,
         }
     }
 
@@ -334,7 +325,7 @@ impl<'a> Body<'a> for StatePage<'a> {
                 Some(_) | None => return false,
             }
         }
-        self.head.flags.get() & !(PARTIAL | LOST) == 0
+        self.head.flags.get() & !PARTIAL == 0
             && head.life > 0
             && head.base < head.upto
             && rest.is_empty()
@@ -443,7 +434,7 @@ fn read(before: u64, bytes: &[u8]) -> Option<(StateEntry<'_>, &[u8])> {
     let (key, rest) = rest.split_at_checked(usize::from(raw.key_len))?;
     let (value, rest) = rest.split_at_checked(usize::from(raw.value_len.get()))?;
     let is_valid = !key.is_empty()
-        && key.len() <= KEY_MAX
+        && key.len() <= STORED_KEY_MAX
         && ttl_ms != Some(0)
         // A tombstone and an entry with a time to live need an age. Without it the receiver would not know when to drop
         // them.

@@ -12,7 +12,7 @@ use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request};
 /// Make every member rebuild its copy of the replicated state
 ///
 /// Every member deletes the keys of other owners, and every owner sends its own keys again. Use this if the members do
-/// not come to agree by themselves. Durable attributes are lost if their owners are not running. Shared keys are kept.
+/// not come to agree by themselves. Shared keys and durable attributes are kept.
 /// The command requires --yes. Exit code 4 if the members do not all agree again in time.
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -33,8 +33,7 @@ pub struct Args {
 pub fn run(args: &Args) -> Result<(), Failure> {
     if !args.yes {
         let cause = "every member will delete the keys of other owners, and every owner will send its own keys \
-                     again:\n  keys are missing until they have arrived again, and durable attributes of owners that \
-                     are gone are lost for good";
+                     again:\n  attributes are missing until they have arrived again";
         return Err(Failure::new(Code::Usage, cause).advise("give --yes to confirm"));
     }
     let mut client = Client::connect(&args.control)?;

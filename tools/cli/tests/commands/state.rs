@@ -504,7 +504,7 @@ fn state_reset_requires_confirmation() {
     held_by_all(&a, &["set", "k", "1"]);
     held_by_all(&b, &["set", "load", "2", "--mine"]);
     let out = a.ask(&["reset-state"]);
-    assert_eq!((out.code, out.stderr.contains("lost for good") && out.stderr.contains("--yes")), (2, true), "{out:?}");
+    assert_eq!((out.code, out.stderr.contains("are missing") && out.stderr.contains("--yes")), (2, true), "{out:?}");
     let reset = json_of(&a, &["reset-state", "--yes", "--timeout", TIMEOUT]);
     assert_eq!((&reset["in_step"], &reset["held"]), (&json!(true), &json!(3)), "{reset}");
     assert!(reset["took_ms"].is_number() && reset["bytes_sent"].as_u64().is_some_and(|n| n > 0), "{reset}");

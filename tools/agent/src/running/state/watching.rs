@@ -54,15 +54,16 @@ pub struct Watcher<'a> {
     gone: Gone,
 }
 
-/// The attributes that one client holds, by their owners and the hashes of their names. Each has the generation and the
-/// version of its write, and whether it is durable.
+/// The attributes that one client holds, by their owners and the hashes of their names. Each has the generation of its write,
+/// a hash of its version and its value, and whether it is durable.
 #[derive(Debug, Default)]
 struct Attributes(BTreeMap<(NodeId, u64), (u32, u64, bool)>);
 
 impl Attributes {
     /// Notes the present value of an attribute. Returns whether the client lacks it.
     fn insert(&mut self, value: &net::Value) -> bool {
-        let write = (value.life, value.version, value.durable);
+        // Durable values in two logs of one generation can have the same version.
+        let write = (value.life, value.version ^ hash_of_name(&value.value), value.durable);
         self.0.insert((value.owner, hash_of_name(&value.key)), write) != Some(write)
     }
 
