@@ -20,7 +20,8 @@ pub(crate) enum Acquaintance {
 pub(crate) enum KeyMatch {
     /// It is one of them, and was made for this cluster.
     Own,
-    /// It is the default key, which all clusters of its user have, or one side has no key.
+    /// It is the default key, which all clusters of its user have, or one side has no key. Or it may be the successor of a
+    /// stored key, since the node has both.
     Common,
     /// It is none of them.
     Other,

@@ -106,3 +106,22 @@ fn members_that_know_each_other_unite_after_an_import_and_with_a_new_key() {
         net.run_until("united", Span::secs(20), |net| net.are_united(&[0, 1, 2]));
     }
 }
+
+#[test]
+fn a_folder_enters_its_cluster_amid_a_change_of_the_key() {
+    let with_keys = |host, bytes: [u8; 2]| {
+        let (setup, keys) = (Setup::of(host), Keyring::new(bytes.map(|byte| Key::from_bytes(&[byte; 32]))));
+        let params = setup.params.clone().with_sealing(Sealing::new(keys.expect("two keys"))).expect("consistent");
+        Setup { params, ..setup }
+    };
+    let first = [0, 1].map(|host| with_key(Setup::of(host), 1, false));
+    // The first host comes back without its folder, and has gone on to the new key.
+    let successor = Setup { addr: addr(2), seeds: vec![], ..with_keys(0, [2, 1]) };
+    let mut net = Net::new(first.into_iter().chain([successor])).started();
+    net.write_shared(0, shared("hits", MergeRule::Counter, SharedOp::Add(7)));
+    net.run_for(Span::secs(3));
+    net.crash(0);
+    net.hosts[1].setup = Setup { seeds: vec![addr(2)], ..with_keys(1, [1, 2]) };
+    restart(&mut net, 1, Span::secs(20));
+    assert_eq!(value(net.node(2), "hits").as_deref(), Some("7"));
+}

@@ -51,13 +51,15 @@ impl Origin {
         self.is_unconfirmed = false;
     }
 
-    fn key_match(&self, key: Option<&Key>, is_common: bool) -> KeyMatch {
+    /// Judges the key with which a cluster seals. `ring` has all keys of this node.
+    fn key_match<'k>(&self, key: Option<&Key>, mut ring: impl Iterator<Item = &'k Key>, is_common: bool) -> KeyMatch {
         let is_stored =
             |key: &Key| self.keys.contains(&key.fingerprint().0) || self.keys.contains(&key.id().get().into());
         match key {
             _ if self.keys.is_empty() => KeyMatch::Common,
             Some(key) if is_stored(key) && is_common => KeyMatch::Common,
             Some(key) if is_stored(key) => KeyMatch::Own,
+            Some(_) if ring.any(is_stored) => KeyMatch::Common,
             Some(_) | None => KeyMatch::Other,
         }
     }
@@ -95,8 +97,9 @@ impl Node {
         let Some(origin) = self.origin() else { return false };
         if origin.is_unconfirmed {
             let id = self.members.sender_key_id();
-            let key = self.sealing().and_then(|sealing| sealing.keys().iter().find(|key| Some(key.id()) == id));
-            !found.is_own_cluster(origin.key_match(key, self.cx.params.has_common_key))
+            let keys = || self.sealing().into_iter().flat_map(|sealing| sealing.keys().iter());
+            let key = keys().find(|key| Some(key.id()) == id);
+            !found.is_own_cluster(origin.key_match(key, keys(), self.cx.params.has_common_key))
         } else {
             // Several old folders may have found each other first.
             !found.is_own_cluster(KeyMatch::Own) && !self.has_import()
