@@ -1,7 +1,7 @@
 //! Seals datagrams for tests, also those that no node would write. It follows section 9 of `docs/wire.md`, and uses the
 //! cipher directly: `Writer::seal` would refuse damaged sections.
 
-use aegis::aegis128l::Aegis128L;
+use aegis::aegis128l::{Aegis128L, Aegis128LMac};
 use aegis::aegis256::Aegis256;
 use bruit::seal::{Key, TAG_LEN};
 use bruit::wire::{FLAG_INTRO, OVERHEAD, OVERHEAD_INTRO, SUITE_SEALED};
@@ -36,9 +36,12 @@ pub fn seal(unsealed: &[u8], envelope: &Envelope, secret: &[u8; 32]) -> Vec<u8> 
     let receiver = binding.receiver.map_or(0, |boot| boot.as_u64());
     let mut context = [&binding.cluster.as_u64().to_le_bytes(), &receiver.to_le_bytes(), &header[..]].concat();
     context.resize(64, 0);
-    let mut key = [0; 16];
-    Aegis256::<16>::new(secret, b"bruit suite 1: AEGIS-128L key   ").stream(&mut key);
-    let tag = Aegis128L::<TAG_LEN>::new(&key, &nonce).encrypt_in_place(sections, &context);
+    let mut keys = [[0; 16]; 2];
+    Aegis256::<16>::new(secret, b"bruit suite 1: AEGIS-128L key   ").stream(keys.as_flattened_mut());
+    let mut mac = Aegis128LMac::<TAG_LEN>::new_with_nonce(&keys[0], &nonce);
+    mac.update(&[&context[..], sections].concat());
+    let tag = mac.finalize();
+    Aegis128L::<TAG_LEN>::new(&keys[1], &tag).stream_xor_in_place(sections);
     bytes.extend(tag);
     bytes
 }

@@ -1,24 +1,28 @@
 //! AEGIS-128L (RFC 10032), the default cipher, by the crate `aegis`. Its nonce has room for the whole boot id and
 //! packet counter, so nothing has to be derived or cached for each sender.
 //!
+//! A restored virtual machine repeats its counters, and cannot know it. So the key stream depends on the text too, as in SIV
+//! (Rogaway and Shrimpton, Eurocrypt 2006): the tag is the MAC of the text, and is then the nonce of the key stream. AEGIS
+//! permits a repeated nonce in its MAC. Only a datagram that repeats in every byte is sealed to the same bytes.
+//!
 //! The crate is used with its C code, which finds out at run time whether the processor has AES instructions. The same
 //! crate can do without C (its feature `pure-rust`), but then it uses AES instructions only if they are enabled at
-//! compile time. In a build for any x86-64 processor, the Rust code takes 13 µs to seal a ping, and the C code 62 ns.
+//! compile time. In a build for any x86-64 processor, the Rust code is about 200 times slower.
 //! To build for a platform without a C compiler, depend on `aegis` with the feature `pure-rust` in addition to `bruit`.
 
-use aegis::aegis128l::Aegis128L;
+use aegis::aegis128l::{Aegis128L, Aegis128LMac};
 use aegis::aegis256::Aegis256;
 use zeroize::Zeroize;
 
 use super::{KEY_LEN, Nonce, TAG_LEN};
 
-/// The nonces with which AEGIS-256 derives the key of the cipher and the key id from a cluster key.
+/// The nonces with which AEGIS-256 derives the keys of the cipher and the key id from a cluster key.
 const SUITE_1: &[u8; 32] = b"bruit suite 1: AEGIS-128L key   ";
 const KEY_ID: &[u8; 32] = b"bruit key id                    ";
 
-/// The key of the cipher, which is derived from a cluster key. It is wiped from memory when it is dropped.
+/// The keys of the MAC and of the key stream, which are derived from a cluster key. They are wiped when they are dropped.
 #[derive(Default)]
-pub struct Aegis([u8; 16]);
+pub struct Aegis([[u8; 16]; 2]);
 
 impl Drop for Aegis {
     fn drop(&mut self) {
@@ -43,11 +47,11 @@ impl Aegis {
     /// Replaces the key by the one that is derived from a cluster key. The new key is written in place, so that no copy
     /// of it stays on the stack.
     pub fn set(&mut self, key: &[u8; KEY_LEN]) {
-        derive(key, SUITE_1, &mut self.0);
+        derive(key, SUITE_1, self.0.as_flattened_mut());
     }
 
     pub const fn key(&self) -> &[u8; 16] {
-        &self.0
+        &self.0[0]
     }
 
     /// Returns the nonce of the cipher.
@@ -66,11 +70,49 @@ impl Aegis {
         (u128::from(nonce.counter) << 64 | u128::from(nonce.boot)).to_le_bytes()
     }
 
+    /// Returns the MAC of a text and its context. All contexts of one nonce have the same length.
+    fn mac(&self, nonce: &Nonce, context: &[u8], text: &[u8]) -> Aegis128LMac<TAG_LEN> {
+        let mut mac = Aegis128LMac::new_with_nonce(&self.0[0], &Self::bytes_of(nonce));
+        mac.update(context);
+        mac.update(text);
+        mac
+    }
+
+    fn apply_key_stream(&self, tag: &[u8; TAG_LEN], text: &mut [u8]) {
+        Aegis128L::<TAG_LEN>::new(&self.0[1], tag).stream_xor_in_place(text);
+    }
+
     pub fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
-        Aegis128L::<TAG_LEN>::new(&self.0, &Self::bytes_of(nonce)).encrypt_in_place(text, context)
+        let tag = self.mac(nonce, context, text).finalize();
+        self.apply_key_stream(&tag, text);
+        tag
     }
 
     pub fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
-        Aegis128L::<TAG_LEN>::new(&self.0, &Self::bytes_of(nonce)).decrypt_in_place(text, tag, context).is_ok()
+        self.apply_key_stream(tag, text);
+        let is_authentic = self.mac(nonce, context, text).verify(tag).is_ok();
+        if !is_authentic {
+            text.zeroize();
+        }
+        is_authentic
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_nonce_repeats_no_key_stream() {
+        let (mut cipher, nonce) = (Aegis::default(), Nonce { boot: 1, counter: 2, sender: 3 });
+        cipher.set(&[7; KEY_LEN]);
+        let [first, second] = [0, 1].map(|last| {
+            let mut text = [0; 96];
+            text[95] = last;
+            let (tag, sealed) = (cipher.seal(&nonce, &[0; 64], &mut text), text);
+            assert!(cipher.open(&nonce, &[0; 64], &mut text, &tag) && text[95] == last);
+            sealed
+        });
+        assert!(first.chunks(16).zip(second.chunks(16)).all(|(a, b)| a != b));
     }
 }

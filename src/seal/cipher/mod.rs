@@ -24,7 +24,7 @@ closed_enum! {
         /// AEGIS-128L (RFC 10032), the default.
         Aegis128L = "aegis-128l",
         /// AES-256-GCM (NIST SP 800-38D), for those who must use approved ciphers. For a short datagram, it takes
-        /// about six times as long. A key for it can only be made with the feature `aes`.
+        /// longer. A key for it can only be made with the feature `aes`.
         Aes256Gcm = "aes-256-gcm",
     }
 }
@@ -53,7 +53,7 @@ pub enum Secret {
 #[cfg_attr(not(feature = "seal"), expect(unused_variables, reason = "there is no key"))]
 impl Secret {
     /// Encrypts `text` in place. Returns the tag that authenticates it together with `context`, which is not encrypted.
-    /// No two calls with one key may have the same nonce.
+    /// With AES-256-GCM, no two calls with one key may have the same nonce.
     pub fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
         match *self {
             #[cfg(feature = "seal")]
