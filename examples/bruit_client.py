@@ -85,10 +85,12 @@ def decode(field: str, line: Line) -> bytes | None:
 
 
 def value_of(key: Line) -> bytes | frozenset[bytes]:
-    """Returns the value or the elements in the document of a shared key. Of a conflict, it is the value of a view."""
+    """Returns the value or the elements in the document of a shared key. Of a conflict, it is the one written last."""
     if key["elements"] is not None:
         return frozenset(decode("value", element) or b"" for element in key["elements"])
-    return max((decode("value", write) or b"" for write in (key["writers"] if key["conflict"] else [key])), default=b"")
+    writes = [write for write in key["writers"] if not write["absent"]] if key["conflict"] else [key]
+    timed = ((write.get("written_at_ms") or 0, decode("value", write) or b"") for write in writes)
+    return max(timed, default=(0, b""))[1]
 
 
 def if_key_exists(request: Callable[..., Line], cmd: str, key: str | bytes) -> Line | None:

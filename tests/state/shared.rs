@@ -1,5 +1,7 @@
 //! Tests keys that all members may write.
 
+mod unheard;
+
 use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, Event, MergeRule, Refusal, SharedOp, SharedValue, SharedWrite, Span};
 

@@ -119,7 +119,7 @@ fn assemble(items: Items<Item, 1>) -> Option<(SharedKey, Vec<Written>)> {
         // In a conflict of rules, the reader could not tell how to decode a part.
         if value == Merged::Conflict && matches!(its_rule, MergeRule::Counter | MergeRule::Set) {
             held.said = match share {
-                Some(share) if its_rule == MergeRule::Counter && !held.absent => share.amount.to_string().into_bytes(),
+                Some(_) if its_rule == MergeRule::Counter && !held.absent => merge.sum().to_string().into_bytes(),
                 Some(_) | None => texts.join(&b'\n'),
             };
         }

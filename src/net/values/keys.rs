@@ -93,10 +93,10 @@ pub struct Contributed {
     pub absent: bool,
     /// Whether the contribution no longer counts. Usually, another member has received it and then replaced it.
     pub dominated: bool,
-    /// The time of the write by a hybrid clock, in milliseconds of wall time; 0 when the merge rule of the key needs no
-    /// time.
+    /// The time of the write by a hybrid clock, in milliseconds of wall time; 0 for a counter, a set, a maximum and a
+    /// minimum.
     pub wall_ms: u64,
-    /// The contributed bytes. In a [conflict](Merged::Conflict), a counter has its amount in decimal digits, and a set its
+    /// The contributed bytes. In a [conflict](Merged::Conflict), a counter has the sum of all writers in decimal digits, and a set its
     /// elements, one in each line.
     pub said: Vec<u8>,
 }

@@ -7,13 +7,10 @@ use std::collections::BTreeMap;
 use super::map::{Key, Map};
 use super::value::ViewValue;
 use crate::net::values::keys::Merged;
-use crate::state::encoding::greater;
+use crate::state::encoding::{LOGICAL_BITS, greater};
 use crate::state::shared::values::{Share, clamped, is_conflicting_unset};
 use crate::state::store::Stamp;
 use crate::types::MergeRule;
-
-/// The length of the clock and the stamp with which an item of [`Merge::timed`] begins.
-const TIME_LEN: usize = 2 * size_of::<u64>() + size_of::<u32>() + size_of::<u64>();
 
 /// A value in the order of maximums and minimums.
 #[derive(PartialEq, Eq)]
@@ -82,9 +79,18 @@ pub(crate) struct Merge {
     values: Bag,
     /// The candidates for a maximum or a minimum.
     ranking: BTreeMap<Ranked, u32>,
-    /// The shares with the rule `Latest`, in the order of their times. Each has its time, and unless it is an unset, a zero
-    /// byte and its value.
-    timed: Bag,
+    /// The number of values that [leave the rule open](crate::state::encoding::ContributionHead::leaves_rule_open).
+    open: u32,
+    /// The values with the rules `Conflict` and `Latest`, and the unsets with `Latest`, in the order of their times.
+    timed: Vec<Timed>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Timed {
+    clock: u64,
+    stamp: Stamp,
+    /// `None` for an unset.
+    value: Option<Key>,
 }
 
 impl Merge {
@@ -99,7 +105,7 @@ impl Merge {
     }
 
     fn apply(&mut self, share: &Share, texts: &[Key], sign: i32) {
-        let (rule, Stamp { owner, life, version }) = (share.head.rule, share.stamp);
+        let rule = share.head.rule;
         let count = &mut if share.head.absent { &mut self.unsets } else { &mut self.valued }[rule as usize];
         *count = count.saturating_add_signed(sign);
         if share.head.absent && is_conflicting_unset(&share.stamp) {
@@ -112,11 +118,18 @@ impl Merge {
                 recount(&mut self.ranking, Ranked(Key::clone(text)), sign);
             }
         }
-        if rule == MergeRule::Latest {
-            let [clock, owner, version] = [share.head.clock, owner.as_u64(), version].map(u64::to_be_bytes);
-            let mut item = [&clock[..], &owner, &life.to_be_bytes(), &version].concat();
-            texts.iter().for_each(|value| item.extend([0].iter().chain(&**value)));
-            self.timed.apply(&item.into(), sign);
+        self.open = self.open.saturating_add_signed(sign * i32::from(share.head.leaves_rule_open));
+        if rule == MergeRule::Latest || rule == MergeRule::Conflict && !share.head.absent {
+            let timed = Timed { clock: share.head.clock, stamp: share.stamp, value: texts.first().cloned() };
+            match self.timed.binary_search(&timed) {
+                Ok(at) if sign < 0 => drop(self.timed.remove(at)),
+                Ok(at) | Err(at) if sign > 0 => {
+                    // Most keys never have a second one.
+                    self.timed.reserve_exact(usize::from(self.timed.is_empty()));
+                    self.timed.insert(at, timed);
+                }
+                Ok(_) | Err(_) => {}
+            }
         }
     }
 
@@ -129,7 +142,11 @@ impl Merge {
         let rules = |counts: [u32; MergeRule::ALL.len()]| {
             MergeRule::ALL.iter().copied().filter(move |rule| counts[*rule as usize] > 0)
         };
-        let (mut valued, unset) = (rules(self.valued), rules(self.unsets).min_by_key(|it| *it == MergeRule::Latest));
+        let mut valued = self.valued;
+        if rules(valued).any(MergeRule::adopts_plain_values) {
+            valued[MergeRule::Conflict as usize] -= self.open;
+        }
+        let (mut valued, unset) = (rules(valued), rules(self.unsets).min_by_key(|it| *it == MergeRule::Latest));
         let Some(rule) = valued.next() else { return unset.map(|rule| (rule, Outcome::Absent)) };
         if valued.next().is_some() {
             return Some((MergeRule::Conflict, Outcome::Conflict));
@@ -139,12 +156,12 @@ impl Merge {
                 Some(value) if self.conflicting == 0 => Outcome::Bytes(Key::clone(value)),
                 Some(_) | None => Outcome::Conflict,
             },
-            MergeRule::Latest => {
-                let value = self.timed.distinct.last_key()?.get(TIME_LEN + 1..);
-                value.map_or(Outcome::Absent, |value| Outcome::Bytes(value.into()))
+            MergeRule::Latest => self.timed.last()?.value.clone().map_or(Outcome::Absent, Outcome::Bytes),
+            MergeRule::Max | MergeRule::Min => {
+                let ends = [self.ranking.first_key_value()?, self.ranking.last_key_value()?].map(|(it, _)| &it.0);
+                let all = ends.into_iter().chain(self.timed.iter().filter_map(|it| it.value.as_ref()));
+                Outcome::Bytes(Key::clone(all.reduce(|held, new| if rule.prefers(new, held) { new } else { held })?))
             }
-            MergeRule::Max => Outcome::Bytes(Key::clone(&self.ranking.last_key_value()?.0.0)),
-            MergeRule::Min => Outcome::Bytes(Key::clone(&self.ranking.first_key_value()?.0.0)),
             MergeRule::Counter => Outcome::Sum,
             MergeRule::Set => Outcome::Set,
         };
@@ -156,10 +173,31 @@ impl Merge {
         match self.outcome()?.1 {
             Outcome::Absent => None,
             Outcome::Bytes(bytes) => Some(ViewValue::of_bytes(bytes)),
-            Outcome::Sum => Some(ViewValue::new(clamped(self.sum).to_string().as_bytes())),
+            Outcome::Sum => Some(ViewValue::new(self.sum().to_string().as_bytes())),
             Outcome::Set => Some(ViewValue::of_set(self.elements.distinct.clone())),
-            Outcome::Conflict => Some(ViewValue::of_conflict(self.values.distinct.clone())),
+            Outcome::Conflict => Some(self.conflict()),
         }
+    }
+
+    /// Returns all values of a conflict. It reads as the last one by their milliseconds, and then by their bytes.
+    fn conflict(&self) -> ViewValue {
+        let mut values = self.values.distinct.clone();
+        if self.valued[MergeRule::Counter as usize] > 0 {
+            values.put(&self.sum().to_string().as_bytes().into(), Some(()));
+        }
+        if self.valued[MergeRule::Set as usize] > 0 {
+            let elements: Vec<_> = self.elements.distinct.with_prefix(&[]).map(|(element, ())| element).collect();
+            values.put(&elements.join(&b'\n').into(), Some(()));
+        }
+        let timed = self.timed.iter().rev().filter_map(|it| Some((it.clock >> LOGICAL_BITS, it.value.as_ref()?)));
+        let last_ms = timed.clone().next().map(|(ms, _)| ms).filter(|ms| *ms > 0);
+        let last = timed.take_while(|(ms, _)| Some(*ms) == last_ms).map(|(_, value)| value).max();
+        ViewValue::of_conflict(last.or(values.last_key()).cloned().unwrap_or_default(), values)
+    }
+
+    /// Returns the sum of the shares that add to a counter.
+    pub(crate) fn sum(&self) -> i64 {
+        clamped(self.sum)
     }
 
     /// Returns the rule and the value, or `None` if the key has no shares.
@@ -168,7 +206,7 @@ impl Merge {
         let value = match outcome {
             Outcome::Absent => Merged::Absent,
             Outcome::Bytes(bytes) => Merged::Bytes(bytes.to_vec()),
-            Outcome::Sum => Merged::Number(clamped(self.sum)),
+            Outcome::Sum => Merged::Number(self.sum()),
             Outcome::Set => Merged::Set(self.elements.distinct.with_prefix(&[]).map(|(it, ())| it.to_vec()).collect()),
             Outcome::Conflict => Merged::Conflict,
         };
@@ -187,7 +225,7 @@ mod tests {
     type Written = (MergeRule, u64, Option<&'static str>);
 
     fn share(writer: usize, (rule, number, value): Written) -> (Share, Vec<Key>) {
-        let head = ContributionHead { rule, absent: value.is_none(), retracts: false, clock: number };
+        let head = ContributionHead { absent: value.is_none(), clock: number, ..ContributionHead::of_value(rule) };
         let stamp = Stamp { owner: NodeId::from_u64(writer as u64), life: 1, version: 2 };
         let texts = value.filter(|_| rule != Counter).map(|value| value.as_bytes().into());
         (Share { head, stamp, amount: if rule == Counter { number.into() } else { 0 } }, texts.into_iter().collect())
@@ -222,5 +260,32 @@ mod tests {
             shares.iter().for_each(|(share, texts)| merge.remove(share, texts));
             assert!(merge.is_empty() && merge.merged().is_none(), "{reason}");
         }
+    }
+
+    fn merge_of(written: &[Written], is_open: bool) -> Merge {
+        let mut merge = Merge::default();
+        for (mut share, texts) in written.iter().enumerate().map(|(writer, it)| share(writer, *it)) {
+            share.head.leaves_rule_open = is_open && share.head.rule == Conflict;
+            merge.add(&share, &texts);
+        }
+        merge
+    }
+
+    #[test]
+    fn a_value_without_a_rule_follows_the_named_one() {
+        for (rule, value) in [(Max, "100"), (Min, "99"), (Latest, "99")] {
+            let merge = merge_of(&[(rule, 1, Some("100")), (Conflict, 2, Some("99"))], true);
+            assert_eq!(merge.merged(), Some((rule, Merged::Bytes(value.into()))));
+        }
+    }
+
+    #[test]
+    fn a_conflict_reads_as_its_latest_value_and_lists_all() {
+        let ms = |ms: u64| ms << LOGICAL_BITS;
+        let plain = [(Conflict, ms(1), Some("on")), (Conflict, ms(2), Some("off")), (Conflict, ms(2), Some("idle"))];
+        let parts = [(Counter, 3, Some("")), (Counter, 3, Some("")), (Set, 0, Some("a")), (Set, 0, Some("b"))];
+        let shown = merge_of(&[&plain[..], &parts].concat(), true).shown().expect("a value");
+        assert_eq!(shown, "off");
+        assert!(shown.conflict().expect("a conflict").eq(["6", "a\nb", "idle", "off", "on"].map(str::as_bytes)));
     }
 }

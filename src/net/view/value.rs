@@ -16,7 +16,7 @@ use crate::types::Excerpt;
 /// | an attribute, or a shared key that was set | its value | [`as_str`](Self::as_str), [`parse`](Self::parse) |
 /// | a counter | its sum in decimal digits | [`parse`](Self::parse) |
 /// | a set | nothing | [`elements`](Self::elements) |
-/// | a shared key that members have set concurrently | the last of the values in the order of bytes, so all members agree | [`conflict`](Self::conflict) |
+/// | a shared key that members have set concurrently | the value that was written last, by the writers' clocks | [`conflict`](Self::conflict) |
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct ViewValue {
     bytes: Arc<[u8]>,
@@ -58,8 +58,7 @@ impl ViewValue {
         Self { bytes: Arc::default(), parts: Some(Arc::new(Parts { is_set: true, all: elements })) }
     }
 
-    pub(super) fn of_conflict(values: Map<()>) -> Self {
-        let bytes = values.last_key().cloned().unwrap_or_default();
+    pub(super) fn of_conflict(bytes: Key, values: Map<()>) -> Self {
         Self { bytes, parts: Some(Arc::new(Parts { is_set: false, all: values })) }
     }
 
@@ -98,7 +97,7 @@ impl ViewValue {
     }
 
     /// Returns the values that members have set concurrently, sorted, or `None` if there is no conflict. There is only
-    /// one if the other write was an unset. The next write of a member that has received them all ends the conflict.
+    /// one if the other write was an unset. A counter among them is its sum, and a set has an element in each line. The next write of a member that has received them all ends the conflict.
     #[must_use]
     pub fn conflict(&self) -> Option<impl Iterator<Item = &[u8]>> {
         self.parts.as_deref().is_some_and(|parts| !parts.is_set).then(|| self.parts(false))

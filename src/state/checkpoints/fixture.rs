@@ -61,8 +61,7 @@ impl Keys {
     }
 
     pub fn add(&mut self, log: LogSlot, key: u8, amount: i64) {
-        let (head, mut buf) =
-            (ContributionHead { rule: MergeRule::Counter, absent: false, retracts: false, clock: 0 }, [0; 32]);
+        let (head, mut buf) = (ContributionHead::of_value(MergeRule::Counter), [0; 32]);
         let len = ContributionWriter::with(&head, &mut buf, &amount.to_le_bytes()).expect("it fits").len();
         let nature = Nature { class: Class::Normal, durable: true, shared: true, removed: false };
         self.append(log, Self::key(key), &buf[..len], nature);

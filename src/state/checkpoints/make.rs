@@ -156,12 +156,12 @@ impl Total {
 
     fn best<'a>(&self, keys: Reader<'a>) -> Option<&'a [u8]> {
         let (slot, stamp) = self.best.filter(|(slot, _)| keys.store.get(*slot).is_held())?;
-        keys.held_at(slot).filter(|held| held.stamp == stamp).map(|held| held.content)
+        keys.counted(keys.held_at(slot).filter(|held| held.stamp == stamp)?).map(|held| held.content)
     }
 
     /// Writes the value of the checkpoint's entry into `buf`. Returns `None` if no write counts.
     fn entry(&self, keys: Reader<'_>, key: Key, buf: &mut [u8]) -> Option<Next> {
-        let head = ContributionHead { rule: self.rule?, absent: false, retracts: false, clock: 0 };
+        let head = ContributionHead::of_value(self.rule?);
         let sum = clamped(self.sum).to_le_bytes();
         let content = if head.rule == MergeRule::Counter { Some(&sum[..]) } else { self.best(keys) };
         let Some(content) = content else { return Some(Next::GiveUp) };

@@ -1,9 +1,10 @@
 //! Encodes and decodes [contributions](crate::state::shared) to shared keys. A contribution is the value of an entry.
 //!
 //! ```text
-//!  0  merge rule u8      1  flags u8      2  number of stamps u8      3  zero u8      4  hybrid clock u64
+//!  0  merge rule u8      1  flags u8      2  number of stamps u8      3  length of the steps u8      4  hybrid clock u64
 //! 12  stamps, 18 bytes each: id of a member u64, its generation u32, version of a write in 6 bytes
 //! ..  content: a value, the amounts of a counter, or the elements of a set
+//! ..  the [steps](crate::state::shared::steps) of a maximum or a minimum
 //! ```
 //!
 //! Flag 1 means that the writer has unset the key. Flag 2 occurs only with flag 1, and makes the contribution a
@@ -26,6 +27,8 @@
 //! unset of such an account puts a mark before its stamp: byte 0 is 2, and bytes 4 to 11 are the total. After a *cut*,
 //! which is an unset of its earlier part, the account begins behind the cut, and 8 more bytes have the total at the cut.
 //!
+//! Flag 16 marks a value with the rule `Conflict` whose writer has named no rule.
+//!
 //! Flag 4 means that the entry is only its writer's [cleaned](crate::state::shared::cleaning) copy of an account. The
 //! content is then followed by the version of the program's last write, in 8 bytes.
 //!
@@ -43,9 +46,11 @@ use crate::wire::RawSequence;
 pub(super) const HEAD: usize = 12;
 /// The offset of the byte that says how many write ids (stamps) an entry of a shared key lists.
 const STAMP_COUNT_AT: usize = 2;
+const STEPS_LEN_AT: usize = 3;
 const ABSENT: u8 = 1;
 const RETRACTS: u8 = 2;
 const CLEANED: u8 = 4;
+const LEAVES_RULE_OPEN: u8 = 16;
 /// The first byte of a pseudo-stamp that carries the counter's sum at the write listed after it. The value is even,
 /// because the lowest bit means [`Contribution::has_only_copies`].
 const TOTAL_MARK: u8 = 2;
@@ -70,8 +75,11 @@ pub struct ContributionHead {
     pub absent: bool,
     /// Whether this is a *retraction*: it overwrites the writes that it lists, but neither sets nor unsets the key.
     pub retracts: bool,
+    /// Whether this is a value whose writer has named no rule, and knew none but [`MergeRule::Conflict`]. It follows the
+    /// rule that a concurrent write has given to the key, if that [can adopt it](MergeRule::adopts_plain_values).
+    pub leaves_rule_open: bool,
     /// The time of the write by a hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in
-    /// the lower 16. 0 unless the rule is [`MergeRule::Latest`].
+    /// the lower 16. 0 for counters, sets, maxima and minima.
     pub clock: u64,
 }
 
@@ -95,11 +103,19 @@ pub struct Target {
     pub total: Option<i64>,
 }
 
+impl ContributionHead {
+    /// Returns the head of a value that has no time.
+    pub const fn of_value(rule: MergeRule) -> Self {
+        Self { rule, absent: false, retracts: false, leaves_rule_open: false, clock: 0 }
+    }
+}
+
 /// One writer's entry for a shared key, decoded: its value, and the writes that it overwrites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contribution<'a> {
     pub head: ContributionHead,
-    stamps: &'a [u8],
+    /// The whole contribution, without the version of a cleaned copy.
+    raw: &'a [u8],
     /// The value, the amounts of a counter, or the elements of a set, depending on the merge rule.
     pub content: &'a [u8],
     /// In a cleaned copy of an account, the version of the write that it stands for.
@@ -115,24 +131,37 @@ impl<'a> Contribution<'a> {
     /// Decodes the value of an entry. Returns `None` if it is no valid contribution.
     #[must_use]
     pub fn read(value: &'a [u8]) -> Option<Self> {
-        let ([rule, flags, stamps, zero, clock @ ..], rest) = value.split_first_chunk::<HEAD>()?;
-        let (stamps, mut content) = rest.split_at_checked(usize::from(*stamps) * Stamp::LEN)?;
+        let ([rule, flags, stamps, steps, clock @ ..], rest) = value.split_first_chunk::<HEAD>()?;
+        let (mut content, mut raw) = (rest.get(usize::from(*stamps) * Stamp::LEN..)?, value);
         let mut cleaned_from = None;
         if flags & CLEANED != 0 {
             let (before, version) = content.split_last_chunk()?;
             (content, cleaned_from) = (before, Some(NonZeroU64::new(u64::from_le_bytes(*version))?));
+            raw = &value[..value.len() - version.len()];
         }
+        let content = &content[..content.len().checked_sub((*steps).into())?];
         let head = ContributionHead {
             rule: MergeRule::from_code(*rule)?,
             absent: flags & ABSENT != 0,
             retracts: flags & RETRACTS != 0,
+            leaves_rule_open: flags & LEAVES_RULE_OPEN != 0,
             clock: u64::from_le_bytes(*clock),
         };
-        let is_valid = *zero == 0
-            && flags & !(ABSENT | RETRACTS | CLEANED) == 0
+        let is_valid = flags & !(ABSENT | RETRACTS | CLEANED | LEAVES_RULE_OPEN) == 0
+            && (*steps == 0 || matches!(head.rule, MergeRule::Max | MergeRule::Min) && !head.absent)
+            && (!head.leaves_rule_open || head.rule == MergeRule::Conflict && !head.absent)
             && (head.absent || !head.retracts)
             && (content.is_empty() || !head.absent);
-        is_valid.then_some(Self { head, stamps, content, cleaned_from })
+        is_valid.then_some(Self { head, raw, content, cleaned_from })
+    }
+
+    fn stamps(&self) -> &'a [u8] {
+        &self.raw[HEAD..HEAD + usize::from(self.raw[STAMP_COUNT_AT]) * Stamp::LEN]
+    }
+
+    /// Returns the [steps](crate::state::shared::steps) of a maximum or a minimum.
+    pub fn encoded_steps(&self) -> &'a [u8] {
+        &self.raw[self.raw.len() - usize::from(self.raw[STEPS_LEN_AT])..]
     }
 
     /// Returns the causal context: the stamps of the overwritten writes, and of the last write in each [`AccountCopy`].
@@ -143,17 +172,17 @@ impl<'a> Contribution<'a> {
     /// Whether the entry lists any stamps: ids of other writes, or pseudo-stamps that carry other data.
     #[must_use]
     pub const fn has_stamps(&self) -> bool {
-        !self.stamps.is_empty()
+        self.raw[STAMP_COUNT_AT] != 0
     }
 
     /// Returns all stamps, including the marks: stamps with version 0, which identify no write.
     fn all_stamps(&self) -> impl DoubleEndedIterator<Item = Stamp> + use<'a> {
-        self.stamps.as_chunks().0.iter().map(Stamp::from_bytes)
+        self.stamps().as_chunks().0.iter().map(Stamp::from_bytes)
     }
 
     /// Returns one of all stamps, which may be a mark.
     pub fn stamp_at(&self, nth: usize) -> Option<Stamp> {
-        self.stamps.get(nth * Stamp::LEN..)?.first_chunk().map(Stamp::from_bytes)
+        self.stamps().get(nth * Stamp::LEN..)?.first_chunk().map(Stamp::from_bytes)
     }
 
     /// Returns the first mark (a stamp with version 0) with its index.
@@ -192,7 +221,7 @@ impl<'a> Contribution<'a> {
     /// Returns the *age* of each [`AccountCopy`]: how many versions ago the writer first included it, or 0 if unknown.
     fn ages(&self) -> impl Iterator<Item = u64> + use<'a> {
         let marks = self
-            .stamps
+            .stamps()
             .as_chunks::<{ Stamp::LEN }>()
             .0
             .iter()
@@ -213,7 +242,7 @@ impl<'a> Contribution<'a> {
     /// Returns the same writes as [`Self::named_stamps`], each with its counter total if one is encoded.
     pub fn targets(&self) -> impl Iterator<Item = Target> + use<'a> {
         let mut total = None;
-        self.stamps.as_chunks().0.iter().filter_map(move |raw| {
+        self.stamps().as_chunks().0.iter().filter_map(move |raw| {
             let stamp = Stamp::from_bytes(raw);
             let marked = if stamp.version == 0 && raw[0] == TOTAL_MARK { raw[4..].first_chunk() } else { None };
             let total = core::mem::replace(&mut total, marked.map(|bytes| i64::from_le_bytes(*bytes)));
@@ -260,7 +289,9 @@ impl<'b> ContributionWriter<'b> {
         write_content: impl FnOnce(&mut [u8]) -> Option<usize>,
     ) -> Option<Self> {
         let (raw, rest) = buf.split_first_chunk_mut::<HEAD>()?;
-        let flags = if head.absent { ABSENT } else { 0 } | if head.retracts { RETRACTS } else { 0 };
+        let flags = (u8::from(head.absent) * ABSENT)
+            | (u8::from(head.retracts) * RETRACTS)
+            | (u8::from(head.leaves_rule_open) * LEAVES_RULE_OPEN);
         raw[..4].copy_from_slice(&[head.rule as u8, flags, 0, 0]);
         raw[4..].copy_from_slice(&head.clock.to_le_bytes());
         let len = write_content(rest)?;
@@ -275,6 +306,18 @@ impl<'b> ContributionWriter<'b> {
             rest.get_mut(..content.len())?.copy_from_slice(content);
             Some(content.len())
         })
+    }
+
+    /// Like [`Self::with`], for a maximum or a minimum with encoded [steps](crate::state::shared::steps).
+    pub fn with_steps(head: &ContributionHead, buf: &'b mut [u8], value: &[u8], steps: &[u8]) -> Option<Self> {
+        let writer = Self::new(head, buf, |rest| {
+            let (first, second) = rest.get_mut(..value.len() + steps.len())?.split_at_mut(value.len());
+            first.copy_from_slice(value);
+            second.copy_from_slice(steps);
+            Some(value.len() + steps.len())
+        })?;
+        writer.buf[STEPS_LEN_AT] = steps.len().try_into().ok()?;
+        Some(writer)
     }
 
     /// Returns the room for the value in an entry of `len` bytes that lists `stamps` other writes.
@@ -374,7 +417,7 @@ mod tests {
     use crate::types::NodeId;
 
     const HEAD_OF_VALUE: ContributionHead =
-        ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 7 };
+        ContributionHead { clock: 7, ..ContributionHead::of_value(MergeRule::Conflict) };
 
     fn stamp(owner: u64, version: u64) -> Stamp {
         Stamp { owner: NodeId::from_u64(owner), life: 1, version }

@@ -3,6 +3,11 @@
 use crate::types::MergeRule;
 
 impl MergeRule {
+    /// Whether a key with this rule takes in a concurrent value whose writer knew no rule.
+    pub(crate) const fn adopts_plain_values(self) -> bool {
+        matches!(self, Self::Latest | Self::Max | Self::Min)
+    }
+
     /// Whether writing `new` changes a key with this rule and the value `held`. Always `false` unless the rule is
     /// [`MergeRule::Max`] or [`MergeRule::Min`]. Two numbers are compared numerically, other values bytewise, and a
     /// number is greater than any other value.

@@ -11,6 +11,7 @@
 
 use arrayvec::ArrayVec;
 
+use super::steps::encode_steps;
 use super::values::{Held, has_part_upto, is_set};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
@@ -170,7 +171,12 @@ impl<'a> Reader<'a> {
                 let cut = counted.unset_upto.filter(|cut| has_part_upto(&held, &held.stamp.log().at(cut.version)))?;
                 ContributionWriter::with(&held.head, buf, &counter_content(held.total(), cut.version + 1, cut.total))?
             }
-            (MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min, Some(_)) => return None,
+            (MergeRule::Max | MergeRule::Min, Some(counted)) => {
+                counted.unset_upto?;
+                let steps = encode_steps(counted.steps_left(), buf.len())?;
+                ContributionWriter::with_steps(&held.head, buf, counted.content, &steps)?
+            }
+            (MergeRule::Conflict | MergeRule::Latest, Some(_)) => return None,
         };
         self.name_former_targets(held.stamp.log(), held.key, &mut writer).then_some(())?;
         let (content, has_stamps) = (writer.content(), writer.stamp_count() > 0);

@@ -25,6 +25,7 @@ mod copies;
 mod obsolete;
 pub(crate) mod overwriting;
 pub(super) mod set_elements;
+pub(crate) mod steps;
 pub(super) mod unsets;
 pub(crate) mod values;
 mod write;
@@ -57,13 +58,13 @@ pub struct SharedWrite<'a> {
     pub op: SharedOp<'a>,
     /// The rule by which concurrent writes are merged. `None` keeps the rule of the key. If the key has none yet,
     /// `None` means the rule that fits the operation: [`MergeRule::Counter`], [`MergeRule::Set`] or
-    /// [`MergeRule::Conflict`].
+    /// [`MergeRule::Conflict`]. A value then follows a concurrent write with the rule `Latest`, `Max` or `Min`.
     pub rule: Option<MergeRule>,
     /// The urgency of the change.
     pub class: Class,
     /// The time that the writer's wall clock shows, in milliseconds since 1970, or 0 if there is no clock.
     ///
-    /// [`MergeRule::Latest`] orders concurrent writes by it. A write always replaces the values that its node has seen.
+    /// [`MergeRule::Latest`] orders concurrent writes by it, and a conflict reads as its latest value. A write always replaces the values that its node has seen.
     /// With any rule, pass the time if the node may start alone: otherwise its writes can seem older than the cluster's
     /// checkpoint, and are [dropped](crate::Notice::WriteDropped) when it joins.
     /// A `net::Handle` replaces 0 by the time of its host.

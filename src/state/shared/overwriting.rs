@@ -255,7 +255,7 @@ impl States {
         proposals: &Proposals,
         name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
     ) -> Result<(), Refusal> {
-        let head = ContributionHead { rule: MergeRule::Counter, absent: true, retracts: true, clock: 0 };
+        let head = ContributionHead { absent: true, retracts: true, ..ContributionHead::of_value(MergeRule::Counter) };
         let mut scratch = self.take_scratch();
         let max = value_len_max(cx, key);
         let len = ContributionWriter::with(&head, &mut scratch[..max], &[]).and_then(|mut writer| {

@@ -8,6 +8,7 @@ use core::ops::Deref;
 
 use arrayvec::ArrayVec;
 
+use super::steps::{Step, steps_in};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
@@ -68,8 +69,8 @@ pub struct SharedContribution<'a> {
     /// Whether the contribution has no part in the value: another write has replaced it, or it only retracts other
     /// writes.
     pub dominated: bool,
-    /// The time of the write by a hybrid clock, in milliseconds since 1970. It is 0 unless the rule is
-    /// [`MergeRule::Latest`].
+    /// The time of the write by a hybrid clock, in milliseconds since 1970. It is 0 for a counter, a set, a
+    /// maximum and a minimum.
     pub wall_ms: u64,
     /// The value, or for a counter the sum of the amounts in this contribution (a little-endian `i64`). The sum can
     /// include amounts of departed members, and amounts that a concurrent unset has removed. For a set, use
@@ -117,7 +118,24 @@ impl<'a> Deref for Held<'a> {
     }
 }
 
-impl Held<'_> {
+impl<'a> Held<'a> {
+    fn steps(&self) -> impl Iterator<Item = Step<'a>> + Clone + use<'a> {
+        steps_in(self.encoded_steps())
+    }
+
+    /// Takes the part away that an unset has removed.
+    fn cut_at(mut self, upto: Option<UnsetUpto>) -> Self {
+        let reached = upto.and_then(|upto| self.steps().take_while(|step| step.from <= upto.version).last());
+        self.contribution.content = reached.map_or(self.content, |step| step.value);
+        Self { unset_upto: upto, ..self }
+    }
+
+    /// Returns the steps of a maximum or a minimum that no unset has reached.
+    pub fn steps_left(&self) -> impl Iterator<Item = Step<'a>> + Clone + use<'a> {
+        let cut = self.unset_upto.map_or(0, |upto| upto.version);
+        self.steps().filter(move |step| step.from > cut)
+    }
+
     /// Returns the program's last write that the entry stands for. Its writer may have [cleaned](super::cleaning) it since.
     pub fn last_write(&self) -> Stamp {
         self.cleaned_from.map_or(self.stamp, |version| self.stamp.log().at(version.get().min(self.stamp.version)))
@@ -237,12 +255,13 @@ impl<'a> Reader<'a> {
             && !self.estimates.has_lapsed(held.slot)
             && !self.store.is_marked(held.slot)
             && !self.is_superseded(&held);
-        counts.then(|| Held { unset_upto: self.unset_upto(&held), ..held })
+        counts.then(|| held.cut_at(self.unset_upto(&held)))
     }
 
     /// Returns the last addition in a writer's entry that a concurrent unset has removed.
     fn unset_upto(self, held: &Held<'a>) -> Option<UnsetUpto> {
-        (held.stamp.log().kind().is_of_writer() && (is_set(held) || held.since().is_some())).then_some(())?;
+        let has_parts = is_set(held) || held.since().is_some() || held.steps().next().is_some();
+        (held.stamp.log().kind().is_of_writer() && has_parts).then_some(())?;
         let is_unset = |other: &Held<'_>| other.slot != held.slot && other.stamp.log().kind() == LogKind::Totals;
         // Thousands of values may name a write from the time when the key had another rule.
         let removes_part = |version| has_part_upto(held, &held.stamp.log().at(version));
@@ -266,7 +285,7 @@ impl<'a> Reader<'a> {
                 if held.cleaned_from.is_some() && self.is_superseded(&held) {
                     return (held, true);
                 }
-                held.unset_upto = self.unset_upto(&held);
+                held = held.cut_at(self.unset_upto(&held));
             }
             (held, named.get(nth) || self.store.is_marked(held.slot) || self.has_only_outdated_copies(&held, |_| true))
         });
@@ -335,9 +354,19 @@ impl<'a> Reader<'a> {
     pub(super) fn counting_rules(self, key: &'a [u8]) -> impl Iterator<Item = MergeRule> + 'a {
         let held = self.store.rules_of(key);
         let may_count = move |rule: &MergeRule| held == Rules::Only(*rule) || held == Rules::Several;
-        let counts =
-            move |rule: MergeRule| self.each_counting(key, move |shape| shape.rule == Some(rule)).next().is_some();
+        let is_adopted = self.adopting_rule(key).is_some();
+        let counts = move |rule: MergeRule| {
+            let has_rule = move |shape: Shape| shape.rule == Some(rule) && !(is_adopted && shape.leaves_rule_open());
+            self.each_counting(key, has_rule).next().is_some()
+        };
         MergeRule::ALL.iter().copied().filter(may_count).filter(move |rule| counts(*rule))
+    }
+
+    /// Returns the rule for the values of a key that leave theirs open, if another write has named one.
+    fn adopting_rule(self, key: &'a [u8]) -> Option<MergeRule> {
+        (self.store.rules_of(key) == Rules::Several).then_some(())?;
+        let adopts = |shape: Shape| shape.rule.is_some_and(MergeRule::adopts_plain_values);
+        self.each_counting(key, adopts).next().map(|held| held.head.rule)
     }
 
     /// Returns the rule of a key without a merge. If only unsets count, it is that of any one of them.
@@ -353,32 +382,38 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn shared(self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
         if matches!(self.store.rules_of(key), Rules::Only(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) {
-            return self.merge(self.counting(key));
+            return self.merge(None, self.counting(key));
         }
         let has_parts = self.store.contributions_left(key, Shape::is_part).next().is_some();
         let mut rules = has_parts.then(|| self.counting_rules(key)).into_iter().flatten();
         match (rules.next(), rules.next()) {
             (Some(_), Some(_)) => Some((MergeRule::Conflict, SharedValue::Conflict)),
             (Some(MergeRule::Set), None) => Some((MergeRule::Set, SharedValue::Set)),
-            (Some(rule), None) if !rule.replaces() => self.merge(self.each_counting(key, |_| true)),
+            (Some(rule), None) if !rule.replaces() => self.merge(Some(rule), self.each_counting(key, |_| true)),
             (_, _) => {
                 // Any one unset stands for all of its kind, unless they have times.
                 let unset = |of_totals| {
                     let is_wanted = move |it: Shape| !it.is_part() && !it.competes() && it.is_in_totals() == of_totals;
                     self.each_counting(key, is_wanted).take(1)
                 };
-                self.merge(self.each_counting(key, Shape::competes).chain(unset(true)).chain(unset(false)))
+                let all = self.each_counting(key, Shape::competes).chain(unset(true)).chain(unset(false));
+                self.merge(self.adopting_rule(key), all)
             }
         }
     }
 
-    fn merge(self, counting: impl Iterator<Item = Held<'a>>) -> Option<(MergeRule, SharedValue<'a>)> {
+    /// Merges entries. Those that leave their rule open get the rule `adopting`, if there is one.
+    fn merge(
+        self,
+        adopting: Option<MergeRule>,
+        counting: impl Iterator<Item = Held<'a>>,
+    ) -> Option<(MergeRule, SharedValue<'a>)> {
         let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
         let (mut latest_at, mut latest) = (None, SharedValue::Absent);
         // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
         let (mut sum, mut all_equal, mut has_several_rules) = (0, true, false);
         counting.for_each(|held| {
-            let rule = held.head.rule;
+            let rule = adopting.filter(|_| held.head.leaves_rule_open).unwrap_or(held.head.rule);
             if latest_at < Some((held.head.clock, held.stamp)) {
                 latest_at = Some((held.head.clock, held.stamp));
                 latest = if held.head.absent { SharedValue::Absent } else { SharedValue::Bytes(held.content) };
@@ -467,7 +502,8 @@ impl Reader<'_> {
         let differs = || {
             let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
             let few = self.each_counting(key, |shape| !shape.is_part() && !shape.is_in_totals()).take(FEW / 2);
-            matches!(self.merge(few.chain(new.and_then(|new| self.counted(new)))), Some((_, SharedValue::Conflict)))
+            let all = few.chain(new.and_then(|new| self.counted(new)));
+            matches!(self.merge(self.adopting_rule(key), all), Some((_, SharedValue::Conflict)))
         };
         let is_conflict = || match self.store.rules_of(key) {
             Rules::Several => self.counting_rules(key).nth(1).is_some() || differs(),
@@ -484,10 +520,11 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a writer's entry for a shared key still includes an element or an amount that was added by `write` or before
+/// Whether a writer's entry for a shared key still includes an element, an amount or an extreme that was added by `write` or before
 /// it.
 pub(super) fn has_part_upto(account: &Held<'_>, write: &Stamp) -> bool {
-    has_element_upto(account, write) || account.since().is_some_and(|since| since <= write.version)
+    let first = account.since().or_else(|| account.steps().next().map(|step| step.from));
+    has_element_upto(account, write) || first.is_some_and(|first| first <= write.version)
 }
 
 /// Whether a writer's entry for a set has an element that its log added by `write` or before it.

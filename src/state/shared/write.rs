@@ -1,7 +1,8 @@
 //! Writes this node's [contributions](super) to shared keys.
 
+use super::steps::{encode_steps, steps_with};
 use super::unsets::Unsets;
-use super::values::{Held, extreme};
+use super::values::Held;
 use super::writer_logs::Role;
 use super::{SharedOp, SharedWrite};
 use crate::context::Context;
@@ -13,7 +14,7 @@ use crate::state::encoding::{
 };
 use crate::state::keys::write::{Room, check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{LogId, Rules, Stamp, Time};
+use crate::state::store::{FEW, LogId, Rules, Shape, Stamp, Time};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 
@@ -37,6 +38,11 @@ fn too_long(op: SharedOp<'_>, max: usize, stamps: usize) -> Refusal {
         SharedOp::Insert(element) => Refusal::ValueTooLong { got: element.len(), max: element_len_max(content_max) },
         SharedOp::Unset | SharedOp::Add(_) | SharedOp::Remove(_) => Refusal::ValueTooLong { got: max + 1, max },
     }
+}
+
+/// Returns the first time of the hybrid clock in a millisecond.
+fn clock_at(wall_ms: u64) -> u64 {
+    wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS
 }
 
 /// Checks that this node may write a shared key. A write replaces only the values that its node holds, so the node must be
@@ -73,7 +79,7 @@ impl<'a> Reader<'a> {
         if fits && write.rule.is_none_or(|asked| asked == rule) { Ok(rule) } else { Err(Refusal::OtherRule { rule }) }
     }
 
-    /// Encodes a log's next entry for a shared key into `buf`.
+    /// Encodes a log's next entry for a shared key into `buf`. Returns `None` if the write needs none.
     pub(super) fn encode_write(
         self,
         cx: &Context,
@@ -82,17 +88,26 @@ impl<'a> Reader<'a> {
         (write, head, additions): (&SharedWrite<'_>, ContributionHead, &[Dot]),
         proposals: impl Iterator<Item = LogId>,
         buf: &mut [u8],
-    ) -> Result<Encoded, Refusal> {
+    ) -> Result<Option<Encoded>, Refusal> {
         let (key, rule, max) = (write.key, head.rule, buf.len());
         let too_long = |stamps| too_long(write.op, max, stamps);
         let mut is_whole = true;
         let mut writer = match write.op {
             SharedOp::Unset => ContributionWriter::with(&head, buf, &[]),
             SharedOp::Set(value) if rule.replaces() => ContributionWriter::with(&head, buf, value),
-            SharedOp::Set(value) => {
-                let value = self.account(log, key, rule).map_or(value, |held| extreme(rule, value, held.content));
-                ContributionWriter::with(&head, buf, value)
-            }
+            SharedOp::Set(value) => match self.account(log, key, rule).filter(|held| rule.prefers(held.content, value))
+            {
+                Some(held) => {
+                    let steps = steps_with(rule, held.steps_left(), (value, held.last_write().version));
+                    let room = ContributionWriter::content_len_max(max, held.named_stamps().count());
+                    // Without its step, the write would carry the earlier extreme past a concurrent unset.
+                    let Some(steps) = encode_steps(steps, room.saturating_sub(held.content.len())) else {
+                        return Ok(None);
+                    };
+                    ContributionWriter::with_steps(&head, buf, held.content, &steps)
+                }
+                None => ContributionWriter::with(&head, buf, value),
+            },
             SharedOp::Add(delta) => {
                 let account = self.account(log, key, rule);
                 let amount =
@@ -123,13 +138,13 @@ impl<'a> Reader<'a> {
             if !self.name_former_targets(log, key, &mut writer) {
                 return Err(too_long(1));
             }
-            return Ok(Encoded { len: writer.len(), is_whole, has_chains: false });
+            return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false }));
         }
         let overwritten = self.name_overwritten(members, log, (key, &head), proposals, &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
-        Ok(Encoded { len: writer.len(), is_whole: overwritten.is_whole, has_chains: overwritten.has_chains })
+        Ok(Some(Encoded { len: writer.len(), is_whole: overwritten.is_whole, has_chains: overwritten.has_chains }))
     }
 
     /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
@@ -141,8 +156,7 @@ impl<'a> Reader<'a> {
         let is_ahead = |(clock, _): Time| (clock >> LOGICAL_BITS).saturating_sub(write.wall_ms) > CLOCK_AHEAD_MAX_MS;
         let lists = self.store.by_time(write.key, |_, _| true, is_ahead);
         let clocks = lists.filter_map(|mut list| list.find_map(|(slot, _)| Some(self.held_at(slot)?.head.clock)));
-        let wall = write.wall_ms.min(u64::MAX >> LOGICAL_BITS) << LOGICAL_BITS;
-        wall.max(clocks.max().unwrap_or(0).saturating_add(1))
+        clock_at(write.wall_ms).max(clocks.max().unwrap_or(0).saturating_add(1))
     }
 
     /// Returns the entry with what a log has added to a shared key, unless it was unset.
@@ -261,12 +275,17 @@ impl States {
         self.writers.note_clock(write.wall_ms);
         let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
         let log = self.writers.log_with_room(cx, &self.store, |log| keys.contribution_in(log, write.key).is_none());
-        let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
+        // The conflict reads as this value, also if the previous one was written in the same millisecond.
+        let latest =
+            self.reader().each_counting(write.key, Shape::has_value).take(FEW).map(|held| held.head.clock).max();
+        let after_ms = latest.map_or(0, |clock| (clock >> LOGICAL_BITS) + 1);
+        let clock = clock_at(after_ms.clamp(write.wall_ms, write.wall_ms.saturating_add(CLOCK_AHEAD_MAX_MS)));
+        let head = ContributionHead { clock, ..ContributionHead::of_value(MergeRule::Conflict) };
         self.write_encoded(cx, members, (log, write), ttl, |_, _, buf| {
             let max = ContributionWriter::content_len_max(buf.len(), 0);
             let writer =
                 ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
-            Ok(Encoded { len: writer.len(), is_whole: true, has_chains: false })
+            Ok(Some(Encoded { len: writer.len(), is_whole: true, has_chains: false }))
         })
         .map(|_| ())
     }
@@ -280,8 +299,15 @@ impl States {
         (write, rule, additions): (&SharedWrite<'_>, MergeRule, &[Dot]),
         ttl: Option<Span>,
     ) -> Result<bool, Refusal> {
-        let clock = if rule == MergeRule::Latest { self.reader().next_clock(write) } else { 0 };
-        let head = ContributionHead { rule, absent: write.op == SharedOp::Unset, retracts: false, clock };
+        let absent = write.op == SharedOp::Unset;
+        let is_plain = rule == MergeRule::Conflict && !absent;
+        let clock = if rule == MergeRule::Latest {
+            self.reader().next_clock(write)
+        } else {
+            clock_at(if is_plain { write.wall_ms } else { 0 })
+        };
+        let leaves_rule_open = is_plain && write.rule.is_none();
+        let head = ContributionHead { rule, absent, retracts: false, leaves_rule_open, clock };
         self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
             let proposals = states.folds.open_proposals(&states.installed);
             states.reader().encode_write(cx, members, log, (write, head, additions), proposals, buf)
@@ -295,12 +321,13 @@ impl States {
         members: &Members,
         (log, write): (LogId, &SharedWrite<'_>),
         ttl: Option<Span>,
-        encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Encoded, Refusal>,
+        encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Option<Encoded>, Refusal>,
     ) -> Result<bool, Refusal> {
         let mut scratch = self.take_scratch();
         let room = value_len_max(cx, write.key);
         let encoded = encode(self, cx, &mut scratch[..room]);
-        let result = encoded.and_then(|Encoded { len, is_whole, has_chains }| {
+        let result = encoded.and_then(|encoded| {
+            let Some(Encoded { len, is_whole, has_chains }) = encoded else { return Ok(true) };
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
             }

@@ -71,7 +71,7 @@ mod tests {
     fn crowded() -> (Store, Vec<EntrySlot>, Stamp) {
         let log = |nth: usize| LogId::of_writer(LogKind::Values, 1, (nth as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let (mut store, mut buf, old) = (Store::new(&Limits::default()), [0; 64], log(0).at(2));
-        let head = ContributionHead { rule: MergeRule::Conflict, absent: false, retracts: false, clock: 0 };
+        let head = ContributionHead::of_value(MergeRule::Conflict);
         let mut writer = ContributionWriter::with(&head, &mut buf, b"new").expect("it fits");
         writer.add_stamp(old).expect("it fits");
         let (len, nature) =

@@ -45,6 +45,7 @@ impl Shape {
     const MAY_COUNT: u8 = 8;
     const CLOCK: u8 = 16;
     const TOTALS: u8 = 32;
+    const OPEN: u8 = 64;
 
     pub(super) fn of(contribution: Option<&Contribution<'_>>, kind: LogKind, is_taker: bool) -> Self {
         let Some(contribution) = contribution else { return Self::default() };
@@ -55,6 +56,7 @@ impl Shape {
             | (u8::from(is_taker) * Self::TAKER)
             | (u8::from(!contribution.head.retracts) * Self::MAY_COUNT)
             | (u8::from(contribution.head.rule == MergeRule::Latest) * Self::CLOCK)
+            | (u8::from(contribution.head.leaves_rule_open) * Self::OPEN)
             | (u8::from(kind == LogKind::Totals) * Self::TOTALS);
         Self { rule, flags, group: if contribution.head.retracts { OVERWRITTEN } else { 0 }, aside: 0 }
     }
@@ -80,6 +82,11 @@ impl Shape {
     /// Whether the entry has a value or an unset with the rule [`MergeRule::Latest`].
     pub const fn has_clock(self) -> bool {
         self.flags & Self::CLOCK != 0
+    }
+
+    /// Whether the entry is a value whose writer has named no rule.
+    pub const fn leaves_rule_open(self) -> bool {
+        self.flags & Self::OPEN != 0
     }
 
     /// Whether the entry is in a log of totals.

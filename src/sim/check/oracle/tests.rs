@@ -126,7 +126,7 @@ fn an_unset_removes_what_it_has_seen() {
 }
 
 #[test]
-fn only_a_concurrent_write_keeps_an_unset_maximum() {
+fn no_concurrent_write_keeps_an_unset_maximum() {
     let story = Story::of(MergeRule::Max).op(1, Absent, put("5")).op(2, bytes("5"), Unset);
     story
         .survivor_shows(bytes("5"))
@@ -134,7 +134,7 @@ fn only_a_concurrent_write_keeps_an_unset_maximum() {
         .op(3, bytes("5"), put("1"))
         .judges([(bytes("1"), ""), (bytes("5"), "was removed")])
         .op(1, bytes("5"), put("2"))
-        .judges([(bytes("5"), "")]);
+        .judges([(bytes("2"), ""), (bytes("5"), "was removed")]);
 }
 
 #[test]

@@ -16,8 +16,6 @@ pub(super) struct Verdict<'a> {
     pub now: Instant,
     /// Whether a write or a removal may be without effect if a notice has reported it.
     pub accepts_reports: bool,
-    /// Whether a maximum or a minimum may keep a value that was unset while its writer wrote again.
-    pub accepts_extremes: bool,
     /// Whether a write may have ended early if only folders held it that were read with a clock ahead.
     pub accepts_clocks: bool,
 }
@@ -25,17 +23,13 @@ pub(super) struct Verdict<'a> {
 impl<'a> Verdict<'a> {
     /// Creates a verdict that accepts no excuse.
     pub const fn new(ledger: &'a Ledger, survivors: &'a Knowledge, now: Instant) -> Self {
-        Self { ledger, survivors, now, accepts_reports: false, accepts_extremes: false, accepts_clocks: false }
+        Self { ledger, survivors, now, accepts_reports: false, accepts_clocks: false }
     }
 
     /// Returns an error message if the value is wrong, and the excuse with which it is right.
     pub fn judge(self, shown: &Shown) -> (Option<String>, Option<Excuse>) {
         let Some(wrong) = self.wrong(shown) else { return (None, None) };
-        let lenient = Self { accepts_extremes: true, ..self };
-        if lenient.wrong(shown).is_none() {
-            return (Some(wrong), Some(Excuse::EXTREME_BESIDE_UNSET));
-        }
-        let lenient = Self { accepts_clocks: true, ..lenient };
+        let lenient = Self { accepts_clocks: true, ..self };
         if lenient.wrong(shown).is_none() {
             return (Some(wrong), Some(Excuse::ALL_CLOCKS_AHEAD));
         }
@@ -116,8 +110,7 @@ impl<'a> Verdict<'a> {
     /// Returns whether a write must not count.
     fn is_forbidden(&self, nth: usize) -> bool {
         let is_removed = self.survivors.gone.contains(&nth) && self.was_seen_and_removed(nth);
-        let is_excused = self.accepts_extremes && self.may_outlast_unset(nth)
-            || self.accepts_reports && self.ledger.reported.gone.contains(&nth);
+        let is_excused = self.accepts_reports && self.ledger.reported.gone.contains(&nth);
         self.has_expired(nth) || is_removed && !is_excused
     }
 
@@ -129,19 +122,6 @@ impl<'a> Verdict<'a> {
     /// Returns whether an operation that may have seen a write has overwritten or removed it.
     fn was_seen_and_removed(&self, nth: usize) -> bool {
         self.ledger.ops.iter().any(|op| self.ledger.removes(op, nth))
-    }
-
-    /// Returns whether a maximum or a minimum may keep a value that was unset. A process has only one value for all its
-    /// writes, which stays if an unset has not seen the last of them.
-    fn may_outlast_unset(&self, nth: usize) -> bool {
-        let ops = &self.ledger.ops;
-        let carries = |later: &usize| {
-            let op = &ops[*later];
-            op.by == ops[nth].by && op.change != Change::Unset && (*later == nth || op.saw.maybe.contains(&nth))
-        };
-        let mut unsets = ops.iter().filter(|op| self.ledger.removes(op, nth));
-        matches!(self.ledger.rule, Some(MergeRule::Max | MergeRule::Min))
-            && unsets.any(|unset| (nth..ops.len()).filter(carries).any(|carrier| !unset.knew.contains(&carrier)))
     }
 
     /// Returns whether the key may have this value, given that the write with the index `nth` must take effect.

@@ -119,7 +119,9 @@ fn content(key: &Key, now: u64) -> Option<Content> {
         expiry: left.map_or(Expiry::Never, |left| Expiry::At(now.saturating_add(left))),
     };
     let counting = key.writers.iter().filter(|writer| !writer.absent && (key.conflict || writer.said == key.said));
-    let mut values: Vec<Value> = counting.map(|writer| value(&writer.said, writer.left_ms)).collect();
+    let mut counting: Vec<_> = counting.collect();
+    counting.sort_by_cached_key(|writer| (writer.written_at_ms, bytes(&writer.said)));
+    let mut values: Vec<Value> = counting.iter().map(|writer| value(&writer.said, writer.left_ms)).collect();
     if values.is_empty() {
         values.push(value(&key.said, None));
     }

@@ -75,9 +75,10 @@ impl Content {
     }
 }
 
-/// Sorts values. Of equal ones, keeps the one that expires last.
+/// Sorts values, but the last one stays last, since a conflict reads as it. Of equal ones, keeps the one that expires last.
 fn sort(values: &mut Vec<Value>) {
-    values.sort_by(|a, b| a.bytes.cmp(&b.bytes).then(b.expiry.cmp(&a.expiry)));
+    let last = values.last().map(|value| value.bytes.clone()).unwrap_or_default();
+    values.sort_by(|a, b| (a.bytes == last, &a.bytes, &b.expiry).cmp(&(b.bytes == last, &b.bytes, &a.expiry)));
     values.dedup_by(|a, b| a.bytes == b.bytes);
 }
 

@@ -58,9 +58,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
     let Got { key, .. } = bruit_agent::protocol::parse(&line)?;
     if key.conflict && args.raw {
-        eprintln!("warning: the key is in conflict; this is the last of its values in the order of bytes");
-        let values = key.writers.into_iter().filter(|writer| !writer.absent).map(|writer| bytes_of(writer.said));
-        return print_bytes(&values.max().unwrap_or_default());
+        eprintln!("warning: the key is in conflict; this is the value that was written last");
+        let writers = key.writers.into_iter().filter(|writer| !writer.absent);
+        let (_, last) = writers.map(|writer| (writer.written_at_ms, bytes_of(writer.said))).max().unwrap_or_default();
+        return print_bytes(&last);
     }
     if key.conflict {
         let paint = Paint::stdout();

@@ -85,7 +85,8 @@ pub struct Writer {
     /// The written value, or what this writer has added to a counter. Missing for a set.
     #[serde(flatten)]
     pub said: Said,
-    /// The time of the write by the writer's clock, in milliseconds since 1970. Null if the merge rule does not use it.
+    /// The time of the write by the writer's clock, in milliseconds since 1970. Null for a counter, a set, a maximum
+    /// and a minimum.
     pub written_at_ms: Option<u64>,
     /// The milliseconds until this write expires. Missing if it has no time to live.
     #[serde(default, skip_serializing_if = "Option::is_none")]
