@@ -41,8 +41,6 @@ excuses! {
     SHARED_KEY_IN_FULL_STORE = "shared_key_in_full_store" for "shared_value" in "keys.md#a-full-store",
     /// The write or its removal was at risk while the cluster was divided, and a notice has then named its key and its writer.
     REPORTED_DROP = "reported_drop" for "shared_value" in "keys.md#what-shared-keys-guarantee",
-    /// A process has written a maximum or a minimum again while it was unset.
-    EXTREME_BESIDE_UNSET = "extreme_beside_unset" for "shared_value" in "keys.md#what-shared-keys-guarantee",
     /// Each surviving copy of a write with a time to live was read from a folder with a clock that had jumped ahead.
     ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "data-folder.md#starting",
     /// One copy was read in this way while some members lacked the write, and there was an accident such as a long absence.
@@ -51,7 +49,7 @@ excuses! {
     OVERWRITE_EXPIRED = "overwrite_expired" for "shared_value" in "reference/keys.md#waiting-for-a-write",
     /// A write had no room to list all concurrent values, and its writer crashed before it had settled. No survivor has replaced the value.
     OVERWRITE_CUT_SHORT = "overwrite_cut_short" for "shared_value" in "reference/keys.md#writing",
-    /// The key was written with several rules.
+    /// Writers have named different rules for the key, which then shows a conflict.
     SEVERAL_RULES = "several_rules" for "shared_value" in "keys.md#shared-keys",
 
     /// A fault has kept a process or a data folder apart from the others for `down_retention`.

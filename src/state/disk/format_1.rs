@@ -134,7 +134,7 @@ impl OldLog<'_> {
         for &(StateEntry { draft, age_ms }, wall_clock) in attributes {
             let Some(key) = &(DurableKey { owner: old.owner, key: draft.key }).stored() else { continue };
             let (absent, clock) = (draft.nature.removed, durable_clock(old.generation, draft.version));
-            let head = ContributionHead { rule: MergeRule::Latest, absent, retracts: false, clock };
+            let head = ContributionHead { absent, clock, ..ContributionHead::of_value(MergeRule::Latest) };
             let mut value = vec![0; draft.value.len() + DURABLE_VALUE_EXTRA];
             let len = ContributionWriter::with(&head, &mut value, draft.value).expect("there is room").len();
             let nature = Nature { class: draft.nature.class, shared: true, ..nature };

@@ -138,7 +138,7 @@ impl States {
         let write = SharedWrite { key, op, rule: Some(rule), class, wall_ms: 0 };
         self.writers.note_clock(0);
         let clock = self.reader().next_durable_clock(key, named_log(cx, members).generation, self.writers.host_era);
-        let head = ContributionHead { rule, absent, retracts: false, clock };
+        let head = ContributionHead { absent, clock, ..ContributionHead::of_value(rule) };
         let log = self.writers.log_to_write(cx, &self.store, Role::Attributes);
         let is_whole = self.write_encoded(cx, members, (log, &write), ttl, |states, cx, buf| {
             let op = match content {
