@@ -7,7 +7,7 @@ use bruit_lab::soak::features::{Feature, Features, Layout};
 use bruit_lab::soak::{Outcome, Plan, run};
 use bruit_terminal::progress::Line;
 
-fn soak(features: Features) -> Outcome {
+fn soak(features: Features, has_churn: bool) -> Outcome {
     let plan = Plan {
         binary: Path::new(env!("CARGO_BIN_EXE_bruit")).to_owned(),
         agents: 4,
@@ -16,6 +16,7 @@ fn soak(features: Features) -> Outcome {
         fault_every: 1,
         seed: 3,
         features,
+        has_churn,
         journal: None,
     };
     let outcome = run(&plan, &Line::direct()).expect("the agents run");
@@ -29,15 +30,24 @@ fn soak(features: Features) -> Outcome {
 
 #[test]
 fn short_soak_finds_no_faults() {
-    let outcome = soak(Features::default());
+    let outcome = soak(Features::default(), false);
     assert!(outcome.rumors.received > outcome.rumors.published, "{outcome:?}");
 }
 
 #[test]
 fn short_soak_restarts_resizes_and_rekeys_at_once() {
     let on = [Feature::Encryption, Feature::Fences, Feature::Loops, Feature::Rolling, Feature::Resizing];
-    let outcome = soak(Features::new(&on, Some(Layout::Small)));
+    let outcome = soak(Features::new(&on, Some(Layout::Small)), false);
     for act in ["restart", "replace the key", "add a "] {
         assert!(outcome.acts.iter().any(|(done, _)| done.starts_with(act)), "{act}: {outcome:?}");
+    }
+}
+
+#[test]
+fn short_soak_with_churn_refuses_nothing() {
+    let outcome = soak(Features::default(), true);
+    assert!(outcome.refusals.is_empty(), "{outcome:?}");
+    for act in ["insert", "add to a window", "job"] {
+        assert!(outcome.acts.iter().any(|(done, _)| *done == act), "{act}: {outcome:?}");
     }
 }
